@@ -22,10 +22,10 @@ from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import GuestFacts, ProxmoxClusterFacts, SiteFacts
-from blackstart.model.snapshots.precondition_facts import HighAvailability
+from blackstart.model.snapshots.precondition_facts import HaManagerState
 from blackstart.model.values.observed import Observed
 from blackstart.predict.graph.build import boot_graph
-from blackstart.predict.graph.builder import BootInputs, HostNames
+from blackstart.predict.graph.builder import BootGraphInputs, HostNameResolution
 from blackstart.predict.graph.outlook import analyse_boot_graph
 
 SIZES = (100, 1_000, 10_000)
@@ -111,7 +111,7 @@ def guest(number: int, node: str) -> GuestFacts:
     )
 
 
-def inputs(guests: int) -> BootInputs:
+def inputs(guests: int) -> BootGraphInputs:
     """A healthy site of so many guests, all of it read."""
     site = inventory(guests)
     hypervisors = tuple(name for name in site.nodes if name != "nas1")
@@ -126,7 +126,7 @@ def inputs(guests: int) -> BootInputs:
         )
     )
     resolvers = tuple(str(server.address) for server in site.dns.servers.values())
-    return BootInputs(
+    return BootGraphInputs(
         inventory=site,
         facts=SiteFacts(
             taken_at=0.0,
@@ -145,13 +145,16 @@ def inputs(guests: int) -> BootInputs:
             ),
         ),
         fstab={name: seen(mounts if name != "nas1" else ()) for name in site.nodes},
-        names={name: HostNames(table=seen({}), resolvers=seen(resolvers)) for name in site.nodes},
+        names={
+            name: HostNameResolution(table=seen({}), resolvers=seen(resolvers))
+            for name in site.nodes
+        },
         stores=seen((StorageDefinition(name="local", kind="dir", path="/var/lib/vz"),)),
-        high_availability=seen(HighAvailability(managed=(), maintenance=(), disarmed=False)),
+        high_availability=seen(HaManagerState(managed=(), maintenance=(), disarmed=False)),
     )
 
 
-def seconds(given: BootInputs) -> float:
+def seconds(given: BootGraphInputs) -> float:
     """Processor seconds of the graph with its whole forecast, which must be good."""
     began = time.process_time()
     found = analyse_boot_graph(boot_graph(given), given.inventory)

@@ -26,7 +26,7 @@ import results
 from own_core import OwnCore
 
 from blackstart.drivers.time import SystemClock
-from blackstart.model.outages.samples import Sample, longest_silence_s, outages
+from blackstart.model.outages.samples import ProbeSample, longest_silence_s, outages
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.observe.probes.tcp import TcpProbe
 
@@ -73,7 +73,7 @@ class Server:
         return before, self._now()
 
 
-def violations(truth: Sequence[tuple[Span, Span]], samples: Sequence[Sample]) -> list[str]:
+def violations(truth: Sequence[tuple[Span, Span]], samples: Sequence[ProbeSample]) -> list[str]:
     """What the reported outages get wrong."""
     found = outages(samples, longest_silence_s(PERIOD_S))
     wrong = [] if len(found) == len(truth) else [f"{len(found)} outages, not {len(truth)}"]

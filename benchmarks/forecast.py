@@ -44,7 +44,14 @@ from blackstart.pace import SLOWNESS
 from blackstart.plugin.drill_forecast import BOOTS, PAST_BOOTS, inputs_of_a_drill
 from blackstart.practice.rack import record
 from blackstart.predict.forecast.collect import calculate_expectation
-from blackstart.predict.forecast.model import Basis, Forecast, Interval, PastDrill, Return, Score
+from blackstart.predict.forecast.model import (
+    Forecast,
+    ForecastBasis,
+    ForecastScore,
+    PastDrill,
+    PredictionInterval,
+    RecoveryForecast,
+)
 from blackstart.predict.forecast.report import format_score
 from blackstart.predict.forecast.scoring import score, summarise_accuracy
 from blackstart.reports.drill.directory import read_directory
@@ -222,15 +229,17 @@ def replayed(series: Series, drill: PastDrill) -> Forecast | None:
     return expectation.forecast
 
 
-def _scored(drill: PastDrill, intervals: Mapping[str, tuple[float, float]]) -> Score:
+def _scored(drill: PastDrill, intervals: Mapping[str, tuple[float, float]]) -> ForecastScore:
     """Intervals that count from the end of what was held, as budgets do."""
     returns = (
-        Return(
+        RecoveryForecast(
             subject=subject,
-            basis=Basis.DRILLS,
+            basis=ForecastBasis.DRILLS,
             source="",
             counted_from="revert",
-            back=Interval(lower_s=lower_s, likely_s=(lower_s + upper_s) / 2, upper_s=upper_s),
+            back=PredictionInterval(
+                lower_s=lower_s, likely_s=(lower_s + upper_s) / 2, upper_s=upper_s
+            ),
         )
         for subject, (lower_s, upper_s) in intervals.items()
     )
@@ -238,13 +247,13 @@ def _scored(drill: PastDrill, intervals: Mapping[str, tuple[float, float]]) -> S
     return score(forecast, drill.measured)
 
 
-def by_budgets(series: Series, drill: PastDrill) -> Score:
+def by_budgets(series: Series, drill: PastDrill) -> ForecastScore:
     subjects = read_directory(series.drills / drill.id).subjects
     went_down = (it for it in subjects if it.name in drill.measured.seen)
     return _scored(drill, {it.name: (0.0, it.budget_s) for it in went_down})
 
 
-def as_last_time(drill: PastDrill, last: PastDrill | None) -> Score:
+def as_last_time(drill: PastDrill, last: PastDrill | None) -> ForecastScore:
     intervals = {}
     if last is not None:
         held_s = last.measured.held_s
@@ -278,7 +287,7 @@ def in_hindsight(drills: Sequence[PastDrill]) -> int:
     return hits
 
 
-def figures(scores: Sequence[Score]) -> dict[str, Any]:
+def figures(scores: Sequence[ForecastScore]) -> dict[str, Any]:
     """``counted`` returns had an interval; ``width`` is the median share of the outage."""
     whole = summarise_accuracy(scores)
     return {
@@ -294,8 +303,8 @@ def result_of(series: Series, *, replay: bool) -> dict[str, Any] | None:
     drills = [it for it in series.measured() if it.occasion.fault != "cold-start"]
     if not drills:
         return None
-    ours: dict[str, list[Score]] = {}
-    scores: dict[str, list[Score]] = {"forecast": [], "budgets": [], "last time": []}
+    ours: dict[str, list[ForecastScore]] = {}
+    scores: dict[str, list[ForecastScore]] = {"forecast": [], "budgets": [], "last time": []}
     last: dict[str, PastDrill] = {}
     for each in drills:
         kind = each.occasion.scenario

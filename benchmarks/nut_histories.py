@@ -24,7 +24,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from blackstart.model.outages.power_history import PowerStep
+from blackstart.model.outages.power_history import PowerEvent
 from blackstart.pace import paced
 from blackstart.predict.power.topology import PowerSetup
 from tests import programs
@@ -94,7 +94,7 @@ class Site:
     """One setup with one UPS, and its history."""
 
     def __init__(
-        self, nut: Nut, folder: Path, setup: PowerSetup, history: tuple[PowerStep, ...]
+        self, nut: Nut, folder: Path, setup: PowerSetup, history: tuple[PowerEvent, ...]
     ) -> None:
         self.nut, self.folder, self.setup, self.steps = nut, folder, setup, list(history)
         self.ups = setup.supplies["ups"]

@@ -29,7 +29,7 @@ import results
 from one_host import ADDRESS, HOLD_S, STARTS_S, one_host
 
 from blackstart.model.results.verdict import Verdict
-from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.reports.drill.summary import DrillSummary, stored_summary
 
 GOAL_S = 3.0
 ROUNDS = 5
@@ -57,7 +57,7 @@ def test_web():
 """
 
 
-def beyond(drill: Summary, hold_s: float) -> dict[str, float]:
+def beyond(drill: DrillSummary, hold_s: float) -> dict[str, float]:
     """Seconds of each phase before the fault or after the last subject was back."""
     injected_at, back_at = drill.marks.injected_at, drill.marks.recovered_at
     assert injected_at is not None

@@ -25,25 +25,25 @@ import results
 from twin import TIMEOUT_S, delayed
 
 from blackstart.copies.twin.blocks import BlockCache
-from blackstart.copies.twin.emulator import X86, Emulator
+from blackstart.copies.twin.emulator import X86, QemuBuild
 from blackstart.copies.twin.guests import images, proxmox, sibling
-from blackstart.copies.twin.guests.answers import Answers, Presence
-from blackstart.copies.twin.host import Host
-from blackstart.copies.twin.machine import Machine
-from blackstart.copies.twin.reader import Reader
+from blackstart.copies.twin.guests.answers import LiveVmAddress, LiveVmResponses
+from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.machine import TwinVm
+from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.practice.rack.phases import Phases
+from blackstart.practice.rack.phases import PhaseProgress
 from blackstart.practice.rack.twin_demo import host as demo
 from blackstart.practice.rack.twin_demo.tour import prepare
 from tests import programs
 
 MAC, ADDRESS = "52:54:00:00:00:10", IPv4Interface("10.0.2.15/24")
-ANSWERS = Answers((Presence(MAC, ADDRESS, (22,), str(ADDRESS.network[2])),))
-HYPERVISOR = Host(X86, 0, 0, 1, (), (), ())
+ANSWERS = LiveVmResponses((LiveVmAddress(MAC, ADDRESS, (22,), str(ADDRESS.network[2])),))
+HYPERVISOR = HostProfile(X86, 0, 0, 1, (), (), ())
 
 
-class LocalMachine(Machine):
+class LocalMachine(TwinVm):
     """The same virtual machine, but QEMU opens the image and its backing file by itself."""
 
     def _block_nodes(self, *arguments: Any) -> Iterator[dict[str, Any]]:
@@ -53,15 +53,15 @@ class LocalMachine(Machine):
         yield overlay
 
 
-def boot(kind: type[Machine], emulator: Emulator, server: SshTarget, image: Path) -> float:
+def boot(kind: type[TwinVm], emulator: QemuBuild, server: SshTarget, image: Path) -> float:
     """Return the seconds from the first command on the hypervisor to the guest's open port."""
     config = f"memory: {demo.MEMORY_MIB}\nvirtio0: {image}\nnet0: virtio={MAC}\n"
     vm, began = proxmox.parse("100", config), time.monotonic()
     with closing(SshRunner({"node": server})) as runner:
-        guest = sibling.Sibling(vm, images.resolve(runner, "node", vm))
+        guest = sibling.VmWithDisks(vm, images.resolve(runner, "node", vm))
         began = time.monotonic() if kind is LocalMachine else began
         plan = guest.plan(sibling.as_host(vm, ANSWERS, HYPERVISOR), emulator, demo.MEMORY_MIB, 1)
-        reader = Reader(partial(runner.stream, "node", timeout_s=60), guest.paths)
+        reader = RemoteDiskReader(partial(runner.stream, "node", timeout_s=60), guest.paths)
         with closing(BlockCache(reader, guest.files, 4 << 30)) as cache, kind(plan, cache) as twin:
             while time.monotonic() - began < TIMEOUT_S:
                 with suppress(OSError):
@@ -79,7 +79,7 @@ def main() -> None:
     programs.to_path()
     from tests.support.servers.sshd import running  # noqa: PLC0415 - looks for sshd when imported
 
-    base, emulator = prepare(Phases())
+    base, emulator = prepare(PhaseProgress())
     runs: dict[str, list[float]] = defaultdict(list)
     with (
         TemporaryDirectory(dir="/var/tmp") as scratch,
@@ -91,7 +91,7 @@ def main() -> None:
         subprocess.run(create, check=True)
         for _ in range(rounds):
             runs["local"].append(boot(LocalMachine, emulator, server, image))
-            runs["twin"].append(boot(Machine, emulator, server, image))
+            runs["twin"].append(boot(TwinVm, emulator, server, image))
             print(json.dumps(runs), flush=True)
     seconds = {f"{name}_s": round(median(found), 1) for name, found in runs.items()}
     ratios = [twin / local for twin, local in zip(runs["twin"], runs["local"], strict=True)]

@@ -27,7 +27,7 @@ from one_host import one_host
 from verify import Usage, measure
 
 from blackstart.drills.safety import journal
-from blackstart.drills.safety.chain import Link
+from blackstart.drills.safety.chain import DrillChainLink
 from blackstart.reports.drill.summary import write_summary
 
 COUNTS = (50, 500)
@@ -42,7 +42,7 @@ EXIT_CODES = {"drill": 0, "verify": 1}
 def store_copies(drill: Path, drills: Path, count: int) -> None:
     """Store copies of a drill for the days before it, with valid journals that form a chain."""
     begin, *entries = journal.read(drill / journal.FILE_NAME).entries
-    link, clock = Link(1), SimpleNamespace()
+    link, clock = DrillChainLink(1), SimpleNamespace()
     for days in range(count, 0, -1):
         function, _, target = begin.data["scenario"].partition("[")
         name = f"{function}_{days % SCENARIOS}".removesuffix("_0")
@@ -59,7 +59,7 @@ def store_copies(drill: Path, drills: Path, count: int) -> None:
                 last = writer.write(entry.step, **entry.data | (own if entry is begin else {}))
             writer.close()
             write_summary(copy)
-        link = Link(link.number + 1, copy.name, last.hash)
+        link = DrillChainLink(link.number + 1, copy.name, last.hash)
 
 
 def run(prefix: list[str], site: Path, command: str) -> Usage:

@@ -32,16 +32,16 @@ import results
 
 from blackstart.copies.twin import hardware
 from blackstart.copies.twin.blocks import BlockCache, Key
-from blackstart.copies.twin.boot import Boot, Expected, twin_target
-from blackstart.copies.twin.comparison import Baseline
+from blackstart.copies.twin.boot import TwinBoot, TwinBootExpectations, twin_target
+from blackstart.copies.twin.comparison import MachineBaseline
 from blackstart.copies.twin.host import describe
-from blackstart.copies.twin.machine import Machine, Plan
-from blackstart.copies.twin.reader import Reader
+from blackstart.copies.twin.machine import TwinVm, TwinVmSpec
+from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.read import StateReader
-from blackstart.practice.rack.phases import Phases
+from blackstart.practice.rack.phases import PhaseProgress
 from blackstart.practice.rack.twin_demo import host as demo
 from blackstart.practice.rack.twin_demo.tour import prepare
 from blackstart.runtime.invocation import module_command
@@ -61,7 +61,7 @@ STAGES = {
 """The progress lines with which each stage begins."""
 
 
-class LocalMachine(Machine):
+class LocalMachine(TwinVm):
     """The same virtual machine, but QEMU reads the disk from a local file by itself."""
 
     disk: Path
@@ -89,8 +89,8 @@ def delayed(target: SshTarget, host_key: str, round_trip_ms: int) -> Iterator[Ss
 
 
 def boot(  # noqa: PLR0913
-    plan: Plan,
-    expected: Expected,
+    plan: TwinVmSpec,
+    expected: TwinBootExpectations,
     server: SshTarget,
     disk: Path,
     *,
@@ -102,12 +102,12 @@ def boot(  # noqa: PLR0913
     plan = replace(plan, host=replace(plan.host, disks=disks))
     began, cpu = time.monotonic(), time.process_time()
     with closing(SshRunner({"disk": server})) as runner:
-        reader = Reader(partial(runner.stream, "disk", timeout_s=60), [str(disk)])
+        reader = RemoteDiskReader(partial(runner.stream, "disk", timeout_s=60), [str(disk)])
         with closing(BlockCache(reader, disks, 4 << 30)) as cache:
             threading.Thread(target=cache.prefetch, args=(prefetch,), daemon=True).start()
             LocalMachine.disk = disk
-            with (LocalMachine if local else Machine)(plan, cache) as machine:
-                Boot(machine, expected, lambda _: None, lambda _: None).wait_for_login()
+            with (LocalMachine if local else TwinVm)(plan, cache) as machine:
+                TwinBoot(machine, expected, lambda _: None, lambda _: None).wait_for_login()
                 with closing(SshRunner({"twin": twin_target(machine, expected)})) as twin:
                     done = twin.run("twin", "systemctl is-system-running --wait", timeout_s=300)
                 assert done.stdout == "running\n", done
@@ -190,7 +190,7 @@ def main() -> None:
     programs.to_path()
     from tests.support.servers.sshd import running  # noqa: PLC0415 - looks for sshd when imported
 
-    image, emulator = prepare(Phases())
+    image, emulator = prepare(PhaseProgress())
     runs: dict[str, list[dict[str, float]]] = defaultdict(list)
     with (
         demo.running_demo_host(image, emulator) as live,
@@ -202,14 +202,14 @@ def main() -> None:
         inventory = Inventory.model_validate({"site": "demo", "domain": "lan", "nodes": nodes})
         commands = [whole_command(live, scratch) for _ in range(rounds)]
         live.process.kill()
-        plan = Plan(host, emulator, hardware.devices(host, [0]), demo.MEMORY_MIB)
-        expected = Expected(
+        plan = TwinVmSpec(host, emulator, hardware.devices(host, [0]), demo.MEMORY_MIB)
+        expected = TwinBootExpectations(
             name=demo.NAME,
             target=live.target,
             address=host.login.server,
             port=host.login.port,
             same_path=True,
-            baseline=Baseline(demo.NAME, state, host, inventory),
+            baseline=MachineBaseline(demo.NAME, state, host, inventory),
             probes=(),
             hold_s=0,
             timeout_s=TIMEOUT_S,

@@ -35,7 +35,7 @@ from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.collect.host.boot import DEADLINE_S, SECTIONS, HostBoots
+from blackstart.observe.collect.host.boot import DEADLINE_S, SECTIONS, HostBootFactsCollector
 
 ONE_BY_ONE = 1
 """Hosts that pytest-testinfra is asked of: its time grows with their number alone."""
@@ -108,7 +108,7 @@ def ours(hosts: Hosts) -> None:
     }
     # Real hosts have processors of their own; these share the ones of this computer.
     deadline_s = DEADLINE_S * (1 if hosts.hanging else 20)
-    facts = HostBoots(inventory, SshRunner(targets), deadline_s)()
+    facts = HostBootFactsCollector(inventory, SshRunner(targets), deadline_s)()
     silent = [it.mounted.error for it in facts.values() if not it.mounted.known]
     if len(silent) != len(hosts.hanging):
         raise ChildProcessError(f"{len(silent)} without an answer: {silent[:1]}")

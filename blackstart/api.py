@@ -75,7 +75,7 @@ from blackstart.model.hosts.service_units import (
     LIBVIRT_UNITS,
     MAAS_UNITS,
 )
-from blackstart.model.outages.boot_schedule import BootPrediction
+from blackstart.model.outages.boot_schedule import BootPredictionInputs
 from blackstart.model.outages.power_history import (
     battery_low_event,
     mains_failure_event,
@@ -92,7 +92,7 @@ __all__ = [
     "DOCKER_UNITS",
     "LIBVIRT_UNITS",
     "MAAS_UNITS",
-    "BootPrediction",
+    "BootPredictionInputs",
     "Drill",
     "DrillEvidence",
     "FaultPlan",

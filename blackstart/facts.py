@@ -8,7 +8,7 @@ from blackstart.model.hosts.boot import (
     DockerApiClient,
     FstabLine,
     HostBootFacts,
-    Kernels,
+    KernelReleases,
     ModprobeChanges,
     SelinuxProgram,
 )
@@ -18,10 +18,10 @@ from blackstart.model.hosts.docker import DockerContainer
 from blackstart.model.hosts.manual_changes import IscsiSession, ManualProcess
 from blackstart.model.hosts.network import BridgePortVlans, InterfaceConfig, Nic
 from blackstart.model.hosts.podman import PodmanContainer
-from blackstart.model.hosts.power import HostPower, UpsAppliance, UpsSoftware
+from blackstart.model.hosts.power import HostPowerConfig, UpsAppliance, UpsSoftware
 from blackstart.model.hosts.services import MissingServiceDependency, RejectedUnit
-from blackstart.model.hosts.storage import EncryptedDataset, MountedFilesystem, Pool
-from blackstart.model.hosts.units import Unit
+from blackstart.model.hosts.storage import EncryptedDataset, MountedFilesystem, MultiDiskPool
+from blackstart.model.hosts.units import LoadedUnit
 from blackstart.model.hypervisors.domain_needs import DomainRequirement
 from blackstart.model.hypervisors.incus_guests import IncusFacts, IncusInstance
 from blackstart.model.hypervisors.proxmox_facts import (
@@ -58,7 +58,7 @@ from blackstart.model.snapshots.readiness import (
     LibvirtResource,
     PveConfigBackup,
 )
-from blackstart.model.values.located import FileLocation, Line
+from blackstart.model.values.located import FileLine, FileLocation
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import HostState
 from blackstart.predict.power.forecast import PowerForecast
@@ -93,12 +93,13 @@ __all__ = [
     "DomainNic",
     "DomainRequirement",
     "EncryptedDataset",
+    "FileLine",
     "FileLocation",
     "FstabLine",
     "GuestFacts",
     "HostBootFacts",
     "HostFacts",
-    "HostPower",
+    "HostPowerConfig",
     "HostState",
     "HypervisorAndBmcFacts",
     "HypervisorFacts",
@@ -110,23 +111,23 @@ __all__ = [
     "K3sFacts",
     "K3sNode",
     "K3sServer",
-    "Kernels",
+    "KernelReleases",
     "LibvirtDomain",
     "LibvirtFacts",
     "LibvirtResource",
-    "Line",
+    "LoadedUnit",
     "MaasFacts",
     "ManualProcess",
     "MissingServiceDependency",
     "ModprobeChanges",
     "Mount",
     "MountedFilesystem",
+    "MultiDiskPool",
     "Nic",
     "Observed",
     "PackageChange",
     "PendingUpgrade",
     "PodmanContainer",
-    "Pool",
     "PowerForecast",
     "ProxmoxClusterFacts",
     "ProxmoxFacts",
@@ -137,7 +138,6 @@ __all__ = [
     "SelinuxProgram",
     "SiteFacts",
     "StorageDefinition",
-    "Unit",
     "UpgradePlan",
     "UpsAppliance",
     "UpsSoftware",

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from blackstart.checking import BootFactsByHost, boot_facts, expect, skip_if_container, value_of
-from blackstart.facts import DeviceWithDriver, HostBootFacts, Line, ModprobeChanges
+from blackstart.facts import DeviceWithDriver, FileLine, HostBootFacts, ModprobeChanges
 from blackstart.helpers.findings import rebuild_initrd_command
 
 pytestmark = pytest.mark.check
@@ -19,7 +19,7 @@ REPLACED = ("r8169", "nouveau", "radeon")
 """Drivers that are usually blacklisted so that another driver can take over the device."""
 
 
-def _rule_blocks_driver(rule: Line, device: DeviceWithDriver, changes: ModprobeChanges) -> bool:
+def _rule_blocks_driver(rule: FileLine, device: DeviceWithDriver, changes: ModprobeChanges) -> bool:
     """Return whether this modprobe rule keeps the device's current driver from binding to it."""
     verb, module, *_ = rule.text.replace("-", "_").split()
     if verb != "options":

@@ -30,7 +30,14 @@ from blackstart.checking import (
     expect,
     value_of,
 )
-from blackstart.facts import DockerContainer, HostBootFacts, Inventory, MountedFilesystem, Nic, Unit
+from blackstart.facts import (
+    DockerContainer,
+    HostBootFacts,
+    Inventory,
+    LoadedUnit,
+    MountedFilesystem,
+    Nic,
+)
 from blackstart.helpers.boot import (
     NETWORK_ONLINE_TARGET,
     TUNNEL_INTERFACE_KINDS,
@@ -71,7 +78,7 @@ FIRST_ORDERED_VERSION = 29
 """The first Docker version that starts a container after the one whose network it shares."""
 
 
-class Late(NamedTuple):
+class LateMount(NamedTuple):
     """A mount that may come up after the containers that use it.
 
     ``starter`` is the unit that starts those containers, or ``None`` if Docker does.
@@ -79,7 +86,7 @@ class Late(NamedTuple):
 
     mount: MountedFilesystem
     names: list[str]
-    starter: Unit | None = None
+    starter: LoadedUnit | None = None
 
     @property
     def who(self) -> str:
@@ -110,10 +117,10 @@ def _container_names_by_path(
     return paths
 
 
-def _find_late_mounts(facts: HostBootFacts) -> list[Late]:
+def _find_late_mounts(facts: HostBootFacts) -> list[LateMount]:
     """Return the mounts that containers need but that Docker or their unit does not wait for."""
     docker = docker_facts(facts)
-    by_unit: dict[Unit, list[DockerContainer]] = {}
+    by_unit: dict[LoadedUnit, list[DockerContainer]] = {}
     for item in running_permanent_containers(docker):
         for unit in (
             units_starting_container(item, facts)
@@ -131,10 +138,10 @@ def _find_late_mounts(facts: HostBootFacts) -> list[Late]:
     paths = _container_names_by_path(by_engine, facts)
     if docker.home:
         paths[docker.home] = ["all containers"]
-    found = [Late(*it) for it in mounts_not_awaited_by_docker(facts, paths)]
+    found = [LateMount(*it) for it in mounts_not_awaited_by_docker(facts, paths)]
     for unit, containers in by_unit.items():
         found += [
-            Late(*it, unit)
+            LateMount(*it, unit)
             for it in mounts_not_awaited_by_docker(
                 facts, _container_names_by_path(containers, facts), unit
             )
@@ -143,7 +150,7 @@ def _find_late_mounts(facts: HostBootFacts) -> list[Late]:
 
 
 def _expect_no_late_mounts(
-    wrong: list[Late],
+    wrong: list[LateMount],
     host: str,
     facts: HostBootFacts,
     inventory: Inventory,
@@ -193,7 +200,7 @@ def _expect_no_late_mounts(
     )
 
 
-def _were_mounted_first_at_last_boot(wrong: list[Late], facts: HostBootFacts) -> bool:
+def _were_mounted_first_at_last_boot(wrong: list[LateMount], facts: HostBootFacts) -> bool:
     """Return whether these network mounts came up before their containers at the last boot."""
     units = {unit.where or unit.name: unit for unit in value_of(facts.units)}
     docker = docker_unit(facts)

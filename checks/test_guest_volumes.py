@@ -22,9 +22,9 @@ from blackstart.facts import (
     HostBootFacts,
     HypervisorAndBmcFacts,
     Inventory,
+    LoadedUnit,
     ProxmoxFacts,
     ProxmoxGuest,
-    Unit,
 )
 from blackstart.helpers.boot import VOLATILE_DIRECTORIES, is_created_at_boot
 from blackstart.helpers.guests import (
@@ -50,7 +50,7 @@ pytestmark = pytest.mark.check
 
 EFI = "efidisk0"
 EMPTIED = tuple(f"{root}/" for root in VOLATILE_DIRECTORIES)
-GUESTS = Unit(
+GUESTS = LoadedUnit(
     name="pve-guests.service",
     load="not-found",
     active="inactive",

@@ -22,7 +22,7 @@ from blackstart.checking import (
     skip_if_container,
     value_of,
 )
-from blackstart.facts import BootFile, HostBootFacts, Inventory, Kernels
+from blackstart.facts import BootFile, HostBootFacts, Inventory, KernelReleases
 from blackstart.helpers.boot import next_kernel
 from blackstart.helpers.findings import needs_root_cause, with_shell_comment
 from blackstart.helpers.guests import proxmox_cluster_members
@@ -90,14 +90,14 @@ def test_own_name_is_an_address_of_its_own(
     )
 
 
-def _installed_kernels(boot: HostBootView) -> Kernels:
+def _installed_kernels(boot: HostBootView) -> KernelReleases:
     """Return the host's installed kernels.
 
     Skips the check if their file names have no version. Raises ``Unproven`` if /boot is not
     mounted, as where it is mounted only for updates, or if it has no kernel and no known boot
     loader expects one there.
     """
-    kernels: Kernels = boot.kernels
+    kernels: KernelReleases = boot.kernels
     facts = boot.facts
     if kernels.images:
         return kernels

@@ -21,7 +21,14 @@ from blackstart.checking import (
     skip_if_container,
     value_of,
 )
-from blackstart.facts import BootCommand, EncryptedDataset, HostBootFacts, Inventory, Pool, Unit
+from blackstart.facts import (
+    BootCommand,
+    EncryptedDataset,
+    HostBootFacts,
+    Inventory,
+    LoadedUnit,
+    MultiDiskPool,
+)
 from blackstart.helpers.boot import (
     TRUENAS_MIDDLEWARE_UNIT,
     TRUENAS_ZFS_UNITS,
@@ -85,12 +92,12 @@ def test_arrays_are_whole(host: str, host_boot_facts: BootFactsByHost) -> None:
     )
 
 
-def _replace_disk_fix(pool: Pool) -> str:
+def _replace_disk_fix(pool: MultiDiskPool) -> str:
     volume = _parse_lvm_mapper_path(f"/dev/mapper/{pool.name}") if pool.kind == "lvm" else None
     return REPLACE[pool.kind].format(quote("/".join(volume) if volume else pool.name))
 
 
-def _describe_pool(pool: Pool, facts: HostBootFacts) -> str:
+def _describe_pool(pool: MultiDiskPool, facts: HostBootFacts) -> str:
     """Describe a pool for a message: by name, or for a mounted btrfs by its mount point."""
     if pool.kind == "lvm":
         return f"volume {pool.name}"
@@ -366,7 +373,7 @@ def _imports_all_pools(act: BootCommand) -> bool:
 
 
 def _unit_clearing_zpool_cache(
-    imports: list[BootCommand], acts: Sequence[BootCommand], units: Sequence[Unit]
+    imports: list[BootCommand], acts: Sequence[BootCommand], units: Sequence[LoadedUnit]
 ) -> str:
     """Return a unit that empties zpool.cache before the import reads it, without a backup."""
     earlier = units_ordered_before(units, ZFS_IMPORT_UNITS[0])

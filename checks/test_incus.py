@@ -29,7 +29,7 @@ from blackstart.helpers.guests import (
 pytestmark = pytest.mark.check
 
 
-class Obstacle(NamedTuple):
+class InstanceStartProblem(NamedTuple):
     """The reason why an Incus instance would not start, and its fix."""
 
     instance: IncusInstance
@@ -60,7 +60,7 @@ def _incus_command(instance: IncusInstance, command: str, *arguments: str) -> st
 
 
 def _expect_no_obstacles(
-    obstacles: Iterable[Obstacle], inventory: Inventory, host: str, *evidence: str
+    obstacles: Iterable[InstanceStartProblem], inventory: Inventory, host: str, *evidence: str
 ) -> None:
     wrong = list(obstacles)
     names = (find_declared_guest(inventory, host, it.instance.id) for it in wrong)
@@ -171,7 +171,9 @@ def test_instances_start_with_their_host(
     for instance in _instances_expected_to_run(facts, inventory, incus_host):
         if instance.ephemeral:
             fix = _incus_command(instance, "config set", "--property", "ephemeral=false")
-            obstacles.append(Obstacle(instance, "is ephemeral, and is deleted when it stops", fix))
+            obstacles.append(
+                InstanceStartProblem(instance, "is ephemeral, and is deleted when it stops", fix)
+            )
         if not instance.autostarts:
             setting = instance.boot.get(INCUS_AUTOSTART_KEY, "last-state")
             why = (
@@ -180,7 +182,9 @@ def test_instances_start_with_their_host(
                 else f"{INCUS_AUTOSTART_KEY} is {setting}"
             )
             fix = _incus_command(instance, "config set", f"{INCUS_AUTOSTART_KEY}=true")
-            obstacles.append(Obstacle(instance, f"would stay off after a reboot: {why}", fix))
+            obstacles.append(
+                InstanceStartProblem(instance, f"would stay off after a reboot: {why}", fix)
+            )
     _expect_no_obstacles(obstacles, inventory, incus_host, facts.instances.source)
 
 
@@ -217,7 +221,7 @@ def test_instances_have_their_storage_pools(
                 directories += filter(None, [pool.directory])
                 continue
             obstacles.append(
-                Obstacle(instance, f"would not start: the pool {name} is {state}", fix)
+                InstanceStartProblem(instance, f"would not start: the pool {name} is {state}", fix)
             )
     _expect_no_obstacles(obstacles, inventory, incus_host, facts.pools.source, facts.paths.source)
     _require_paths_visible(facts, directories)
@@ -234,7 +238,7 @@ def test_instances_have_their_networks(
     """
     facts = _incus_facts(hypervisor_and_bmc_facts, incus_host)
     obstacles = [
-        Obstacle(instance, f"would not start: {why}", fix)
+        InstanceStartProblem(instance, f"would not start: {why}", fix)
         for instance in _instances_expected_to_run(facts, inventory, incus_host)
         for card in instance.devices_of("nic").values()
         for why, fix in _nic_problems(card, instance, facts)
@@ -287,7 +291,7 @@ def test_instances_have_their_device_sources(
         for device, path in instance.required_paths.items()
     ]
     obstacles = [
-        Obstacle(
+        InstanceStartProblem(
             instance,
             f"would not start without {path} (device {device})",
             f"mount or restore {path}, or set required=false on the device {device}",

@@ -14,9 +14,9 @@ from blackstart.checking import BootFactsByHost, HostBootView, Unproven
 from blackstart.facts import (
     FileLocation,
     HostBootFacts,
+    LoadedUnit,
     MissingServiceDependency,
     RejectedUnit,
-    Unit,
 )
 from blackstart.helpers.boot import CUSTOM_UNIT_DIRECTORIES, config_files_changed_since_start
 from blackstart.helpers.findings import (
@@ -65,7 +65,7 @@ FIXES = {
 """The command and the instruction for each kind of need."""
 
 
-def _is_finished_job(unit: Unit) -> bool:
+def _is_finished_job(unit: LoadedUnit) -> bool:
     """Return whether the unit has exited and will not be started at the next boot."""
     return unit.sub == "exited" and (not unit.wanted_by or unit.enabled == "masked")
 

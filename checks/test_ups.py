@@ -9,7 +9,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import BootFactsByHost, Cause, Unproven, boot_facts, expect, value_of
-from blackstart.facts import HostBootFacts, HostPower, Inventory, UpsAppliance, UpsSoftware
+from blackstart.facts import HostBootFacts, HostPowerConfig, Inventory, UpsAppliance, UpsSoftware
 from blackstart.helpers.findings import blackstart_command, needs_root_cause
 from blackstart.helpers.power import (
     CYBERPOWER_DELAY_STEP_S,
@@ -42,7 +42,7 @@ def _is_any_unit_active(facts: HostBootFacts, *units: str) -> bool:
     return any(it.name.startswith(units) and it.active == "active" for it in value_of(facts.units))
 
 
-def _ups_software_facts(host: str, host_boot_facts: BootFactsByHost) -> HostPower:
+def _ups_software_facts(host: str, host_boot_facts: BootFactsByHost) -> HostPowerConfig:
     """Return the facts about a host's UPS software.
 
     Skips the check if reading them needs root, provided that no UPS software is running.
@@ -91,11 +91,13 @@ def _wake_on_lan_targets(waker: str, site: SiteUpsUnits) -> dict[str, str]:
     """Map each Wake-on-LAN target of a host to its inventory name, or to "" if it has none."""
     macs = {card.mac: name for name, it in site.hosts.items() for card in it.nics.value or ()}
     for name, facts in site.hosts.items():
-        macs |= {card.mac: name for card in (facts.ups_and_wake_on_lan.value or HostPower()).nics}
+        macs |= {
+            card.mac: name for card in (facts.ups_and_wake_on_lan.value or HostPowerConfig()).nics
+        }
     machines = {*site.inventory.nodes, *site.inventory.guests}
     named = {
         target: macs.get(target) or resolve_machine_name(target, waker, site.inventory, site.hosts)
-        for it in (site.hosts[waker].ups_and_wake_on_lan.value or HostPower()).wake_scripts
+        for it in (site.hosts[waker].ups_and_wake_on_lan.value or HostPowerConfig()).wake_scripts
         for target in it.targets
     }
     return {target: name if name in machines else "" for target, name in named.items()}

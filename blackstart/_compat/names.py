@@ -20,7 +20,7 @@ _PARENTS = {
 _PREPARED = "__has_old_names__"
 
 
-class _Parent(ModuleType):
+class _PackageWithOldNames(ModuleType):
     """A package that has a module with old names somewhere below it."""
 
     def __setattr__(self, name: str, value: object) -> None:
@@ -33,10 +33,11 @@ class _Parent(ModuleType):
 
 def _prepare(module: ModuleType) -> None:
     path, members = module.__name__, vars(module)
-    if path in _PARENTS and not isinstance(module, _Parent):
-        module.__class__ = _Parent
-        # Its __init__ may have imported submodules already.
-        for name, child in list(members.items()):
+    if path in _PARENTS and not isinstance(module, _PackageWithOldNames):
+        module.__class__ = _PackageWithOldNames
+        # Its __init__ may have imported submodules already, and hidden them behind functions.
+        for name in list(members):
+            child = sys.modules.get(f"{path}.{name}")
             if isinstance(child, ModuleType) and child.__name__ == f"{path}.{name}":
                 _prepare(child)
     if _PREPARED in members or not any(path in table for table in (NAMES, FIELDS, KEYWORDS)):

@@ -13,10 +13,10 @@ from blackstart.errors import Found
 from blackstart.errors import Unproven as Unproven
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.network.address_findings import (
-    Finding,
+    AddressCheckResults,
+    AddressFinding,
     FindingKind,
-    Judged,
-    Waived,
+    WaivedAddressFinding,
     evaluate_address_book,
 )
 from blackstart.model.network.address_map import address_map
@@ -211,7 +211,7 @@ def longest_lease_s(facts: SiteFacts, guest: str) -> int:
 
 
 @cache_last_call
-def _address_findings(inventory: Inventory, facts: SiteFacts) -> Judged:
+def _address_findings(inventory: Inventory, facts: SiteFacts) -> AddressCheckResults:
     """Compute the address findings of the whole site, cached for the checks of all guests."""
     return evaluate_address_book(address_book(inventory, facts))
 
@@ -225,7 +225,7 @@ def expect_no_address_findings(
     read, raises ``Unproven``.
     """
     judged = _address_findings(inventory, facts)
-    wrong: list[Finding | Waived] = [*judged.findings, *judged.waived]
+    wrong: list[AddressFinding | WaivedAddressFinding] = [*judged.findings, *judged.waived]
     found = [item for item in wrong if item.kind == kind and guest in (None, item.subject)]
     gaps = [item for item in judged.gaps if item.kind == kind and guest in (None, item.subject)]
     if gaps and not found:

@@ -10,23 +10,23 @@ from blackstart.checking import expect, value_of
 from blackstart.checking.accepted_failures import omit_accepted_unless_all
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.outages.impact import impact
-from blackstart.model.outages.operation import REBOOT, Act
+from blackstart.model.outages.operation import REBOOT, PlannedOperation
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.redundancy import GROUP, NEVER_DOWN, declared_guest_clusters
-from blackstart.model.snapshots.cluster import Cluster, View
+from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.kinds import proxmox
 from blackstart.observe.clusters.rules import (
-    Damage,
+    ClusterProblem,
     MemberLossOutcome,
-    Ruling,
+    MemberLossVerdict,
     join_names,
     rulings_for,
 )
 from blackstart.observe.clusters.software import describe_unjudged
 
-ClusterViewsByHost = Mapping[str, Observed[View]]
+ClusterViewsByHost = Mapping[str, Observed[MachineClusterReport]]
 """The type of the ``cluster_views`` fixture."""
 
 
@@ -48,9 +48,11 @@ def judge_clusters_for_reboot(
     facts: SiteFacts,
     *,
     skip_if_none: bool = True,
-) -> list[Ruling]:
+) -> list[MemberLossVerdict]:
     """Return what a node's reboot would do to each cluster; skip the check if it affects none."""
-    rulings = rulings_for(clusters, impact(Act(kind=REBOOT, node=node), inventory, facts).hosts)
+    rulings = rulings_for(
+        clusters, impact(PlannedOperation(kind=REBOOT, node=node), inventory, facts).hosts
+    )
     if skip_if_none and not rulings:
         pytest.skip(f"neither {node} nor a guest on it belongs to a cluster")
     if node in proxmox_cluster_members(inventory):
@@ -65,15 +67,19 @@ def unjudged_cluster_software(
 ) -> list[str]:
     """Return a sentence for each cluster software of a node or its guests that is not judged."""
     known = {name: view.value for name, view in views.items() if view.value}
-    return describe_unjudged(known, impact(Act(kind=REBOOT, node=node), inventory, facts).hosts)
+    return describe_unjudged(
+        known, impact(PlannedOperation(kind=REBOOT, node=node), inventory, facts).hosts
+    )
 
 
-def _has_quorum_checks(ruling: Ruling) -> bool:
+def _has_quorum_checks(ruling: MemberLossVerdict) -> bool:
     """Return whether the checks of Proxmox VE decide; they need the cluster's API."""
     return ruling.cluster.kind == proxmox.NAME
 
 
-def is_reported_by_proxmox_check(cluster: Cluster, damage: Damage, inventory: Inventory) -> bool:
+def is_reported_by_proxmox_check(
+    cluster: Cluster, damage: ClusterProblem, inventory: Inventory
+) -> bool:
     """Return whether one of the checks of Proxmox VE reports this damage."""
     if cluster.kind != proxmox.NAME or not proxmox_cluster_members(inventory):
         return False
@@ -82,7 +88,7 @@ def is_reported_by_proxmox_check(cluster: Cluster, damage: Damage, inventory: In
     return damage.key.startswith(("members/", "maintenance/", "lrm/", "guests/", "replication/"))
 
 
-def is_reported_by_redundancy_check(ruling: Ruling, inventory: Inventory) -> bool:
+def is_reported_by_redundancy_check(ruling: MemberLossVerdict, inventory: Inventory) -> bool:
     """Return whether another check reports that a declared group lacks redundancy.
 
     ``group_survives_any_one_loss`` covers groups of guests, and a precondition ``never_down``.
@@ -97,7 +103,7 @@ def is_reported_by_redundancy_check(ruling: Ruling, inventory: Inventory) -> boo
     return is_covered or name.startswith(NEVER_DOWN)
 
 
-def expect_redundancy(rulings: Iterable[Ruling]) -> None:
+def expect_redundancy(rulings: Iterable[MemberLossVerdict]) -> None:
     """Fail the check if a cluster would stop, or depend on a member without evidence of health."""
     _expect_none(
         ruling
@@ -107,13 +113,18 @@ def expect_redundancy(rulings: Iterable[Ruling]) -> None:
 
 
 def expect_no_ruling_with_outcome(
-    rulings: Iterable[Ruling], outcome: MemberLossOutcome, *, harms: tuple[str, ...] | None = None
+    rulings: Iterable[MemberLossVerdict],
+    outcome: MemberLossOutcome,
+    *,
+    harms: tuple[str, ...] | None = None,
 ) -> None:
     """Fail the check if a ruling has this outcome. Each cluster can be accepted by itself."""
     _expect_none((ruling for ruling in rulings if ruling.outcome is outcome), harms)
 
 
-def _expect_none(rulings: Iterable[Ruling], harms: tuple[str, ...] | None = None) -> None:
+def _expect_none(
+    rulings: Iterable[MemberLossVerdict], harms: tuple[str, ...] | None = None
+) -> None:
     failed = omit_accepted_unless_all(rulings, lambda ruling: ruling.cluster.key)
     expect(
         not failed,

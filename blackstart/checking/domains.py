@@ -29,7 +29,7 @@ from blackstart.model.hosts.units import (
     units_ordered_before,
 )
 from blackstart.model.hypervisors.domain_needs import DomainRequirement
-from blackstart.model.hypervisors.libvirt_guests import Connection
+from blackstart.model.hypervisors.libvirt_guests import LibvirtConnection
 from blackstart.model.snapshots.readiness import LibvirtFacts
 
 LIBVIRT_HOOKS_DIRECTORY = "/etc/libvirt/hooks/"
@@ -48,7 +48,7 @@ OF_A_MANAGER = re.compile(r"(lxd|incus|mpqemu)br\d+|(cni-)?podman\d+|cni\d+")
 
 
 @dataclass(frozen=True, slots=True)
-class Trouble:
+class BootResourceProblem:
     """The reason why a resource may be missing at boot, and its fix.
 
     ``certain`` is false if the outcome depends on a race during the boot.
@@ -72,9 +72,9 @@ class LibvirtNextBoot:
 
     boot: HostBootFacts
     domains: LibvirtFacts
-    connection: Connection
+    connection: LibvirtConnection
 
-    def trouble(self, need: DomainRequirement) -> Trouble | None:
+    def trouble(self, need: DomainRequirement) -> BootResourceProblem | None:
         """Return why a resource that exists now may be missing at the next boot, or ``None``.
 
         Raises ``Unproven`` if the facts are not enough to tell.
@@ -87,23 +87,27 @@ class LibvirtNextBoot:
             return self._creation_trouble(need, need.named_in, self._volatile_trouble(need))
         if need.kind == "usb" and need.name.startswith("at ") and "device" in need.name:
             fix = "identify the USB device by <vendor> and <product>, as shown by lsusb"
-            return Trouble("may get a different device number after a reboot", fix, certain=False)
+            return BootResourceProblem(
+                "may get a different device number after a reboot", fix, certain=False
+            )
         if fstab.is_unstable_device_name(need.name) or need.name.startswith("/dev/input/event"):
             links = "input" if "input" in need.name else "disk"
             fix = f"refer to {need.name} by its link in /dev/{links}/by-id"
-            return Trouble("may be a different device after a reboot", fix, certain=False)
+            return BootResourceProblem(
+                "may be a different device after a reboot", fix, certain=False
+            )
         # A socket is created by its server, which what_runs_is_enabled checks.
         return self._path_trouble(need) if need.real and need.kind != "socket" else None
 
-    def _volatile_trouble(self, need: DomainRequirement) -> Trouble:
+    def _volatile_trouble(self, need: DomainRequirement) -> BootResourceProblem:
         if need.kind == "secret":
             fix = "define the secret with ephemeral='no', and set its value again"
-            return Trouble("is kept only in memory", fix)
+            return BootResourceProblem("is kept only in memory", fix)
         fix = {
             "mdev": f"define {need.name} in mdevctl(8) with automatic start",
             "pci": "set sriov_numvfs of the parent PCI device in a udev rule",
         }.get(need.kind, f"change the libvirt domain to use the file that backs {need.name}")
-        return Trouble("was created by hand", fix)
+        return BootResourceProblem("was created by hand", fix)
 
     def _libvirt_unit(self) -> str:
         names = ("libvirtd.service", f"virt{self.connection.driver}d.service")
@@ -116,8 +120,8 @@ class LibvirtNextBoot:
         return add_drop_in_command(self._libvirt_unit(), "order", "[Unit]", *lines)
 
     def _creation_trouble(
-        self, need: DomainRequirement, files: tuple[str, ...], otherwise: Trouble
-    ) -> Trouble | None:
+        self, need: DomainRequirement, files: tuple[str, ...], otherwise: BootResourceProblem
+    ) -> BootResourceProblem | None:
         """Return why a resource may not exist yet when libvirt starts, or ``None`` if it will.
 
         ``files`` are the scripts and units that may create it. If none of them runs at boot, the
@@ -138,7 +142,9 @@ class LibvirtNextBoot:
                 f"move the commands that create the device from {script} into a unit with "
                 f"Before={self._libvirt_unit()}"
             )
-            return Trouble(f"is created by {script}, which libvirt does not wait for", fix, False)
+            return BootResourceProblem(
+                f"is created by {script}, which libvirt does not wait for", fix, False
+            )
         if script := next(
             (
                 it
@@ -152,7 +158,7 @@ class LibvirtNextBoot:
             )
         return otherwise
 
-    def _ordering_trouble(self, makers: list[str]) -> Trouble | None:
+    def _ordering_trouble(self, makers: list[str]) -> BootResourceProblem | None:
         units, daemon, maker = value_of(self.boot.units), self._libvirt_unit(), makers[0]
         if {*makers} & {daemon, *units_ordered_before(units, daemon)}:
             return None
@@ -160,11 +166,11 @@ class LibvirtNextBoot:
             fix = (
                 f"in {maker}, replace the After= that orders it after libvirt with Before={daemon}"
             )
-            return Trouble(f"is created by {maker}, which starts after libvirt", fix)
+            return BootResourceProblem(f"is created by {maker}, which starts after libvirt", fix)
         why = f"is created by {maker}, which libvirt does not wait for"
-        return Trouble(why, self._ordering_fix(f"After={maker}"), certain=False)
+        return BootResourceProblem(why, self._ordering_fix(f"After={maker}"), certain=False)
 
-    def _interface_trouble(self, need: DomainRequirement) -> Trouble | None:
+    def _interface_trouble(self, need: DomainRequirement) -> BootResourceProblem | None:
         if need.network:
             return self._network_trouble(need.network)
         cards = value_of(self.boot.nics)
@@ -203,32 +209,32 @@ class LibvirtNextBoot:
         )
         scripts = (it.file for it in acts if it.program == "ip" and card.name in it.words)
         fix = f"add {card.name} to the host's network configuration"
-        by_hand = Trouble("was created by hand", fix)
+        by_hand = BootResourceProblem("was created by hand", fix)
         trouble = self._creation_trouble(need, (*need.made_in, *scripts), by_hand)
         others = [it for it in need.named_in if it not in need.made_in]
         if trouble is by_hand and others:
             raise Unproven(f"cannot tell whether {others[0]} creates {card.name} at boot")
         return trouble
 
-    def _network_trouble(self, name: str) -> Trouble | None:
+    def _network_trouble(self, name: str) -> BootResourceProblem | None:
         networks = {it.name: it for it in value_of(self.domains.needed) if it.kind == "network"}
         if name in networks and networks[name].autostart:
             return None
         fix = f"{self.connection.by_hand} net-autostart {shlex.quote(name)}"
         if name not in networks or not networks[name].defined:
             fix = f"define the libvirt network {name} and enable its autostart"
-        return Trouble(f"belongs to the network {name}, which has no autostart", fix)
+        return BootResourceProblem(f"belongs to the network {name}, which has no autostart", fix)
 
-    def _address_trouble(self, need: DomainRequirement) -> Trouble | None:
+    def _address_trouble(self, need: DomainRequirement) -> BootResourceProblem | None:
         card = next((it for it in value_of(self.boot.nics) if need.name in it.addresses), None)
         if (6 if ":" in need.name else 4) in value_of(self.boot.nonlocal_bind_ip_versions) or (
             card is not None and is_interface_up_before_unit(card, self.boot, self._libvirt_unit())
         ):
             return None
         fix = self._ordering_fix("Wants=network-online.target", "After=network-online.target")
-        return Trouble("may not be up yet when libvirt starts", fix, certain=False)
+        return BootResourceProblem("may not be up yet when libvirt starts", fix, certain=False)
 
-    def _path_trouble(self, need: DomainRequirement) -> Trouble | None:
+    def _path_trouble(self, need: DomainRequirement) -> BootResourceProblem | None:
         mounted = value_of(self.boot.mounted)
         for path in dict.fromkeys((need.real, need.name)):
             if re.match(r"/(sys|proc|dev(?!/shm/)|run/(libvirt|current-system))/", path):
@@ -239,13 +245,15 @@ class LibvirtNextBoot:
                 emptied = mount.target
             if emptied:
                 fix = f"copy {need.name} to a disk on the host, and use the new path in the domain"
-                lost = Trouble(f"is in {emptied}, which is emptied at boot", fix)
+                lost = BootResourceProblem(f"is in {emptied}, which is emptied at boot", fix)
                 return self._creation_trouble(need, need.named_in, lost)
             if mount is not None and (trouble := self._mount_trouble(need, mount)):
                 return trouble
         return None
 
-    def _mount_trouble(self, need: DomainRequirement, mount: MountedFilesystem) -> Trouble | None:
+    def _mount_trouble(
+        self, need: DomainRequirement, mount: MountedFilesystem
+    ) -> BootResourceProblem | None:
         """Return why this mount may be missing when libvirt starts, or ``None``.
 
         ``what_is_mounted_comes_back`` covers mounts that have neither an fstab entry nor a unit.
@@ -267,12 +275,12 @@ class LibvirtNextBoot:
         if not (script or line or own or of_a_desktop):
             return None
         fix = f"add {target} to /etc/fstab, without noauto"
-        by_hand = Trouble(f"is on {target}, which is not mounted at boot", fix)
+        by_hand = BootResourceProblem(f"is on {target}, which is not mounted at boot", fix)
         return self._creation_trouble(need, (script,) if script else (), by_hand)
 
     def _mount_order_trouble(
         self, need: DomainRequirement, mount: MountedFilesystem, name: str
-    ) -> Trouble | None:
+    ) -> BootResourceProblem | None:
         units, daemon = value_of(self.boot.units), self._libvirt_unit()
         if name in units_ordered_before(units, daemon) or any(
             # A custom unit that starts the guests once the mount is up.
@@ -287,4 +295,6 @@ class LibvirtNextBoot:
         # A network mount waits for an address and libvirt does not, so the mount is always late.
         # The mount point itself exists anyway.
         certain = fstab.is_network_fstype(mount.fstype) and need.real != mount.target
-        return Trouble(f"is on {mount.target}, which libvirt does not wait for", fix, certain)
+        return BootResourceProblem(
+            f"is on {mount.target}, which libvirt does not wait for", fix, certain
+        )

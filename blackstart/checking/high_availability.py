@@ -22,7 +22,7 @@ from blackstart.model.snapshots.cluster import Cluster
 from blackstart.model.snapshots.facts import ProxmoxClusterFacts, SiteFacts
 from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.kinds.proxmox import cluster_from_api, proxmox_cluster_of_node
-from blackstart.observe.clusters.rules import Ruling, can_lose
+from blackstart.observe.clusters.rules import MemberLossVerdict, can_lose
 
 
 def _status_from_api(proxmox: ProxmoxFacts, facts: SiteFacts) -> ProxmoxClusterFacts:
@@ -44,7 +44,7 @@ def judge_quorum_without_node(
     proxmox: ProxmoxFacts,
     facts: SiteFacts,
     clusters: Sequence[Cluster],
-) -> Ruling:
+) -> MemberLossVerdict:
     """Decide whether the cluster keeps quorum without a node; skip the check if there is none."""
     votes = value_of(proxmox.votes)
     if len(votes.nodes) < 2:

@@ -18,7 +18,12 @@ from blackstart.model.results.cause import needs_root_cause
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.agent.walk import SCRATCH
-from blackstart.observe.hoststate.kubernetes.model import Kubernetes, Pod, PodContainer, is_platform
+from blackstart.observe.hoststate.kubernetes.model import (
+    KubernetesState,
+    Pod,
+    PodContainer,
+    is_platform,
+)
 from blackstart.observe.hoststate.kubernetes.views import clusters_in, with_guests
 from blackstart.observe.hoststate.model import HostState
 
@@ -28,7 +33,7 @@ _KUBELETS = re.compile(r"(k3s|rke2|kubelet|k0s|snap\.microk8s).*\.service")
 _NO_DATA = re.compile(r"/(tmp|run|dev|var/(tmp|run|log|cache))/|.*\.(pid|lock|log|out|err|sock)$")
 
 
-class Risk(NamedTuple):
+class KubernetesRisk(NamedTuple):
     """What would go wrong with an ``item``, such as a workload, and the fix."""
 
     item: str
@@ -41,8 +46,8 @@ class KubernetesNode:
     """A node with its state. ``servers`` are all states that show a whole cluster."""
 
     state: HostState
-    cluster: Kubernetes
-    servers: list[Kubernetes]
+    cluster: KubernetesState
+    servers: list[KubernetesState]
 
     @cached_property
     def pods(self) -> list[tuple[str, Pod]]:
@@ -74,7 +79,7 @@ def expect_no_kubernetes_risks(
     host: str,
     host_boot_facts: BootFactsByHost,
     host_states: Mapping[str, HostState],
-    find: Callable[[KubernetesNode], Iterator[Risk]],
+    find: Callable[[KubernetesNode], Iterator[KubernetesRisk]],
 ) -> None:
     """Fail the check with the risks on a host's Kubernetes nodes; skip it if the host has none."""
     if not host_states:
@@ -101,47 +106,51 @@ def expect_no_kubernetes_risks(
         pytest.skip("no Kubernetes node was read on this host")
 
 
-def find_unstartable_pods(node: KubernetesNode) -> Iterator[Risk]:
+def find_unstartable_pods(node: KubernetesNode) -> Iterator[KubernetesRisk]:
     """Yield the pods that are certain not to run after a reboot."""
     for workload, pod in node.pods:
         start = f"{_title(workload)} would not start again"
         if pod.missing:
             problem = f"{start} without {' and '.join(pod.missing)}, which it requires"
-            yield Risk(workload, problem, f"restore that, or {node.edit_command(workload)}")
+            yield KubernetesRisk(
+                workload, problem, f"restore that, or {node.edit_command(workload)}"
+            )
         if "/pod/" in workload and not pod.is_restarted:
             problem = f"{start}: it has no controller, and its restart policy is not Always"
-            yield Risk(workload, problem, f"replace the pod {pod.name} with a Deployment")
+            yield KubernetesRisk(workload, problem, f"replace the pod {pod.name} with a Deployment")
     for workload, _, container in node.containers():
         if container.pull_policy == "Never" and _lacks_image(container):
             problem = f"{_title(workload)} may not pull {container.image}, and its node lacks that"
-            yield Risk(workload, problem, f"import the image {container.image} again")
+            yield KubernetesRisk(workload, problem, f"import the image {container.image} again")
 
 
 def _lacks_image(container: PodContainer) -> bool:
     return container.is_image_missing and (container.age_s or 0) > LISTED_AFTER_S
 
 
-def find_containers_needing_registry(node: KubernetesNode) -> Iterator[Risk]:
+def find_containers_needing_registry(node: KubernetesNode) -> Iterator[KubernetesRisk]:
     """Yield the containers that start only if their registry answers."""
     for workload, _, container in node.containers():
         start = f"{_title(workload)} must pull image {container.image} to start"
         if container.pull_policy == "Always":
             fix = f"set imagePullPolicy: IfNotPresent; {node.edit_command(workload)}"
-            yield Risk(workload, f"{start} (imagePullPolicy: Always)", fix)
+            yield KubernetesRisk(workload, f"{start} (imagePullPolicy: Always)", fix)
         elif container.pull_policy != "Never" and _lacks_image(container):
             fix = f"pull or import {container.image} on {node.cluster.node}"
-            yield Risk(workload, f"{start}, because its node lacks it", fix)
+            yield KubernetesRisk(workload, f"{start}, because its node lacks it", fix)
 
 
-def find_bare_pods(node: KubernetesNode) -> Iterator[Risk]:
+def find_bare_pods(node: KubernetesNode) -> Iterator[KubernetesRisk]:
     """Yield the pods that the kubelet restarts, but that nothing replaces."""
     for workload, pod in node.pods:
         if "/pod/" in workload and pod.is_restarted:
             problem = f"{_title(workload)} has no controller, so a drain or an eviction ends it"
-            yield Risk(workload, problem, f"replace the pod {pod.name} with a Deployment")
+            yield KubernetesRisk(workload, problem, f"replace the pod {pod.name} with a Deployment")
 
 
-def find_data_outside_volumes(node: KubernetesNode, *, of_databases: bool) -> Iterator[Risk]:
+def find_data_outside_volumes(
+    node: KubernetesNode, *, of_databases: bool
+) -> Iterator[KubernetesRisk]:
     """Yield the directories outside any volume in which a container writes files."""
     for workload, key, container in node.containers():
         owner, mounted = f"container {key}", [*container.volumes, *container.disposable]
@@ -154,7 +163,7 @@ def find_data_outside_volumes(node: KubernetesNode, *, of_databases: bool) -> It
         is_database = _runs_database(node.state, owner) and any(is_open for _, is_open in unsaved)
         if unsaved and is_database == of_databases and not is_platform(workload):
             directory = posixpath.dirname(min((path for path, _ in unsaved), key=len))
-            yield Risk(
+            yield KubernetesRisk(
                 workload,
                 f"{_title(workload)} keeps {'its database' if is_database else 'files'} in "
                 f"{directory}, which is on no volume, so a reboot discards that",
@@ -184,24 +193,24 @@ def _written_files(state: HostState, owner: str) -> Iterator[tuple[str, bool]]:
             yield posixpath.join(server.path, "*"), server.engine != "Redis"
 
 
-def find_edits_that_k3s_reverts(node: KubernetesNode) -> Iterator[Risk]:
+def find_edits_that_k3s_reverts(node: KubernetesNode) -> Iterator[KubernetesRisk]:
     """Yield the edits that k3s undoes at its next start."""
     for edit in node.cluster.edits:
         if edit.manifest in edit.item:
             problem = f"k3s overwrites {edit.item} at its next start"
         else:
             problem = f"k3s reverts the edit of {edit.item} at its next start, from {edit.manifest}"
-        yield Risk(edit.manifest, problem, edit.remedy)
+        yield KubernetesRisk(edit.manifest, problem, edit.remedy)
 
 
-def find_node_name_change(node: KubernetesNode) -> Iterator[Risk]:
+def find_node_name_change(node: KubernetesNode) -> Iterator[KubernetesRisk]:
     """Yield the node if its kubelet would register under another name."""
     name, names = node.cluster.node, node.cluster.host_names
     system = node.state.system.value
     # A container's manager, and not its /etc/hostname, may name it at each start.
     is_managed = system is not None and system.container and name in names
     if names and names[-1] != name and not is_managed:
-        yield Risk(
+        yield KubernetesRisk(
             name,
             f"the hostname is {names[-1]}, so the Kubernetes node {name} would return under that "
             "name, without its pods and local volumes",

@@ -14,11 +14,11 @@ from blackstart.checking import value_of
 from blackstart.checking.docker import BOOT_RESTART_POLICIES, ENGINES
 from blackstart.checking.fixes import add_drop_in_command
 from blackstart.model.hosts import fstab
-from blackstart.model.hosts.boot import HostBootFacts, VolatileUse
+from blackstart.model.hosts.boot import HostBootFacts, VolatilePathUse
 from blackstart.model.hosts.docker import DockerContainer
 from blackstart.model.hosts.units import (
     CUSTOM_UNIT_DIRECTORIES,
-    Unit,
+    LoadedUnit,
     expand_unit_specifiers,
     has_started_around_target_time,
     units_ordered_before,
@@ -63,7 +63,7 @@ def _program_directory(path: str) -> str:
     return f"{root}/{path.removeprefix(root).split('/')[1]}"
 
 
-def _is_named_after(unit: Unit, path: str) -> bool:
+def _is_named_after(unit: LoadedUnit, path: str) -> bool:
     """Return whether a path is named after the unit, as ``/run/tailscale`` is after tailscaled."""
     name, word = (
         unit.name.rpartition(".")[0],
@@ -73,7 +73,7 @@ def _is_named_after(unit: Unit, path: str) -> bool:
     return word.removesuffix("d") in {it.removesuffix("d") for it in names}
 
 
-def _effective_unit_settings(unit: Unit, facts: HostBootFacts) -> list[VolatileUse]:
+def _effective_unit_settings(unit: LoadedUnit, facts: HostBootFacts) -> list[VolatilePathUse]:
     """Return the unit's effective settings after drop-ins, with its instance name expanded."""
     names = (unit.name, re.sub("@.*[.]", "@.", unit.name))
     every = value_of(facts.volatile_path_uses)
@@ -82,7 +82,7 @@ def _effective_unit_settings(unit: Unit, facts: HostBootFacts) -> list[VolatileU
     packaged = {it for it in files if not it.startswith(CUSTOM_UNIT_DIRECTORIES)}
     if files - packaged or unit.file.startswith(CUSTOM_UNIT_DIRECTORIES):
         files -= packaged
-    uses: list[VolatileUse] = []
+    uses: list[VolatilePathUse] = []
     for use in (*(it for it in every if it.file in files), *overrides):
         if "reset" in use.flags or use.key in ("WorkingDirectory", "User", "PIDFile"):
             uses = [it for it in uses if it.key != use.key]
@@ -107,7 +107,7 @@ def _is_created_by_tmpfiles(path: str, facts: HostBootFacts) -> bool:
     )
 
 
-def _may_write_path(uses: Iterable[VolatileUse], path: str) -> bool:
+def _may_write_path(uses: Iterable[VolatilePathUse], path: str) -> bool:
     """Return whether these unit settings or scripts may write to the path's directory.
 
     Any mention of the directory counts, except in a setting that only requires it to exist.
@@ -120,7 +120,7 @@ def _may_write_path(uses: Iterable[VolatileUse], path: str) -> bool:
     )
 
 
-def _services_started_at_boot(facts: HostBootFacts) -> list[Unit]:
+def _services_started_at_boot(facts: HostBootFacts) -> list[LoadedUnit]:
     """Return the services and sockets that start at boot."""
     return [
         unit
@@ -130,14 +130,14 @@ def _services_started_at_boot(facts: HostBootFacts) -> list[Unit]:
     ]
 
 
-def _came_up_at_boot(unit: Unit, facts: HostBootFacts) -> bool:
+def _came_up_at_boot(unit: LoadedUnit, facts: HostBootFacts) -> bool:
     target = next((it for it in value_of(facts.units) if it.name == "multi-user.target"), None)
     return target is not None and (
         0 < unit.since_s <= target.since_s or has_started_around_target_time(unit, target)
     )
 
 
-def is_created_at_boot(path: str, unit: Unit, facts: HostBootFacts) -> bool:
+def is_created_at_boot(path: str, unit: LoadedUnit, facts: HostBootFacts) -> bool:
     """Return whether anything creates the path at boot, not counting the unit's own commands."""
     if (
         path in VOLATILE_DIRECTORIES
@@ -172,11 +172,11 @@ def is_created_at_boot(path: str, unit: Unit, facts: HostBootFacts) -> bool:
     return False
 
 
-def _makes_directories(use: VolatileUse) -> bool:
+def _makes_directories(use: VolatilePathUse) -> bool:
     return "mkdir" in use.flags or use.key.startswith(("RuntimeDirectory", "Listen"))
 
 
-def _required_paths(uses: list[VolatileUse]) -> Iterator[tuple[VolatileUse, str]]:
+def _required_paths(uses: list[VolatilePathUse]) -> Iterator[tuple[VolatilePathUse, str]]:
     """Yield each path that must exist for a unit to start, with the setting that requires it.
 
     systemd opens most of these paths before it runs any of the unit's commands, even
@@ -209,7 +209,7 @@ def _required_paths(uses: list[VolatileUse]) -> Iterator[tuple[VolatileUse, str]
                 )
 
 
-def _is_created_outside_sandbox(path: str, uses: list[VolatileUse]) -> bool:
+def _is_created_outside_sandbox(path: str, uses: list[VolatilePathUse]) -> bool:
     """Return whether an ``ExecStartPre=`` command creates the path before the sandbox needs it.
 
     Only commands that run outside the unit's sandbox, ahead of all sandboxed ones, count.
@@ -221,13 +221,13 @@ def _is_created_outside_sandbox(path: str, uses: list[VolatileUse]) -> bool:
     return any(_is_within(made, path) for it in (*outside, *scripts) for made in it.paths)
 
 
-def _setting_writes_path(use: VolatileUse, path: str) -> bool:
+def _setting_writes_path(use: VolatilePathUse, path: str) -> bool:
     if use.key in ("ExecStart", "ExecStartPre"):
         return "mkdir" in use.flags or path.endswith((".pid", ".sock", ".socket"))
     return use.key == "PIDFile"
 
 
-def paths_missing_at_boot(unit: Unit, facts: HostBootFacts) -> dict[str, VolatileUse]:
+def paths_missing_at_boot(unit: LoadedUnit, facts: HostBootFacts) -> dict[str, VolatilePathUse]:
     """Map each path that a unit needs, but nothing creates at boot, to the setting that needs it.
 
     The result is empty for a unit that has run since the last boot, which proves that its paths
@@ -235,7 +235,7 @@ def paths_missing_at_boot(unit: Unit, facts: HostBootFacts) -> dict[str, Volatil
     """
     if _came_up_at_boot(unit, facts):
         return {}
-    missing: dict[str, VolatileUse] = {}
+    missing: dict[str, VolatilePathUse] = {}
     for use, path in _required_paths(_effective_unit_settings(unit, facts)):
         # A packaged server creates its own directory, which its clients then use.
         served = any(
@@ -249,7 +249,7 @@ def paths_missing_at_boot(unit: Unit, facts: HostBootFacts) -> dict[str, Volatil
     return missing
 
 
-def create_path_at_boot_fix(path: str, use: VolatileUse, unit: str) -> str:
+def create_path_at_boot_fix(path: str, use: VolatilePathUse, unit: str) -> str:
     """Return instructions for creating this path at boot. ``unit`` must be shell-quoted."""
     if use.key in _FILES:
         return f"keep {path} on a disk, or have a unit create it before {unit} starts"
@@ -265,7 +265,7 @@ def create_path_at_boot_fix(path: str, use: VolatileUse, unit: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class MountedInput:
+class TmpfsContainerInput:
     """A tmpfs path that a container reads, and whether it is written before Docker starts."""
 
     container: str
@@ -291,7 +291,7 @@ def _classify_mounted_path(item: DockerContainer, path: str, facts: HostBootFact
 
 def container_inputs_from_tmpfs(
     item: DockerContainer, facts: HostBootFacts
-) -> Iterator[MountedInput]:
+) -> Iterator[TmpfsContainerInput]:
     """Yield the files, sockets and secret directories that a container mounts from tmpfs."""
     for source, inside in (
         item.places.items() if item.restart_policy in BOOT_RESTART_POLICIES else ()
@@ -312,12 +312,12 @@ def container_inputs_from_tmpfs(
             source in {*it.places} - {*it.read_only} for it in value_of(facts.docker).containers
         )
         if kind != "directory" or (not filled and _SECRETS.search(f"{path} {inside}".lower())):
-            yield MountedInput(
+            yield TmpfsContainerInput(
                 item.name, source, *_write_order_relative_to_docker(path, kind, facts)
             )
 
 
-def _likely_writer_units(path: str, facts: HostBootFacts) -> list[Unit]:
+def _likely_writer_units(path: str, facts: HostBootFacts) -> list[LoadedUnit]:
     """Return the units that probably write this path.
 
     These are units that mention it, else units named after it, else secret management agents.

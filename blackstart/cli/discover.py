@@ -21,7 +21,7 @@ from blackstart.cli.discover_hosts import (
 from blackstart.cli.logins import default_ssh_access
 from blackstart.cli.site import adopt_as_default
 from blackstart.drivers.maas.api import MaasApi, parse_key
-from blackstart.drivers.maas.driver import Maas
+from blackstart.drivers.maas.driver import MaasDriver
 from blackstart.drivers.names import DnsLookup
 from blackstart.drivers.proxmox.access import fix_for_auth_error
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
@@ -37,7 +37,7 @@ from blackstart.errors import (
 )
 from blackstart.loader.inventory import load, parse
 from blackstart.model.hypervisors.guest_address import reserved_by_mac
-from blackstart.model.hypervisors.proxmox_survey import Survey
+from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
 from blackstart.model.site.inventory import SshAccess
 from blackstart.model.site.sections import fingerprint as plain
 from blackstart.model.values.encodings import encoding_of
@@ -46,17 +46,17 @@ from blackstart.observe.collect.local_machine import local_interface_to
 from blackstart.observe.discover.compare import Entries, find_missing_entries, render_comparison
 from blackstart.observe.discover.document import (
     NO_HOSTS,
-    MaasFound,
+    DiscoveredMaas,
     render_cluster_inventory,
     render_hosts_inventory,
     render_maas_inventory,
     render_proxmox_inventory,
 )
-from blackstart.observe.discover.endpoints import Entrance, maas_url, parse_proxmox_url
+from blackstart.observe.discover.endpoints import ApiEndpoint, maas_url, parse_proxmox_url
 from blackstart.observe.discover.guests import proposed_guests
-from blackstart.observe.discover.hosts import Hosts
+from blackstart.observe.discover.hosts import DiscoveredHosts
 from blackstart.observe.discover.maas_services import find_maas_services
-from blackstart.observe.discover.members import Access
+from blackstart.observe.discover.members import ProxmoxApiSettings
 from blackstart.observe.discover.merge import add_missing_entries
 from blackstart.observe.discover.naming import one_line
 from blackstart.observe.discover.neighbours import hosts_with_arp_addresses, with_arp_addresses
@@ -231,9 +231,9 @@ def discover(
 
 def _generate_inventory(
     proxmox: _ApiOptions | None,
-    entrance: Entrance | None,
+    entrance: ApiEndpoint | None,
     maas: _ApiOptions | None,
-    hosts: Hosts,
+    hosts: DiscoveredHosts,
     login: SshAccess,
 ) -> str:
     """Query the APIs, and return the text of the inventory. Raises ``DriverError``."""
@@ -244,7 +244,9 @@ def _generate_inventory(
         seen = with_arp_addresses(seen, hosts)
         hosts = with_guest_resolvers(hosts, seen)
         _warn_of_unread_guests(hosts, seen)
-        access = Access(entrance, proxmox.secret, proxmox.ca_file_reference, proxmox.fingerprint)
+        access = ProxmoxApiSettings(
+            entrance, proxmox.secret, proxmox.ca_file_reference, proxmox.fingerprint
+        )
         return render_proxmox_inventory(
             seen, access, _survey_maas(maas) if maas else None, taken_at, hosts
         )
@@ -258,15 +260,15 @@ def _generate_inventory(
     return render_hosts_inventory(hosts, taken_at)
 
 
-def _warn_of_unread_guests(hosts: Hosts, cluster: Survey | None) -> None:
+def _warn_of_unread_guests(hosts: DiscoveredHosts, cluster: DiscoveredCluster | None) -> None:
     for item in find_unread_guests(hosts, cluster):
         click.echo(f"warning: guests may be missing; {item.problem}", err=True)
         click.echo(f"  fix: {item.remedy}", err=True)
 
 
 def _add_cluster_nodes(
-    hosts: Hosts, cluster: Survey, entrance: Entrance, login: SshAccess
-) -> Hosts:
+    hosts: DiscoveredHosts, cluster: DiscoveredCluster, entrance: ApiEndpoint, login: SshAccess
+) -> DiscoveredHosts:
     """Add the cluster's other nodes to the hosts if ssh works there, and warn where it does not."""
     named = {it for host in hosts.found for it in (host.name, *host.addresses)}
     others = (it for it in cluster.nodes if it.online and named.isdisjoint({it.name, it.address}))
@@ -298,7 +300,7 @@ def _api_options(given: dict[str, str | None], url: str, secret: str, prefix: st
         raise UsageError(f"--{option}: {error}") from None
 
 
-def _survey_proxmox(server: _ApiOptions, entrance: Entrance) -> Survey:
+def _survey_proxmox(server: _ApiOptions, entrance: ApiEndpoint) -> DiscoveredCluster:
     token = parse_token(resolve(server.secret, None).get_secret_value())
     pins = {entrance.host: server.fingerprint} if server.fingerprint else {}
     api = ProxmoxApi(
@@ -332,7 +334,7 @@ def _explaining_api_errors(host: str, port: int, who: str = "") -> Iterator[None
         raise Unproven(f"{error}; {fix}" if fix else str(error)) from error
 
 
-def _survey_maas(server: _ApiOptions, *, alone: bool = False) -> MaasFound:
+def _survey_maas(server: _ApiOptions, *, alone: bool = False) -> DiscoveredMaas:
     """Query MAAS for its part of the inventory.
 
     Raises ``Unproven`` or ``Rejected`` if that fails; if MAAS is the only source (``alone``), also
@@ -348,7 +350,7 @@ def _survey_maas(server: _ApiOptions, *, alone: bool = False) -> MaasFound:
     try:
         with _explaining_api_errors(host, port):
             api.get(WHOAMI, op="whoami")
-        facts = Maas(api).observe()
+        facts = MaasDriver(api).observe()
     finally:
         api.close()
     section = {"url": url, "key": server.secret}
@@ -365,7 +367,9 @@ def _survey_maas(server: _ApiOptions, *, alone: bool = False) -> MaasFound:
     version = facts.version.value.text if facts.version.value else "of an unknown version"
     reserved = reserved_by_mac(held.value or ())
     services = find_maas_services(facts, host, DnsLookup(), local_interface_to)
-    return MaasFound(section, host, reserved, tuple(remarks), version, nodes.value or (), services)
+    return DiscoveredMaas(
+        section, host, reserved, tuple(remarks), version, nodes.value or (), services
+    )
 
 
 def _read_text(file: Path) -> str:

@@ -27,7 +27,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.local import LocalRunner
 from blackstart.drivers.names import DnsLookup
-from blackstart.drivers.proxmox.pvesh import Pvesh
+from blackstart.drivers.proxmox.pvesh import PveshClient
 from blackstart.drivers.proxmox.survey import survey as survey_cluster
 from blackstart.drivers.ssh import known_hosts
 from blackstart.drivers.ssh.connection import KeyRefused, LoginRefused, SshTarget
@@ -45,8 +45,8 @@ from blackstart.errors import (
 )
 from blackstart.loader.ansible import MOST_HOSTS, read_ansible
 from blackstart.loader.inventory import parse
-from blackstart.model.hosts.survey import Domains, HostSurvey
-from blackstart.model.hypervisors.proxmox_survey import Survey
+from blackstart.model.hosts.survey import Domains, HostDiscoveryFacts
+from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.site.ssh_access import ssh_command
 from blackstart.model.values.ip_addresses import family
@@ -54,8 +54,17 @@ from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.collect.dns_queries import PAUSE_S
 from blackstart.observe.collect.host.survey import survey_host
 from blackstart.observe.collect.local_machine import describe_local_machine
-from blackstart.observe.discover.endpoints import Entrance, parse_libvirt_url, parse_ssh_destination
-from blackstart.observe.discover.hosts import NOT_ASKED, HostFound, Hosts, ssh_hypervisors
+from blackstart.observe.discover.endpoints import (
+    ApiEndpoint,
+    parse_libvirt_url,
+    parse_ssh_destination,
+)
+from blackstart.observe.discover.hosts import (
+    NOT_ASKED,
+    DiscoveredHost,
+    DiscoveredHosts,
+    ssh_hypervisors,
+)
 from blackstart.observe.discover.neighbours import resolvers_in_guests
 from blackstart.observe.discover.services import DNS_PORT, is_dns_name
 from blackstart.pace import paced
@@ -73,18 +82,18 @@ NEEDS_PASSWORD = (
     "sudo needs a password, so containers and guests may be missing; "  # noqa: S105
     "run this on a terminal, or add --sudo-password file:PATH"
 )
-Guests = tuple[Domains, Observed[Survey] | None]
-"""The guests that a host reports: the ``domains`` and ``cluster`` fields of ``HostFound``."""
+Guests = tuple[Domains, Observed[DiscoveredCluster] | None]
+"""The guests that a host reports: the ``domains`` and ``cluster`` fields of ``DiscoveredHost``."""
 
 
-class LeftOut(str):
+class SkippedHostMessage(str):
     """The message "HOST: REASON" about a host that could not be read, and its two parts."""
 
     __slots__ = ("host", "reason")
     host: str
     reason: str
 
-    def __new__(cls, host: str, reason: str) -> LeftOut:
+    def __new__(cls, host: str, reason: str) -> SkippedHostMessage:
         message = super().__new__(cls, f"{host}: {reason}")
         message.host, message.reason = host, reason
         return message
@@ -98,7 +107,7 @@ class HostToRead:
     - ``host``: its address or DNS name.
     - ``libvirt``: the user gave it as a libvirt host, even if libvirt is not running.
     - ``own``: read it without ssh if it turns out to be this computer.
-    - The other fields are the same as in ``Login``.
+    - The other fields are the same as in ``HostLogin``.
     """
 
     called: str
@@ -175,7 +184,7 @@ def parse_discovered_inventory(text: str) -> Inventory:
         raise Unproven(f"the discovered inventory is not valid: {error}") from error
 
 
-def report_stale_address(item: HostToRead, host: HostFound) -> None:
+def report_stale_address(item: HostToRead, host: DiscoveredHost) -> None:
     """Tell the user that a host was read at its last known address."""
     _warn_once(
         f"the name {item.host} does not resolve; using its last known address, {host.address} "
@@ -195,8 +204,8 @@ def read_hosts(  # noqa: PLR0912, PLR0913
     alone: bool = True,
     pvesh: bool = True,
     warns_of_sudo: bool = False,
-    on_stale: Callable[[HostToRead, HostFound], None] = report_stale_address,
-) -> Hosts:
+    on_stale: Callable[[HostToRead, DiscoveredHost], None] = report_stale_address,
+) -> DiscoveredHosts:
     """Read all hosts over ssh in parallel.
 
     A host that does not respond is left out, with the reason. With ``pvesh``, a Proxmox VE node is
@@ -214,7 +223,7 @@ def read_hosts(  # noqa: PLR0912, PLR0913
         if isinstance(address, LoginRefused):
             address = _Address(item.host)  # the login fails again below, and gets its fix
         if isinstance(address, DriverError):
-            gone.append(LeftOut(item.called, f"{address}{_format_note(item)}"))
+            gone.append(SkippedHostMessage(item.called, f"{address}{_format_note(item)}"))
             continue
         # Two sources may use the same name for different hosts, so make the key unique.
         key = (
@@ -244,7 +253,7 @@ def read_hosts(  # noqa: PLR0912, PLR0913
         if not isinstance(answer, KeyRefused):
             items[key], targets[key], answers[key] = again[key], second[key], answer
     guests = {**guests, **other_guests}
-    found: list[HostFound] = []
+    found: list[DiscoveredHost] = []
     refused: list[str] = []
     files_only: dict[str, str] = {}
     for key, answer in answers.items():
@@ -253,11 +262,11 @@ def read_hosts(  # noqa: PLR0912, PLR0913
             refused.append(f"{answer}{_unknown_host_key_hint(item, target)}{_format_note(item)}")
         elif isinstance(answer, DriverError):
             reason = str(answer).removeprefix(f"{key}: ")
-            gone.append(LeftOut(key, f"{reason}{_format_note(item)}"))
+            gone.append(SkippedHostMessage(key, f"{reason}{_format_note(item)}"))
             if isinstance(answer, Rejected):
                 files_only[target.address] = item.called
         else:
-            host = HostFound(item.called, target.address, item.access, answer)
+            host = DiscoveredHost(item.called, target.address, item.access, answer)
             domains, cluster = guests[key]
             host = replace(host, domains=domains, cluster=cluster, here=key in here)
             if target.is_stale:
@@ -267,7 +276,7 @@ def read_hosts(  # noqa: PLR0912, PLR0913
         raise BlackstartError("\n".join(refused))
     if not found and alone:
         raise Unproven(f"no host responded, so no inventory was written: {'; '.join(gone)}")
-    return _with_dns_answers(Hosts(tuple(found), tuple(gone), files_only))
+    return _with_dns_answers(DiscoveredHosts(tuple(found), tuple(gone), files_only))
 
 
 def _survey_hosts(
@@ -277,20 +286,20 @@ def _survey_hosts(
     *,
     pvesh: bool,
     warns_of_sudo: bool,
-) -> tuple[dict[str, HostSurvey | DriverError], Mapping[str, Guests]]:
+) -> tuple[dict[str, HostDiscoveryFacts | DriverError], Mapping[str, Guests]]:
     """Read hosts and their guests. A host is read again if a sudo password is typed for it."""
     over_ssh = SshRunner(targets)
     local = local_sudo(items[min(here)].access) if here else None
     runner = LocalRunner(here, over_ssh, local)
 
-    def survey_in_parallel(keys: Iterable[str]) -> dict[str, HostSurvey | DriverError]:
+    def survey_in_parallel(keys: Iterable[str]) -> dict[str, HostDiscoveryFacts | DriverError]:
         calls = {key: partial(survey_host, runner, key, timeout_s=HOST_S) for key in keys}
         return gather(calls, workers=WORKERS, timeout_s=ALL_S)
 
     try:
         answers = survey_in_parallel(items)
         with_sudo = []
-        for key in (key for key, it in answers.items() if isinstance(it, HostSurvey)):
+        for key in (key for key, it in answers.items() if isinstance(it, HostDiscoveryFacts)):
             target = targets[key]
             if key in here and local is not None:
                 user, privilege = local_user() or "this user", partial(runner.privilege, key)
@@ -304,7 +313,9 @@ def _survey_hosts(
             for login in logins_with_privilege(Privilege.NEEDS_PASSWORD, with_sudo):
                 click.echo(f"warning: {login.host}: {NEEDS_PASSWORD}", err=True)
         answers = {
-            key: _with_libvirt(it) if items[key].libvirt and isinstance(it, HostSurvey) else it
+            key: _with_libvirt(it)
+            if items[key].libvirt and isinstance(it, HostDiscoveryFacts)
+            else it
             for key, it in answers.items()
         }
         domains, cluster = (
@@ -320,20 +331,20 @@ def _format_note(item: HostToRead) -> str:
     return f" ({item.note})" if item.note else ""
 
 
-def _with_libvirt(seen: HostSurvey) -> HostSurvey:
+def _with_libvirt(seen: HostDiscoveryFacts) -> HostDiscoveryFacts:
     """Add libvirt to a host's hypervisors, so that virsh is run and reports why it fails."""
     kinds = tuple(dict.fromkeys([*(seen.kinds.value or ()), "libvirt"]))
     return seen.model_copy(update={"kinds": Observed(source="--libvirt", value=kinds)})
 
 
 def _list_guests(
-    runner: CommandRunner, answers: Mapping[str, HostSurvey | DriverError]
+    runner: CommandRunner, answers: Mapping[str, HostDiscoveryFacts | DriverError]
 ) -> Mapping[str, Domains]:
     """List the guests of every host whose hypervisor is queried over ssh."""
     drivers = {
         key: OVER_SSH[rows[0].api]
         for key, answer in answers.items()
-        if isinstance(answer, HostSurvey) and (rows := ssh_hypervisors(answer))
+        if isinstance(answer, HostDiscoveryFacts) and (rows := ssh_hypervisors(answer))
     }
     surveys = gather(
         {key: partial(driver.discover_guests, runner, key) for key, driver in drivers.items()},
@@ -349,25 +360,29 @@ def _list_guests(
 
 
 def _read_proxmox_cluster(
-    runner: CommandRunner, answers: Mapping[str, HostSurvey | DriverError]
-) -> Mapping[str, Observed[Survey]]:
+    runner: CommandRunner, answers: Mapping[str, HostDiscoveryFacts | DriverError]
+) -> Mapping[str, Observed[DiscoveredCluster]]:
     """Read the cluster with pvesh on the first Proxmox VE node; one node knows all of it."""
     for key, seen in answers.items():
-        if isinstance(seen, HostSurvey) and "proxmox" in (seen.kinds.value or ()):
+        if isinstance(seen, HostDiscoveryFacts) and "proxmox" in (seen.kinds.value or ()):
             return {
-                key: observe(f"ssh {key}: pvesh", partial(survey_cluster, Pvesh(runner, [key])))
+                key: observe(
+                    f"ssh {key}: pvesh", partial(survey_cluster, PveshClient(runner, [key]))
+                )
             }
     return {}
 
 
-def try_logins(hosts: Iterable[str], plain: SshAccess) -> tuple[tuple[HostFound, ...], list[str]]:
+def try_logins(
+    hosts: Iterable[str], plain: SshAccess
+) -> tuple[tuple[DiscoveredHost, ...], list[str]]:
     """Try to read cluster nodes that the user did not name.
 
     Return the hosts that accept the login, and the errors of the others. A host with an unknown
     host key is not contacted.
     """
 
-    def try_login(item: HostToRead) -> Hosts | str:
+    def try_login(item: HostToRead) -> DiscoveredHosts | str:
         address = _resolve_addresses([item])[item]
         unknown = isinstance(address, _Address) and _unknown_host_key_hint(
             item, _build_ssh_target(address.ip, item)
@@ -380,7 +395,7 @@ def try_logins(hosts: Iterable[str], plain: SshAccess) -> tuple[tuple[HostFound,
             return str(error)
 
     results = [try_login(item) for item in hosts_to_read(hosts, (), (), plain)[0]]
-    found = tuple(host for it in results if isinstance(it, Hosts) for host in it.found)
+    found = tuple(host for it in results if isinstance(it, DiscoveredHosts) for host in it.found)
     return found, [why for it in results for why in ([it] if isinstance(it, str) else it.left_out)]
 
 
@@ -441,7 +456,7 @@ def _resolve_address(host: str) -> _Address:
         reason = error.strerror or str(error)
         raise Unreachable(f"the name {host} could not be resolved ({reason})") from None
     found = sorted(addresses, key=lambda address: family(address) or 0)
-    lasting = Entrance(found[0], 0).stable_ip
+    lasting = ApiEndpoint(found[0], 0).stable_ip
     if lasting is None:
         raise Unreachable(f"{found[0]} is a link-local address; give another address of the host")
     return _Address(lasting, is_stale)
@@ -469,7 +484,7 @@ def _build_ssh_target(address: str, item: HostToRead, *, is_stale: bool = False)
     return replace(ssh_target(item.access, address, (item.host,)), is_stale=is_stale)
 
 
-def _with_host_key_alias(host: HostFound, target: SshTarget) -> HostFound:
+def _with_host_key_alias(host: DiscoveredHost, target: SshTarget) -> DiscoveredHost:
     """Set ``host_key_alias`` if known_hosts lists the host's key only under another name."""
     known = known_hosts.read(target.known_hosts)
     if replace(target, names=(host.name,)).keys_in(known):
@@ -496,7 +511,7 @@ def _has_host_key(target: SshTarget) -> bool:
     return bool(known) and (target.jump is None or _has_host_key(target.jump))
 
 
-def _with_dns_answers(hosts: Hosts) -> Hosts:
+def _with_dns_answers(hosts: DiscoveredHosts) -> DiscoveredHosts:
     """Add to each host that is a DNS server its answers for the names of all hosts."""
     answers = _query_servers(
         hosts, [host.address for host in hosts.found if host.listens_on(DNS_PORT)]
@@ -505,14 +520,18 @@ def _with_dns_answers(hosts: Hosts) -> Hosts:
     return replace(hosts, found=tuple(found))
 
 
-def with_guest_resolvers(hosts: Hosts, cluster: Survey | None) -> Hosts:
+def with_guest_resolvers(
+    hosts: DiscoveredHosts, cluster: DiscoveredCluster | None
+) -> DiscoveredHosts:
     """Add the hosts' resolvers that run in guests, with their answers for the hosts' names."""
     servers = resolvers_in_guests(hosts, cluster)
     answers = _query_servers(hosts, servers)
     return replace(hosts, guest_resolvers={server: answers.get(server, {}) for server in servers})
 
 
-def _query_servers(hosts: Hosts, servers: list[str]) -> dict[str, dict[str, tuple[str, ...]]]:
+def _query_servers(
+    hosts: DiscoveredHosts, servers: list[str]
+) -> dict[str, dict[str, tuple[str, ...]]]:
     """Look up the hosts' names on each server, leaving out those that do not respond."""
     domain, lookup = hosts.most_common_domain.value, DnsLookup()
     if domain is None or not servers:

@@ -33,7 +33,7 @@ from blackstart.runtime.invocation import (
     program_command,
     pytest_command,
 )
-from blackstart.runtime.location import HERE, Location, give_to_caller
+from blackstart.runtime.location import HERE, SiteAccessLocation, give_to_caller
 from blackstart.runtime.permissions import private_umask
 from blackstart.runtime.shipped import (
     PACKAGE,
@@ -41,7 +41,7 @@ from blackstart.runtime.shipped import (
     shipped_module_name,
     short_path,
 )
-from blackstart.ui.console import Console
+from blackstart.ui.console import EscapingConsole
 from blackstart.ui.heartbeat import Heartbeat
 from blackstart.ui.terminal import echo, print_line
 from blackstart.verify.automation import notify as telling
@@ -306,11 +306,11 @@ def _default_site_not_armed(site: str) -> Refusal:
 
 
 def _print_labelled(label: str, text: str) -> None:
-    print_line(Console(highlight=False), label, text, "bold")
+    print_line(EscapingConsole(highlight=False), label, text, "bold")
 
 
 def _simulate_if_no_machines(
-    location: Location, inventory_file: str, extent: Extent, pytest_args: Sequence[str]
+    location: SiteAccessLocation, inventory_file: str, extent: Extent, pytest_args: Sequence[str]
 ) -> None:
     """Run a simulated drill first if the rack's machines have not been built yet.
 

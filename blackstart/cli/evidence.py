@@ -31,7 +31,7 @@ KEY = click.Path(exists=True, dir_okay=False, path_type=Path)
 OF_TWINS = f"TWIN: the real site was not tested. {TWIN_LIMITS}"
 
 
-class _OrDrill(click.Group):
+class _DefaultCommandGroup(click.Group):
     """A click group that treats ``blackstart evidence DRILL`` as ``evidence make DRILL``."""
 
     def resolve_command(
@@ -41,7 +41,7 @@ class _OrDrill(click.Group):
         return super().resolve_command(ctx, args if known else ["make", *args])
 
 
-@click.group(cls=_OrDrill)
+@click.group(cls=_DefaultCommandGroup)
 def evidence() -> None:
     """Pack a drill into one file for an auditor, or check a pack.
 

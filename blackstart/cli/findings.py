@@ -18,7 +18,7 @@ from blackstart.loader.inventory import load
 from blackstart.model.results.finding import SERVICE_ANSWERS
 from blackstart.model.values.printable import printable
 from blackstart.reports.findings.store import (
-    Book,
+    FindingStore,
     closed_by_owner,
     findings_file,
     load_current_findings,
@@ -137,7 +137,7 @@ def close(ids: tuple[str, ...], hosts: str | None, inventory_file: str, drills: 
     inventory = None if hosts else load(Path(inventory_file))
     now = datetime.now(UTC)
 
-    def with_closed(before: Book) -> Book:
+    def with_closed(before: FindingStore) -> FindingStore:
         book = (
             with_new_runs(before, drills, inventory=inventory)
             if inventory
@@ -195,7 +195,7 @@ def repaired(ids: tuple[str, ...], inventory_file: str, drills: Path) -> None:
         works = {finding_id: reading.works for finding_id, reading in readings.items()}
     marked = {finding_id for finding_id in chosen if works.get(finding_id, True)}
 
-    def with_marks(before: Book) -> Book:
+    def with_marks(before: FindingStore) -> FindingStore:
         current = with_new_runs(before, drills, inventory=inventory)
         return repaired_by_owner(current, marked, datetime.now(UTC))
 
@@ -214,7 +214,7 @@ def repaired(ids: tuple[str, ...], inventory_file: str, drills: Path) -> None:
 def _update_findings(inventory_file: str, drills: Path, ids: Sequence[str], **changes: Any) -> None:
     inventory = load(Path(inventory_file))
 
-    def apply_update(before: Book) -> Book:
+    def apply_update(before: FindingStore) -> FindingStore:
         book = with_new_runs(before, drills, inventory=inventory)
         chosen = _resolve_ids(book, ids)
         kept = (
@@ -229,7 +229,7 @@ def _update_findings(inventory_file: str, drills: Path, ids: Sequence[str], **ch
             click.echo(f"{item.id} {item.name}: {item.owner or 'no owner'}, {due}")
 
 
-def _resolve_ids(book: Book, prefixes: Sequence[str]) -> set[str]:
+def _resolve_ids(book: FindingStore, prefixes: Sequence[str]) -> set[str]:
     """Return the IDs of the findings that these prefixes name. Raises ``UsageError``.
 
     The ID that earlier versions gave to all losses of a host names each of them. A finding that

@@ -23,13 +23,13 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.startup.survey import survey_orderings, survey_states
 from blackstart.predict.forecast.boot_inputs import boot_inputs_of
 from blackstart.predict.forecast.collect import calculate_expectation, read_boots
-from blackstart.predict.forecast.model import Occasion
+from blackstart.predict.forecast.model import ForecastOperation
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.observed import ObservedServices
 from blackstart.predict.graph.outlook import analyse_boot_graph
 from blackstart.reports.boot_graph.outlook import outlook_as_json, print_outlook
 from blackstart.reports.drill.previous_times import boot_recovery_history, past_drills
-from blackstart.reports.findings.store import Book, findings_file, read
+from blackstart.reports.findings.store import FindingStore, findings_file, read
 from blackstart.runtime.shipped import short_path
 from blackstart.ui.output import console, write_atomically
 
@@ -64,7 +64,7 @@ def graph(
     """
     inventory = load(Path(inventory_file))
     book = read(findings_file(drills, inventory.site))
-    occasion = Occasion(fault=COLD_START)
+    occasion = ForecastOperation(fault=COLD_START)
     with connect(
         inventory, rack_secrets=enter_location(inventory).secrets, purpose="checks"
     ) as site:
@@ -95,7 +95,7 @@ def graph(
 
 
 def with_recorded_races(
-    observed: ObservedServices, book: Book, inventory: Inventory
+    observed: ObservedServices, book: FindingStore, inventory: Inventory
 ) -> ObservedServices:
     """Add the open races and the passed tests of the site's record."""
     today, excepted = datetime.now(UTC).date(), not_applicable_reasons(inventory)

@@ -13,7 +13,7 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import JSON_PRINTED, inventory_option
-from blackstart.cli.site import Fallback, is_given
+from blackstart.cli.site import DefaultSitePolicy, is_given
 from blackstart.connect.locate import MAIN_RACK, location_of
 from blackstart.drills.safety.site_lock import hold_site_lock, lease_directory
 from blackstart.drivers.time import SystemClock
@@ -21,18 +21,18 @@ from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.replay import report as told
-from blackstart.practice.replay.judging import Outcome, evaluate_replay
-from blackstart.practice.replay.known_names import Known
-from blackstart.practice.replay.loading import Case, cases, load_all, select_cases
-from blackstart.practice.replay.rack_control import RackBench
-from blackstart.practice.replay.records import Records, digest
-from blackstart.practice.replay.run import Replay
-from blackstart.practice.replay.scoring import Score, score
+from blackstart.practice.replay.judging import ReplayOutcome, evaluate_replay
+from blackstart.practice.replay.known_names import ValidIncidentNames
+from blackstart.practice.replay.loading import ReplayCase, cases, load_all, select_cases
+from blackstart.practice.replay.rack_control import RackReplayEnvironment
+from blackstart.practice.replay.records import ReplayRecordStore, digest
+from blackstart.practice.replay.run import ReplayRunner
+from blackstart.practice.replay.scoring import ReplayScore, score
 from blackstart.reports.addresses import WIDE
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.shipped import PACKAGE, resolve_shipped
 from blackstart.runtime.signals import signals_as_interrupts
-from blackstart.ui.console import Console
+from blackstart.ui.console import EscapingConsole
 
 CODE = (PACKAGE, PACKAGE / "checks", PACKAGE / "scenarios")
 RESULTS = Path("reports/incidents")
@@ -40,7 +40,7 @@ SCORE = "score"
 
 RACKS = ("inventory/rack.yaml", "inventory/rack-libvirt.yaml")
 _inventory = inventory_option(
-    "The inventory of a practice cluster; other sites are refused.", Fallback.RACK
+    "The inventory of a practice cluster; other sites are refused.", DefaultSitePolicy.RACK
 )
 _results = click.option(
     "--results",
@@ -52,7 +52,7 @@ _results = click.option(
 
 
 @dataclass(frozen=True)
-class Replays:
+class IncidentReplaySession:
     """The state of ``blackstart incidents`` for one rack (practice cluster).
 
     It holds the rack's inventory, the misconfigurations that can be replayed on it, and the stored
@@ -61,11 +61,11 @@ class Replays:
 
     file: Path
     inventory: Inventory
-    cases: tuple[Case, ...]
-    records: Records
+    cases: tuple[ReplayCase, ...]
+    records: ReplayRecordStore
 
     @classmethod
-    def from_inventory_file(cls, inventory_file: str, results: Path) -> Replays:
+    def from_inventory_file(cls, inventory_file: str, results: Path) -> IncidentReplaySession:
         """Load a rack's inventory and incidents. Raises ``UsageError`` for any other site."""
         file = Path(inventory_file).resolve()
         inventory = load(file)
@@ -75,27 +75,29 @@ class Replays:
                 "cluster); incidents change files and "
                 "stop guests, so they are replayed only on the built-in rack (inventory/rack.yaml)"
             )
-        known = Known.collect_names(PACKAGE / "checks", PACKAGE / "scenarios", inventory)
+        known = ValidIncidentNames.collect_names(
+            PACKAGE / "checks", PACKAGE / "scenarios", inventory
+        )
         code = digest(file, *CODE)
         found = cases(load_all(PACKAGE / "incidents", known))
         own = results if inventory.rack == MAIN_RACK else results / inventory.rack
-        return cls(file, inventory, found, Records(own.resolve(), code))
+        return cls(file, inventory, found, ReplayRecordStore(own.resolve(), code))
 
     @contextmanager
-    def locked_replay(self) -> Iterator[Replay]:
-        """Lock the rack, reset it to its saved healthy state, and yield a ``Replay`` for it.
+    def locked_replay(self) -> Iterator[ReplayRunner]:
+        """Lock the rack, reset it to its saved healthy state, and yield a ``ReplayRunner`` for it.
 
         A signal acts like Ctrl-C: the drill rolls back, the replayed misconfiguration is undone,
         and the rack is reset.
 
         Raises ``Refusal`` if another replay or a drill is running, or if an earlier
         misconfiguration is still applied. Raises ``Unproven`` if
-        ``Replay.reset_and_record_baseline`` does.
+        ``ReplayRunner.reset_and_record_baseline`` does.
         """
         site, clock, drills = self.inventory.site, SystemClock(), lease_directory()
         log = self.records.directory / "log.txt"
-        bench = RackBench(self.file, self.inventory, PACKAGE.parent, log)
-        replay = Replay(bench, self.records, click.echo)
+        bench = RackReplayEnvironment(self.file, self.inventory, PACKAGE.parent, log)
+        replay = ReplayRunner(bench, self.records, click.echo)
         why, stop = (
             "replaying incidents",
             "Ctrl-C or SIGTERM, which first undoes the misconfiguration and resets the "
@@ -112,8 +114,8 @@ class Replays:
             yield replay
 
     def load_outcomes(
-        self, wanted: tuple[Case, ...]
-    ) -> tuple[tuple[Outcome, ...], tuple[str, ...]]:
+        self, wanted: tuple[ReplayCase, ...]
+    ) -> tuple[tuple[ReplayOutcome, ...], tuple[str, ...]]:
         """Return the outcomes of drifts replayed with the current code, and the ids of the rest."""
         healthy = self.records.load_baseline()
         found = {case.id: self.records.load_current_record(case) for case in wanted}
@@ -126,8 +128,8 @@ class Replays:
 
 
 def combine_scores(
-    outcomes: Iterable[tuple[tuple[Outcome, ...], tuple[str, ...]]], beside: Records
-) -> Score:
+    outcomes: Iterable[tuple[tuple[ReplayOutcome, ...], tuple[str, ...]]], beside: ReplayRecordStore
+) -> ReplayScore:
     """Combine the outcomes from all racks into one score, and save it."""
     judged, missing = zip(*outcomes, strict=True)
     added = score(chain(*judged), chain(*missing))
@@ -135,17 +137,17 @@ def combine_scores(
     return added
 
 
-def _load_racks(inventory_file: str, results: Path) -> tuple[Replays, ...]:
+def _load_racks(inventory_file: str, results: Path) -> tuple[IncidentReplaySession, ...]:
     """Load the rack that ``--inventory`` names, or else all shipped racks."""
     files = (
         [inventory_file] if is_given("inventory_file") else map(str, map(resolve_shipped, RACKS))
     )
-    return tuple(Replays.from_inventory_file(file, results) for file in files)
+    return tuple(IncidentReplaySession.from_inventory_file(file, results) for file in files)
 
 
-def _console() -> Console:
+def _console() -> EscapingConsole:
     """Return a console that wraps lines on a terminal, but not in a pipe."""
-    return Console(highlight=False, width=None if sys.stdout.isatty() else WIDE)
+    return EscapingConsole(highlight=False, width=None if sys.stdout.isatty() else WIDE)
 
 
 @click.group()

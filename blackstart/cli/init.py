@@ -15,7 +15,7 @@ from blackstart.runtime.directories import SITE_SETTING, save_default_site
 from blackstart.runtime.installation import portable_requirement
 from blackstart.runtime.invocation import blackstart_command, program_command
 from blackstart.runtime.shipped import PACKAGE, resolve_shipped
-from blackstart.ui.console import Console
+from blackstart.ui.console import EscapingConsole
 from blackstart.ui.terminal import print_lines
 
 STARTER = PACKAGE / "cli/starter"
@@ -86,7 +86,7 @@ def init(folder: Path) -> None:
         ("", f"{pytest} checks  # run the checks"),
         ("", f"{blackstart_command('discover --help')}  # describe your own site"),
     ]
-    print_lines(Console(highlight=False), ((label, text, "bold") for label, text in lines))
+    print_lines(EscapingConsole(highlight=False), ((label, text, "bold") for label, text in lines))
 
 
 def _starter_files() -> list[Path]:

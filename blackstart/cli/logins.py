@@ -27,7 +27,7 @@ NO_PROXY_COMMAND = "blackstart does not support ProxyCommand in the ssh config; 
 
 
 @dataclass(frozen=True, slots=True)
-class Login:
+class HostLogin:
     """The address and ssh settings with which to log in to a host.
 
     - ``other_user``: the user to try if the host refuses the first one.
@@ -62,7 +62,7 @@ def default_ssh_access(
     return SshAccess.model_validate({name: value for name, value in given.items() if value})
 
 
-def login_for(host: str, plain: SshAccess, own: Mapping[str, Any]) -> Login:
+def login_for(host: str, plain: SshAccess, own: Mapping[str, Any]) -> HostLogin:
     """Work out how to log in to a host.
 
     In order of precedence, the settings come from ``own`` (given for this host), ``plain`` (given
@@ -72,11 +72,11 @@ def login_for(host: str, plain: SshAccess, own: Mapping[str, Any]) -> Login:
     try:
         found = config.resolve(host, given.get("user", ""), given.get("port"))
     except UsageError as error:
-        return Login(
+        return HostLogin(
             host, SshAccess.model_validate(given), note=f"the ssh config is ignored: {error}"
         )
     if found is None:
-        return Login(host, SshAccess.model_validate(given))
+        return HostLogin(host, SshAccess.model_validate(given))
     settings = _ssh_settings(found)
     if "key" in given:
         settings |= {"more_keys": (), "agent_keys": False}
@@ -89,7 +89,7 @@ def login_for(host: str, plain: SshAccess, own: Mapping[str, Any]) -> Login:
         first, other_user = (found.user, "root") if redirected else ("root", found.user)
         access = access.model_copy(update={"user": first})
     note = NO_PROXY_COMMAND if found.has_proxy_command else ""
-    return Login(found.hostname, access, other_user, redirected, note)
+    return HostLogin(found.hostname, access, other_user, redirected, note)
 
 
 def local_user() -> str | None:

@@ -88,7 +88,7 @@ Exit codes: 0 passed, 1 failed, 2 usage or inventory error, 3 unproven.
 """
 
 
-class _Commands(click.Group):
+class _LazyCommandGroup(click.Group):
     """A click group that imports each command only when it is used."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002 - click's
@@ -147,7 +147,9 @@ def _loading_notice(name: str, *, shown: bool) -> Iterator[None]:
         terminal.flush()
 
 
-@click.group(cls=_Commands, epilog=EPILOG, context_settings={"help_option_names": ["-h", "--help"]})
+@click.group(
+    cls=_LazyCommandGroup, epilog=EPILOG, context_settings={"help_option_names": ["-h", "--help"]}
+)
 @click.version_option(package_name="blackstart")
 def blackstart() -> None:
     """Test whether your servers come back after a reboot or a power cut: without help, in time,

@@ -10,7 +10,12 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from blackstart.cli.site import Fallback, choose_inventory, enter_site_directories, is_given
+from blackstart.cli.site import (
+    DefaultSitePolicy,
+    choose_inventory,
+    enter_site_directories,
+    is_given,
+)
 from blackstart.runtime.directories import site_path
 from blackstart.runtime.invocation import DEFAULTS, repeating_options
 from blackstart.runtime.shipped import resolve_shipped
@@ -20,15 +25,15 @@ if TYPE_CHECKING:
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 _SHOWN_DEFAULTS = {
-    Fallback.DEFAULT_SITE: "the default site, else the practice cluster",
-    Fallback.LAST_RESULT: "the site of the latest verify",
-    Fallback.RACK_IF_NO_DEFAULT: "the practice cluster; required if a default site is set",
-    Fallback.RACK: "the practice cluster that each incident names",
+    DefaultSitePolicy.DEFAULT_SITE: "the default site, else the practice cluster",
+    DefaultSitePolicy.LAST_RESULT: "the site of the latest verify",
+    DefaultSitePolicy.RACK_IF_NO_DEFAULT: "the practice cluster; required if a default site is set",
+    DefaultSitePolicy.RACK: "the practice cluster that each incident names",
 }
 
 
 def _resolve_inventory(
-    fallback: Fallback, context: click.Context, _option: click.Parameter, value: str | None
+    fallback: DefaultSitePolicy, context: click.Context, _option: click.Parameter, value: str | None
 ) -> str:
     if context.resilient_parsing:  # shell completion
         return ""
@@ -47,7 +52,7 @@ def _remember_drills(context: click.Context, _option: click.Parameter, value: Pa
 
 
 def inventory_option(
-    about: str, fallback: Fallback = Fallback.DEFAULT_SITE
+    about: str, fallback: DefaultSitePolicy = DefaultSitePolicy.DEFAULT_SITE
 ) -> Callable[[Command], Command]:
     """Return the ``--inventory`` option; ``fallback`` selects the site if it is not given."""
     return click.option(
@@ -84,7 +89,7 @@ def drills_option(about: str, *, checked: bool = True) -> Callable[[Command], Co
 
 INVENTORY_HELP = "The inventory file of the site."
 INVENTORY = inventory_option(INVENTORY_HELP)
-NAMED_INVENTORY = inventory_option(INVENTORY_HELP, Fallback.RACK_IF_NO_DEFAULT)
+NAMED_INVENTORY = inventory_option(INVENTORY_HELP, DefaultSitePolicy.RACK_IF_NO_DEFAULT)
 """``--inventory`` for a command that arms drills without ``--arm``."""
 JSON_AS_WELL = json_option("Also write the result to this file as JSON.")
 JSON_PRINTED = click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")

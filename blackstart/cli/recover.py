@@ -14,7 +14,7 @@ from blackstart.cli.options import INVENTORY, drills_option
 from blackstart.cli.site import RACK_SITE, is_given
 from blackstart.connect.locate import enter_location, location_of
 from blackstart.connect.wiring import connect
-from blackstart.drills.engine.recover import Recovered, Recovering
+from blackstart.drills.engine.recover import FaultRevertResult, OpenFaultReverter
 from blackstart.drills.safety.halt import halt as halt_site
 from blackstart.drills.safety.halt import resume as resume_site
 from blackstart.drills.safety.open_faults import find_open_faults, open_faults_of_other_sites
@@ -26,7 +26,7 @@ from blackstart.model.values.text import count
 from blackstart.reports.drill.summary import write_summary
 from blackstart.runtime.directories import RACK_INVENTORY
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.runtime.location import Location
+from blackstart.runtime.location import SiteAccessLocation
 from blackstart.ui.output import BackgroundPrinter
 
 DRILLS = drills_option(
@@ -103,7 +103,11 @@ def _describe_other_sites(inventory: Inventory, drills: Path) -> list[str]:
 
 
 def _revert_open_faults(
-    inventory: Inventory, location: Location, owner: int, drills: Path, aside: BackgroundPrinter
+    inventory: Inventory,
+    location: SiteAccessLocation,
+    owner: int,
+    drills: Path,
+    aside: BackgroundPrinter,
 ) -> bool:
     """Revert all open faults; return whether that is confirmed and recorded, with no leftovers."""
     # A drill may have stopped a guest through a hypervisor that only its census had found.
@@ -117,7 +121,7 @@ def _revert_open_faults(
             purpose="drills" if lacks_api or inventory.monitors.silence else None,
         ) as site,
     ):
-        recovering = Recovering(
+        recovering = OpenFaultReverter(
             site, drills, lease_directory(), lambda text: aside.queue_line(f"  {text}"), owner
         )
         done = recovering.run()
@@ -134,7 +138,7 @@ def _revert_open_faults(
     return not strays and not unwritten and all(item.proof.holds for item in done)
 
 
-def _print_if_not_reverted(item: Recovered, aside: BackgroundPrinter) -> None:
+def _print_if_not_reverted(item: FaultRevertResult, aside: BackgroundPrinter) -> None:
     if item.proof.holds:
         return
     aside.queue_line(f"NOT REVERTED: {item.fault}: {item.proof.detail}", err=True)
@@ -142,7 +146,7 @@ def _print_if_not_reverted(item: Recovered, aside: BackgroundPrinter) -> None:
         aside.queue_line(f"  to revert it manually: {command}", err=True)
 
 
-def _rewrite_summary(item: Recovered) -> str:
+def _rewrite_summary(item: FaultRevertResult) -> str:
     """Rewrite a drill's summary; return the error from writing it or its journal, or ""."""
     directory = item.fault.journal.parent
     try:

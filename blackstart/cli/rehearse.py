@@ -21,7 +21,7 @@ from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import connect
 from blackstart.copies.rehearsal.collect import points_to_restore
-from blackstart.copies.rehearsal.model import Refused, RehearsalPlan, RestoreBatch
+from blackstart.copies.rehearsal.model import RefusedGuest, RehearsalPlan, RestoreBatch
 from blackstart.copies.rehearsal.planner import (
     boot_order,
     capacity_errors,
@@ -43,7 +43,7 @@ from blackstart.copies.rehearsal.report import (
     upgrade_outcomes,
     upgrades_document,
 )
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, JournalError, Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
@@ -54,14 +54,14 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.predict.forecast.boot_inputs import boot_inputs_and_readiness
 from blackstart.predict.forecast.collect import calculate_expectation
-from blackstart.predict.forecast.expectation import Expectation
-from blackstart.predict.forecast.model import Occasion
+from blackstart.predict.forecast.expectation import ExplainedForecast
+from blackstart.predict.forecast.model import ForecastOperation
 from blackstart.predict.graph.build import boot_graph
-from blackstart.predict.graph.builder import BootInputs
+from blackstart.predict.graph.builder import BootGraphInputs
 from blackstart.predict.upgrades.collect_guest import read_guest_upgrade
-from blackstart.predict.upgrades.model import Upgrade
+from blackstart.predict.upgrades.model import GuestUpgrade
 from blackstart.predict.upgrades.pending import DAY_S, OLDEST_DAYS
-from blackstart.reports.drill.directory import Recorded, read_directory
+from blackstart.reports.drill.directory import RecordedDrill, read_directory
 from blackstart.reports.drill.previous_times import past_drills
 from blackstart.runtime.directories import site_path
 from blackstart.runtime.invocation import blackstart_command
@@ -221,7 +221,7 @@ def _to_standard_error() -> Iterator[None]:
         os.close(kept)
 
 
-def _read_site_drills(journals: Iterable[Path], site: str) -> Iterator[Recorded]:
+def _read_site_drills(journals: Iterable[Path], site: str) -> Iterator[RecordedDrill]:
     """Yield the readable drills of this site among the journals."""
     for journal in sorted(journals):
         with suppress(JournalError):
@@ -231,18 +231,18 @@ def _read_site_drills(journals: Iterable[Path], site: str) -> Iterator[Recorded]
 
 
 @dataclass(frozen=True, slots=True)
-class _Planned:
+class _PlannedRehearsal:
     """A rehearsal plan, the time of its data, the pending upgrades, and each batch's forecast."""
 
     plan: RehearsalPlan
     taken_at: float
-    upgrades: dict[str, Upgrade]
-    expected: tuple[Expectation, ...]
+    upgrades: dict[str, GuestUpgrade]
+    expected: tuple[ExplainedForecast, ...]
 
 
 def _plan_rehearsal(
     inventory: Inventory, chosen: frozenset[str], lost: str | None, *, upgrade: bool = False
-) -> _Planned:
+) -> _PlannedRehearsal:
     """Read the site and plan the restores, and optionally the upgrades. Raises ``Unproven``."""
     if inventory.proxmox is None:
         raise UsageError(
@@ -280,21 +280,25 @@ def _plan_rehearsal(
     if upgrade:
         turns = tuple(_with_upgrades(turns, {name: upgrades[name] for name in chosen}, graph))
     whole = RehearsalPlan(turns=turns, refused=(*unread, *refused, *made.refused))
-    return _Planned(whole, proxmox.taken_at, upgrades, tuple(_forecast_batches(given, turns)))
+    return _PlannedRehearsal(
+        whole, proxmox.taken_at, upgrades, tuple(_forecast_batches(given, turns))
+    )
 
 
-def _forecast_batches(given: BootInputs, turns: Iterable[RestoreBatch]) -> Iterator[Expectation]:
+def _forecast_batches(
+    given: BootGraphInputs, turns: Iterable[RestoreBatch]
+) -> Iterator[ExplainedForecast]:
     """Forecast, for each batch, when its restored copies will be serving."""
     earlier = cache(lambda: past_drills(given.inventory.site, site_path(DRILLS)))
     for turn in turns:
         copies = tuple(copy.point.guest for copy in turn.copies)
-        occasion = Occasion(fault="rehearsal", target=turn.host, copies=copies)
+        occasion = ForecastOperation(fault="rehearsal", target=turn.host, copies=copies)
         yield calculate_expectation(given, occasion, earlier, {}, advise=False)
 
 
 def _read_pending_upgrades(
-    site: Site, guests: frozenset[str]
-) -> tuple[dict[str, Upgrade], list[Refused]]:
+    site: SiteDrivers, guests: frozenset[str]
+) -> tuple[dict[str, GuestUpgrade], list[RefusedGuest]]:
     """Return each guest's pending upgrade, and a refusal for each guest that could not be read."""
     upgrades, unread = {}, []
     for guest in sorted(guests):
@@ -305,11 +309,11 @@ def _read_pending_upgrades(
             if isinstance(error, Unproven) and error.fix:
                 why, remedy = error.problem, error.fix
             why = why.removeprefix(f"{guest}: ")
-            unread.append(Refused(guest=guest, why=why, remedy=remedy, known=False))
+            unread.append(RefusedGuest(guest=guest, why=why, remedy=remedy, known=False))
     return upgrades, unread
 
 
-def _reject_stale_lists(upgrade: Upgrade) -> Upgrade:
+def _reject_stale_lists(upgrade: GuestUpgrade) -> GuestUpgrade:
     """Return the upgrade. Raises ``Unproven`` if it is empty and the package lists are old."""
     days = int(upgrade.lists_age_s or 0) // DAY_S
     if upgrade.is_empty and days > OLDEST_DAYS:
@@ -321,7 +325,7 @@ def _reject_stale_lists(upgrade: Upgrade) -> Upgrade:
 
 
 def _with_upgrades(
-    turns: Iterable[RestoreBatch], upgrades: Mapping[str, Upgrade], graph: BootGraph
+    turns: Iterable[RestoreBatch], upgrades: Mapping[str, GuestUpgrade], graph: BootGraph
 ) -> Iterator[RestoreBatch]:
     """Yield the batches with the pending upgrades attached to their copies.
 
@@ -371,7 +375,7 @@ def _run_as_drills(
     return 0
 
 
-def _quorum_refusals(lost: str, proxmox: ProxmoxFacts, facts: SiteFacts) -> Iterator[Refused]:
+def _quorum_refusals(lost: str, proxmox: ProxmoxFacts, facts: SiteFacts) -> Iterator[RefusedGuest]:
     """Yield a refusal if losing the host costs quorum, without which nothing can be restored."""
     remedy = "once the lost node is permanently off, run `pvecm expected 1` on a remaining node"
     try:
@@ -380,14 +384,14 @@ def _quorum_refusals(lost: str, proxmox: ProxmoxFacts, facts: SiteFacts) -> Iter
         left, needed, _ = quorum_votes_without_node(lost, proxmox, facts)
     except Unproven as error:
         why = f"could not determine whether the other nodes have quorum without {lost}: {error}"
-        yield Refused(guest=lost, why=why, remedy=remedy, known=False)
+        yield RefusedGuest(guest=lost, why=why, remedy=remedy, known=False)
         return
     if left < needed:
         why = (
             f"without {lost}, the cluster has {left} of the {needed} votes that quorum needs, so "
             "the other nodes cannot restore anything"
         )
-        yield Refused(guest=lost, why=why, remedy=remedy)
+        yield RefusedGuest(guest=lost, why=why, remedy=remedy)
 
 
 def _select_guests(

@@ -12,7 +12,7 @@ from blackstart.loader.site_directory import find_site_directories
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.allure import render
 from blackstart.reports.history.record import history
-from blackstart.reports.history.status import Status
+from blackstart.reports.history.status import StoredSiteStatus
 from blackstart.runtime.directories import DRILLS, SiteDirectories, using_directories
 from blackstart.runtime.permissions import private_umask
 from blackstart.verify.automation.publish import read_status
@@ -78,7 +78,7 @@ def report(  # noqa: PLR0913, PLR0917 - an option each
         click.echo(f"to view the report, open {index.as_uri()} in a browser")
 
 
-def read_report_status(inventory: Inventory, file: str, drills: Path) -> Status:
+def read_report_status(inventory: Inventory, file: str, drills: Path) -> StoredSiteStatus:
     """Read the status that the site's status page shows."""
     if drills.match(str(DRILLS)):
         directories = SiteDirectories(results=drills.parents[1])

@@ -25,8 +25,8 @@ from blackstart.verify.automation.outlook import next_drill_time, read_outlook
 from blackstart.verify.automation.schedule import (
     MAX_DELAY_S,
     PREFIX,
-    Pause,
-    Schedule,
+    DrillSchedule,
+    SchedulePause,
     cron_command,
     install_schedule,
     list_timer_files,
@@ -96,14 +96,14 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
     inventory = load(Path(inventory_file))
     reject_environment_secrets(inventory)
     try:
-        new = Schedule(
+        new = DrillSchedule(
             name=name,
             site=inventory.site,
             inventory=str(Path(inventory_file).absolute()),
             directory=str(Path.cwd()),
             calendar=calendar,
             jitter_s=round(parse_duration(jitter)),
-            pauses=tuple(map(Pause.parse, pauses)),
+            pauses=tuple(map(SchedulePause.parse, pauses)),
             words=drill_args,
             refuses_blockers=True,
         )
@@ -126,7 +126,7 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
     click.echo(f"the next run {_describe_outlook(new)}")
 
 
-def _describe_outlook(stored: Schedule) -> str:
+def _describe_outlook(stored: DrillSchedule) -> str:
     """Say whether the next run would be refused, with a line for each further reason or note."""
     try:
         if (due := next_drill_time(stored)) is None:
@@ -276,12 +276,12 @@ def run(name: str, timed: bool) -> None:
     sys.exit(code)
 
 
-def _record_missed_run(stored: Schedule, noticed: datetime, reason: str) -> None:
+def _record_missed_run(stored: DrillSchedule, noticed: datetime, reason: str) -> None:
     """Record a missed run beside the drills. Errors are printed, so that it is still notified."""
-    from blackstart.reports.history.record import Missed, note_missed
+    from blackstart.reports.history.record import MissedRun, note_missed
     from blackstart.verify.automation.notify import drills_directory
 
-    missed = Missed(schedule=stored.name, seen=noticed, why=reason)
+    missed = MissedRun(schedule=stored.name, seen=noticed, why=reason)
     try:
         note_missed(Path(stored.directory, drills_directory(stored.words)), stored.site, missed)
     except OSError as error:

@@ -36,7 +36,7 @@ _LARGEST_BYTES = 1 << 18
 _ANNOUNCED = "blackstart.site_announced"
 
 
-class Fallback(Enum):
+class DefaultSitePolicy(Enum):
     """Which site a command uses if ``--inventory`` is not given."""
 
     DEFAULT_SITE = auto()
@@ -53,16 +53,16 @@ def is_given(option: str) -> bool:
     return source not in (None, ParameterSource.DEFAULT)
 
 
-def choose_inventory(context: click.Context, given: str | None, fallback: Fallback) -> str:
+def choose_inventory(context: click.Context, given: str | None, fallback: DefaultSitePolicy) -> str:
     """Return the inventory that a command uses, and name it on standard error.
 
     A pipe gets that line only if the default site was used. Raises ``UsageError``.
     """
-    if given is None and (fallback is Fallback.RACK or context.params.get("hosts")):
+    if given is None and (fallback is DefaultSitePolicy.RACK or context.params.get("hosts")):
         return RACK_INVENTORY
     default = _usable_default(context, fallback) if given is None else None
     file = given if given is not None else default.file if default else RACK_INVENTORY
-    if fallback is not Fallback.LAST_RESULT and (default or sys.stderr.isatty()):
+    if fallback is not DefaultSitePolicy.LAST_RESULT and (default or sys.stderr.isatty()):
         announce_site(file, default)
     return file
 
@@ -83,7 +83,7 @@ def enter_site_directories(context: click.Context, file: Path) -> None:
         )
 
 
-def _usable_default(context: click.Context, fallback: Fallback) -> DefaultSite | None:
+def _usable_default(context: click.Context, fallback: DefaultSitePolicy) -> DefaultSite | None:
     """Return the default site, or ``None`` if there is none or ``--arm`` names the rack.
 
     Raises ``UsageError`` if its inventory is missing, or if this command may not use it.
@@ -93,12 +93,12 @@ def _usable_default(context: click.Context, fallback: Fallback) -> DefaultSite |
         return None
     if context.params.get("arm") == RACK_SITE and not _is_rack(default.file):
         return None  # even a real site that is named "rack" is armed only with --inventory
-    if not resolve_shipped(default.file).exists() and fallback is not Fallback.LAST_RESULT:
+    if not resolve_shipped(default.file).exists() and fallback is not DefaultSitePolicy.LAST_RESULT:
         raise UsageError(
             f"the default inventory {default.file} (set in {default.source}) does not exist; "
             f"correct or remove {default.source}, or give --inventory FILE"
         )
-    if fallback is Fallback.RACK_IF_NO_DEFAULT and not _is_rack(default.file):
+    if fallback is DefaultSitePolicy.RACK_IF_NO_DEFAULT and not _is_rack(default.file):
         raise UsageError(
             "this command allows real faults, so it does not use the default site; add "
             f"--inventory {shlex.quote(default.file)}, or --inventory {RACK_INVENTORY} "
@@ -121,7 +121,7 @@ def announce_site(file: str, default: DefaultSite | None = None) -> None:
     if meta.get(_ANNOUNCED) or is_restarted():
         return
     meta[_ANNOUNCED] = True
-    from blackstart.ui.console import Console
+    from blackstart.ui.console import EscapingConsole
     from blackstart.ui.terminal import print_line
 
     if default is not None:
@@ -130,7 +130,7 @@ def announce_site(file: str, default: DefaultSite | None = None) -> None:
         origin = "the built-in practice cluster" if file == RACK_INVENTORY else file
     name = _peek_site_name(resolve_shipped(file))
     text = f"{name} ({origin})" if name else origin
-    print_line(Console(stderr=True, highlight=False), "site", text, "bold")
+    print_line(EscapingConsole(stderr=True, highlight=False), "site", text, "bold")
 
 
 def _peek_site_name(file: Path) -> str:

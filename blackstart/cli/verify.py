@@ -20,7 +20,7 @@ from blackstart.cli.options import (
     json_option,
     prompt_before_pytest,
 )
-from blackstart.cli.site import Fallback, adopt_as_default, is_given
+from blackstart.cli.site import DefaultSitePolicy, adopt_as_default, is_given
 from blackstart.cli.verify_hosts import read_named
 from blackstart.cli.verify_reboot import await_reboot, read_when_back
 from blackstart.cli.verify_twin import boot_twins, take_twin_options, twin_options
@@ -32,7 +32,7 @@ from blackstart.model.outages.operation import (
     COLD_START,
     REBOOT,
     UPGRADE,
-    Act,
+    PlannedOperation,
     parse_act,
 )
 from blackstart.model.results.finding import (
@@ -44,7 +44,7 @@ from blackstart.reports.drill.terminal import label_style
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.runtime.invocation import blackstart_command, program_command
 from blackstart.runtime.shipped import short_path
-from blackstart.ui.console import Console
+from blackstart.ui.console import EscapingConsole
 from blackstart.ui.output import console, new_file, write_new
 from blackstart.ui.terminal import echo, print_line
 from blackstart.verify.automation import publish as monitoring
@@ -52,7 +52,7 @@ from blackstart.verify.verification.checks import (
     AFTER,
     BEFORE,
     NOT_BY_WORKERS,
-    Target,
+    VerifyTarget,
     find_checks,
 )
 from blackstart.verify.verification.named_hosts import RECORDS
@@ -219,7 +219,7 @@ def verify(  # noqa: PLR0913 - an option each
 
 
 def _write_allure_results(
-    directory: Path, report: result.Report, now: datetime, screenshots: Mapping[str, Path]
+    directory: Path, report: result.VerifyReport, now: datetime, screenshots: Mapping[str, Path]
 ) -> None:
     """Write the findings for Allure. A failure is printed, and does not change the exit code."""
     from blackstart.reports.findings.allure import write_findings
@@ -252,7 +252,7 @@ def _load_site(
     given: Mapping[str, str | None],
     *,
     awaited: str | None,
-) -> Target:
+) -> VerifyTarget:
     """Load the inventory, or discover the hosts on the command line. Raises ``UsageError``."""
     if not hosts:
         alone = next((f"--{name.replace('_', '-')}" for name, it in given.items() if it), None)
@@ -263,7 +263,7 @@ def _load_site(
         inventory = load(Path(inventory_file))
         if engine is None:  # workers resolve the secrets themselves
             prompt_before_pytest(inventory)
-        return Target(inventory, inventory_file)
+        return VerifyTarget(inventory, inventory_file)
     if is_given("inventory_file"):
         what = f"give {' '.join(hosts)} or --inventory {inventory_file}, not both"
         raise UsageError(f"{what}: to check one host of an inventory, use --before reboot:NAME")
@@ -280,11 +280,11 @@ def _load_site(
         echo(f"wrote {saved}; {adopt_as_default(saved)}", err=True)
         if named.here:
             echo("run real drills from another computer: a host cannot drill itself", err=True)
-    return Target(named.inventory, save or "", named)
+    return VerifyTarget(named.inventory, save or "", named)
 
 
 @click.command()
-@inventory_option(INVENTORY_HELP, Fallback.LAST_RESULT)
+@inventory_option(INVENTORY_HELP, DefaultSitePolicy.LAST_RESULT)
 @click.argument("number", type=click.IntRange(min=1))
 def explain(inventory_file: str, number: int) -> None:
     """Show one finding of the latest verify in full.
@@ -310,7 +310,7 @@ def explain(inventory_file: str, number: int) -> None:
     if number not in findings:
         last = f"the latest verify of {document.get('hosts') or document.get('site')}"
         raise UsageError(f"there is no finding {number}; {last} has 1 to {len(findings)}")
-    shown = Console(highlight=False)
+    shown = EscapingConsole(highlight=False)
     for label, text in result.explain_finding(findings[number], document["taken_at"]):
         print_line(shown, label, text, label_style(label))
     print_line(shown, "site", document.get("hosts") or str(document.get("site")), "bold")
@@ -323,7 +323,7 @@ def explain(inventory_file: str, number: int) -> None:
     print_line(shown, "next", f"{program_command()} verify {again}", "bold")
 
 
-def _parse_operation(before: str | None, inventory: Inventory) -> Act | None:
+def _parse_operation(before: str | None, inventory: Inventory) -> PlannedOperation | None:
     if before is None:
         return None
     if before == REBOOT and len(inventory.nodes) == 1:

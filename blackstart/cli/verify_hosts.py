@@ -12,13 +12,13 @@ from pathlib import Path
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.outages.operation import REBOOT, UPGRADE
 from blackstart.model.results.cause import Cause, no_systemd_cause
-from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.ip_addresses import bracket_ipv6
-from blackstart.observe.discover.hosts import HostFound
+from blackstart.observe.discover.hosts import DiscoveredHost
 from blackstart.runtime.invocation import program_command
-from blackstart.verify.verification.named_hosts import Named
+from blackstart.verify.verification.named_hosts import AdHocInventory
 
 FILES = (".yaml", ".yml", ".json", ".ini")
 OR_SUDO = "or allow the user to run sudo, and pass its password with --sudo-password env:NAME"
@@ -32,7 +32,7 @@ class NoHostResponds(Unproven):
 
 def read_named(
     hosts: Sequence[str], key: str | None, known: str | None, sudo_password: str | None = None
-) -> Named:
+) -> AdHocInventory:
     """Discover the hosts on the command line; this computer is read without ssh.
 
     Raises ``UsageError`` for an invalid host, and ``Unproven`` if a login is rejected or no host
@@ -40,7 +40,7 @@ def read_named(
     """
     from blackstart.cli.discover_hosts import (
         HostToRead,
-        LeftOut,
+        SkippedHostMessage,
         hosts_to_read,
         parse_discovered_inventory,
         read_hosts,
@@ -58,7 +58,7 @@ def read_named(
     )
     stale: dict[str, str] = {}
 
-    def note_stale_address(item: HostToRead, host: HostFound) -> None:
+    def note_stale_address(item: HostToRead, host: DiscoveredHost) -> None:
         report_stale_address(item, host)
         if not item.access.jump:
             stale[host.address] = item.host
@@ -74,7 +74,7 @@ def read_named(
     found = {name: host for host in read.found if (name := _node_name(host, inventory))}
     options = {"--ssh-key": key, "--known-hosts": known, "--sudo-password": sudo_password}
     given = [word for name, value in options.items() if value for word in (name, value)]
-    return Named(
+    return AdHocInventory(
         typed=shlex.join([*hosts, *given]),
         text=text,
         inventory=inventory,
@@ -84,19 +84,21 @@ def read_named(
             *(
                 _unreachable_finding(it.host, it.reason)
                 for it in read.left_out
-                if isinstance(it, LeftOut)
+                if isinstance(it, SkippedHostMessage)
             ),
             *(item for name, host in found.items() for item in _container_findings(name, host)),
         ),
         as_root={name: _verify_as_root_command(host, given) for name, host in found.items()},
-        unreachable={host.host: host.reason for host in read.left_out if isinstance(host, LeftOut)},
+        unreachable={
+            host.host: host.reason for host in read.left_out if isinstance(host, SkippedHostMessage)
+        },
         unresolved={
             name: stale[host.address] for name, host in found.items() if host.address in stale
         },
     )
 
 
-def _node_name(host: HostFound, inventory: Inventory) -> str | None:
+def _node_name(host: DiscoveredHost, inventory: Inventory) -> str | None:
     """Return a host's name as a node. Its cluster may list it under another of its addresses."""
     names = {str(node.address): name for name, node in inventory.nodes.items()}
     addresses = (host.address, *sorted(host.addresses))
@@ -110,7 +112,7 @@ def _unreachable_finding(name: str, reason: str) -> Finding:
     return _unproven_finding("host_is_read", "Every named host can be read.", name, cause)
 
 
-def _container_findings(name: str, host: HostFound) -> Iterator[Finding]:
+def _container_findings(name: str, host: DiscoveredHost) -> Iterator[Finding]:
     """Yield an unproven finding for a container, because only its host shows whether it starts."""
     kind = host.seen.container.value
     if kind:
@@ -126,14 +128,14 @@ def _unproven_finding(check: str, claim: str, target: str, cause: Cause) -> Find
         target=target,
         verdict=Verdict.UNPROVEN,
         severity=Severity.CRITICAL,
-        breaks=Breaks.BOOT,
+        breaks=FindingImpact.BOOT,
         claim=claim,
         problem=cause.problem,
         because=cause,
     )
 
 
-def _verify_as_root_command(host: HostFound, options: Sequence[str]) -> str:
+def _verify_as_root_command(host: DiscoveredHost, options: Sequence[str]) -> str:
     """Return the command that verifies a host as root."""
     if not host.here:
         port = "" if host.access.port == 22 else f":{host.access.port}"

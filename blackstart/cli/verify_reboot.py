@@ -9,7 +9,7 @@ from functools import cache, partial
 from pathlib import Path
 
 from blackstart.cli.verify_hosts import NoHostResponds
-from blackstart.drivers.base import CommandRunner, Site
+from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.drivers.timeouts import in_background
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.outages.operation import REBOOT, parse_act
@@ -19,7 +19,7 @@ from blackstart.observe.clusters.merge import merge
 from blackstart.observe.hoststate.waiting import boot_budget_s
 from blackstart.runtime.directories import DRILLS
 from blackstart.ui.terminal import echo
-from blackstart.verify.verification.checks import Target
+from blackstart.verify.verification.checks import VerifyTarget
 from blackstart.verify.verification.maintenance import (
     POLL_S,
     neighbours_read_before,
@@ -28,10 +28,10 @@ from blackstart.verify.verification.maintenance import (
     wait_for_login,
     wait_for_reboot,
 )
-from blackstart.verify.verification.named_hosts import Named
+from blackstart.verify.verification.named_hosts import AdHocInventory
 from blackstart.verify.verification.outage import find_outages
 from blackstart.verify.verification.record import SiteRecord
-from blackstart.verify.verification.stored_states import HostMemory
+from blackstart.verify.verification.stored_states import StoredHostRecord
 
 DEFAULT_BUDGET_S: float = Node.model_fields["boot_budget"].default
 EXPLAIN_S = 15.0
@@ -44,7 +44,7 @@ def _report(text: str) -> None:
     echo(text, err=True)
 
 
-def read_when_back(read: Callable[[], Named], after: str = REBOOT) -> Named:
+def read_when_back(read: Callable[[], AdHocInventory], after: str = REBOOT) -> AdHocInventory:
     """Discover hosts without an inventory, retrying while they boot. Raises ``Unproven``.
 
     ``--after reboot:NODE`` waits for another host only if the quorum depends on it.
@@ -73,7 +73,7 @@ def read_when_back(read: Callable[[], Named], after: str = REBOOT) -> Named:
         time.sleep(POLL_S)
 
 
-def _explain_named_wait(named: Named) -> bool:
+def _explain_named_wait(named: AdHocInventory) -> bool:
     from blackstart.connect.wiring import connect
 
     with connect(named.inventory, here=named.here) as site:
@@ -81,7 +81,9 @@ def _explain_named_wait(named: Named) -> bool:
         return _explain_wait(site, memories, named)
 
 
-def _explain_wait(site: Site, memories: Mapping[str, HostMemory], named: Named | None) -> bool:
+def _explain_wait(
+    site: SiteDrivers, memories: Mapping[str, StoredHostRecord], named: AdHocInventory | None
+) -> bool:
     """Report at once if guests wait for quorum, because the owner must act; return if they do."""
     inventory = site.inventory
     if site.cluster_views is None or inventory.proxmox is None:
@@ -93,7 +95,7 @@ def _explain_wait(site: Site, memories: Mapping[str, HostMemory], named: Named |
     return bool(outages)
 
 
-def await_reboot(site: Target, after: str, drills: Path) -> tuple[str, tuple[Finding, ...]]:
+def await_reboot(site: VerifyTarget, after: str, drills: Path) -> tuple[str, tuple[Finding, ...]]:
     """Wait for the nodes; return the complete operation, and a finding for each that is not back.
 
     Raises ``UsageError``.
@@ -123,12 +125,12 @@ def await_reboot(site: Target, after: str, drills: Path) -> tuple[str, tuple[Fin
 def _await_node(
     runner: CommandRunner,
     inventory: Inventory,
-    memories: Mapping[str, HostMemory],
+    memories: Mapping[str, StoredHostRecord],
     rebooted: tuple[str, ...],
     node: str,
 ) -> Finding | None:
     """Wait for one of the ``rebooted`` nodes, then for its guests and the other hosts."""
-    memory, budget_s = memories.get(node, HostMemory()), boot_budget_s(inventory, node)
+    memory, budget_s = memories.get(node, StoredHostRecord()), boot_budget_s(inventory, node)
     if failure := wait_for_reboot(runner, node, memory, budget_s, partial(echo, err=True)):
         return failure
     began, hosts = time.monotonic(), inventory.guests_of(node).keys() & memories.keys()

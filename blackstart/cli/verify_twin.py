@@ -6,12 +6,12 @@ from collections.abc import Callable, Collection
 
 from blackstart.cli.twins.options import TwinOptions, take_twin_options, twin_options
 from blackstart.errors import UsageError
-from blackstart.model.outages.operation import Act
+from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.directories import VERIFIED, site_path
-from blackstart.verify.verification.request import Twins
+from blackstart.verify.verification.request import TwinResults
 
-__all__ = ["TwinOptions", "Twins", "boot_twins", "take_twin_options", "twin_options"]
+__all__ = ["TwinOptions", "TwinResults", "boot_twins", "take_twin_options", "twin_options"]
 
 RECORDS = VERIFIED / "twin"
 
@@ -19,11 +19,11 @@ RECORDS = VERIFIED / "twin"
 def boot_twins(  # noqa: PLR0913, PLR0917
     options: TwinOptions | None,
     inventory: Inventory,
-    act: Act | None,
+    act: PlannedOperation | None,
     here: Collection[str],
     command: str,
     run_checks: Callable[[], Inventory] | None = None,
-) -> Twins:
+) -> TwinResults:
     """Boot a twin of each node that the operation reboots.
 
     Args:
@@ -32,7 +32,7 @@ def boot_twins(  # noqa: PLR0913, PLR0917
         run_checks: Called at most once. Returns the inventory with what the checks have found.
     """
     if options is None:
-        return Twins()
+        return TwinResults()
     from blackstart.cli.twins.trials import merge, no_twin, result_of
 
     names = [act.node] if act is not None and act.node else list(inventory.nodes)

@@ -35,12 +35,12 @@ from blackstart.secrets import resolve
 from blackstart.ui.output import console
 from blackstart.ui.terminal import print_line
 from blackstart.verify.automation import publish, systemd
-from blackstart.verify.automation.message import Message
+from blackstart.verify.automation.message import Notification
 from blackstart.verify.automation.notify import DRILLS, send_message
 from blackstart.verify.automation.schedule import cron_command, reject_environment_secrets
 from blackstart.verify.automation.watch import reboots
-from blackstart.verify.automation.watch.fingerprint import Fingerprint, read_fingerprints
-from blackstart.verify.automation.watch.run import RunOptions, run_watch
+from blackstart.verify.automation.watch.fingerprint import HostFingerprint, read_fingerprints
+from blackstart.verify.automation.watch.run import WatchOptions, run_watch
 from blackstart.verify.automation.watch.state import (
     DECISION_WORDS,
     DIRECTORY,
@@ -173,7 +173,7 @@ def run(inventory_file: str, calendar: str | None, baseline: bool, **twin: str |
     if inventory is not None:
         _reject_rack(inventory)
         _enter_watch_directory(inventory.site)
-    options = RunOptions(file, calendar, twin["twin"], twin_options, baseline)
+    options = WatchOptions(file, calendar, twin["twin"], twin_options, baseline)
     result = run_watch(options, _read_site_fingerprints)
     if result.notification is not None:
         _print("changes", f"{result.notification.title}\n{result.notification.body}")
@@ -227,7 +227,9 @@ def send_test(inventory_file: str) -> None:
             "add `notify:` as in docs/how-to/watch.md"
         )
     title = f"TEST {inventory.site}: notifications from blackstart work"
-    results = send_message(inventory.notify.to, Message(Verdict.PASS, title, "This is a test."))
+    results = send_message(
+        inventory.notify.to, Notification(Verdict.PASS, title, "This is a test.")
+    )
     for reference, delivery in results.items():
         if not delivery.error:
             _print("sent", f"a test notification to {reference} ({delivery.service})")
@@ -380,7 +382,7 @@ def _check_destinations(inventory: Inventory) -> None:
             resolve(inventory.notify.alive, None)
 
 
-def _read_site_fingerprints(inventory: Inventory) -> Mapping[str, Fingerprint]:
+def _read_site_fingerprints(inventory: Inventory) -> Mapping[str, HostFingerprint]:
     """Read the fingerprints of a site's hosts; login problems are left for ``verify`` to report."""
     from blackstart.connect.access import ssh_runner
 

@@ -13,10 +13,10 @@ from functools import partial
 from pathlib import Path
 
 from blackstart.drivers.base import Tunnel
-from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.drivers.sudo import PASSWORDS, Privilege, Sudo
+from blackstart.drivers.sudo import PASSWORDS, Privilege, SudoSession
 from blackstart.drivers.timeouts import gather
 from blackstart.model.outages.subjects import AT_ONCE, behind_jump_hosts, hosts_with_login
 from blackstart.model.site.inventory import Inventory
@@ -49,7 +49,7 @@ def ssh_target(
     return replace(target, sudo=_sudo_settings(access, _login_key(target), secrets))
 
 
-def local_sudo(access: SshAccess) -> Sudo | None:
+def local_sudo(access: SshAccess) -> SudoSession | None:
     """Return the sudo settings for this computer, or ``None`` if this process is root."""
     return None if os.geteuid() == 0 else _sudo_settings(access, LOCAL, None)
 
@@ -72,7 +72,7 @@ def ssh_runner(
     inventory: Inventory,
     secrets: Path | None = None,
     here: Collection[str] = (),
-    reachability: Reachability | None = None,
+    reachability: UnreachableEndpoints | None = None,
 ) -> Iterator[SshRunner]:
     """Yield a runner for the hosts of an inventory, and disconnect it afterwards.
 
@@ -119,7 +119,7 @@ class SudoLogin:
     key: str
     user: str
     host: str
-    sudo: Sudo
+    sudo: SudoSession
     privilege: Callable[..., Privilege]
 
 
@@ -182,15 +182,15 @@ def _typed_passwords() -> dict[str, str]:
     return typed
 
 
-def _sudo_settings(access: SshAccess, key: str, secrets: Path | None) -> Sudo | None:
+def _sudo_settings(access: SshAccess, key: str, secrets: Path | None) -> SudoSession | None:
     if not access.sudo or os.environ.get(SWITCH) == "no":
         return None
     if access.sudo_password is not None:
-        return Sudo(resolve(access.sudo_password, secrets).get_secret_value())
+        return SudoSession(resolve(access.sudo_password, secrets).get_secret_value())
     password = _typed_passwords().get(key)
     if password:
         register_secret(password)
-    return Sudo(password or None)
+    return SudoSession(password or None)
 
 
 def _build_target(login: SshLogin, address: str, secrets: Path | None) -> SshTarget:

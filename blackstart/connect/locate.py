@@ -1,4 +1,4 @@
-"""Selects the ``Location`` of a site: this computer, or the rack's network.
+"""Selects the ``SiteAccessLocation`` of a site: this computer, or the rack's network.
 
 This is the only library module that imports the rack, and it does so only for a rack's inventory.
 """
@@ -9,7 +9,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from blackstart.runtime.invocation import module_command
-from blackstart.runtime.location import HERE, Location
+from blackstart.runtime.location import HERE, SiteAccessLocation
 
 if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
@@ -18,7 +18,7 @@ MAIN_RACK = "pve"
 """The topology of the default rack."""
 
 
-def location_of(inventory: Inventory) -> Location:
+def location_of(inventory: Inventory) -> SiteAccessLocation:
     """Return the location from which the inventory's site is reached."""
     if inventory.rack is None:
         return HERE
@@ -27,7 +27,7 @@ def location_of(inventory: Inventory) -> Location:
     return RackLocation(inventory.rack)
 
 
-def enter_location(inventory: Inventory) -> Location:
+def enter_location(inventory: Inventory) -> SiteAccessLocation:
     """Return the site's location, after restarting the current command there if necessary."""
     found = location_of(inventory)
     found.enter(module_command("blackstart", *sys.argv[1:]))

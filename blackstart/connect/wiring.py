@@ -14,51 +14,51 @@ from tempfile import TemporaryDirectory
 from typing import Literal
 
 from blackstart.connect.access import SUDO_S, local_sudo, ssh_runner, tunnels_of
-from blackstart.drills.safety.deadman import DeadMen
+from blackstart.drills.safety.deadman import DeadManTimers
 from blackstart.drivers.base import (
     CommandRunner,
     FactsSource,
     K3sApi,
     PowerControl,
     ProbeSession,
-    Site,
+    SiteDrivers,
     Tunnel,
 )
-from blackstart.drivers.dhcp.client import DhcpLeases, DhcpOffers
-from blackstart.drivers.hypervisor import Cluster, Wires
+from blackstart.drivers.dhcp.client import DhcpLeaseTester, DhcpOfferScanner
+from blackstart.drivers.hypervisor import ClusterDrivers, DriverContext
 from blackstart.drivers.hypervisors import DRIVERS, connect_all
-from blackstart.drivers.ipmi.driver import Endpoint, IpmiConsoles, IpmiPower
-from blackstart.drivers.k3s import K3sServers
+from blackstart.drivers.ipmi.driver import IpmiConsoles, IpmiEndpoint, IpmiPower
+from blackstart.drivers.k3s import K3sClient
 from blackstart.drivers.kubeconfig import read_login
 from blackstart.drivers.local import LocalRunner
 from blackstart.drivers.maas.api import MaasApi, parse_key
-from blackstart.drivers.maas.driver import Maas
+from blackstart.drivers.maas.driver import MaasDriver
 from blackstart.drivers.names import DnsLookup
 from blackstart.drivers.null_drivers import NoClusterView
-from blackstart.drivers.power import PreferredPower
+from blackstart.drivers.power import PowerDriverSelector
 from blackstart.drivers.practice_ups import RackUps
-from blackstart.drivers.reachability import Reachability
-from blackstart.drivers.redfish import Controller, RedfishPower
+from blackstart.drivers.reachability import UnreachableEndpoints
+from blackstart.drivers.redfish import RedfishEndpoint, RedfishPower
 from blackstart.drivers.switches.factory import create_switch
 from blackstart.drivers.time import SystemClock, every
-from blackstart.drivers.tls import TlsLook
+from blackstart.drivers.tls import TlsCertificateReader
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import hosts_with_ssh_login
-from blackstart.model.site.census import Census, with_census_additions, with_hypervisors
+from blackstart.model.site.census import UndeclaredByHost, with_census_additions, with_hypervisors
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.site.placement import with_placement
 from blackstart.model.values.ip_addresses import endpoint_parts
-from blackstart.observe.clusters.read import ViewReader
+from blackstart.observe.clusters.read import ClusterReportReader
 from blackstart.observe.collect.census import take_census
-from blackstart.observe.collect.dhcp_offers import OfferListener
-from blackstart.observe.collect.host.boot import OF_POWER, HostBoots
+from blackstart.observe.collect.dhcp_offers import DhcpOfferListener
+from blackstart.observe.collect.host.boot import OF_POWER, HostBootFactsCollector
 from blackstart.observe.collect.leases import try_leases
-from blackstart.observe.collect.precondition_facts import HostCircumstances
-from blackstart.observe.collect.readiness import ReadinessCollector
+from blackstart.observe.collect.precondition_facts import GuardFactsCollector
+from blackstart.observe.collect.readiness import HypervisorAndBmcCollector
 from blackstart.observe.collect.site import SiteCollector
 from blackstart.observe.collect.snapshots import find_silent_endpoints
-from blackstart.observe.collect.undeclared import WithUndeclared
-from blackstart.observe.doctor.endpoint_drivers import Contacts
+from blackstart.observe.collect.undeclared import UndeclaredFactsSource
+from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
 from blackstart.observe.hoststate.readers import guest_readers, host_readers
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.pace import paced
@@ -81,18 +81,18 @@ def connect(
     made_at: float = 0.0,
     here: Collection[str] = (),
     purpose: Purpose | None = None,
-) -> Iterator[Site]:
+) -> Iterator[SiteDrivers]:
     """Yield the site's drivers, and disconnect them at the end.
 
     With a ``purpose``, the hosts are asked what they run beyond the inventory. Otherwise no
     connection is opened yet, except on a terminal, to find logins that need a sudo password.
 
-    ``rack_secrets`` is the directory for ``rack:`` references. For ``made_at``, see ``Site``.
-    The hosts in ``here`` are this machine, which is read without ssh.
-    Raises ``UsageError`` for a reference that cannot be resolved.
+    ``rack_secrets`` is the directory for ``rack:`` references. For ``made_at``, see
+    ``SiteDrivers``. The hosts in ``here`` are this machine, which is read without ssh. Raises
+    ``UsageError`` for a reference that cannot be resolved.
     """
-    references = _References(rack_secrets)
-    clock, reachability = SystemClock(), Reachability()
+    references = _SecretReferenceResolver(rack_secrets)
+    clock, reachability = SystemClock(), UnreachableEndpoints()
     with ExitStack() as stack:
         over_ssh = stack.enter_context(ssh_runner(inventory, rack_secrets, here, reachability))
         runner: CommandRunner = over_ssh
@@ -100,8 +100,8 @@ def connect(
             login = inventory.ssh_of(next(iter(here))) or SshAccess()
             runner = LocalRunner(here, over_ssh, local_sudo(login))
         tunnels = tunnels_of(inventory, over_ssh)
-        names, certificates = DnsLookup(tunnels=tunnels), TlsLook(tunnels=tunnels)
-        wires = Wires(inventory, runner, clock, references, stack, reachability)
+        names, certificates = DnsLookup(tunnels=tunnels), TlsCertificateReader(tunnels=tunnels)
+        wires = DriverContext(inventory, runner, clock, references, stack, reachability)
         census, silent = _discover_undeclared(wires, purpose) if purpose else (None, {})
         whole = with_census_additions(inventory, census) if census else inventory
         if census and purpose == "drills":
@@ -114,8 +114,8 @@ def connect(
         maas = _connect_maas(inventory, references, stack)
         endpoints = _ipmi_endpoints(inventory, references)
         power = _create_power_control(inventory, references, endpoints)
-        offers = OfferListener(
-            DhcpOffers(), {server.interface for server in inventory.dhcp.values()}
+        offers = DhcpOfferListener(
+            DhcpOfferScanner(), {server.interface for server in inventory.dhcp.values()}
         )
         facts: FactsSource = SiteCollector(
             inventory=inventory,
@@ -136,10 +136,10 @@ def connect(
             census=census,
         )
         if census is not None and purpose == "drills":
-            facts = WithUndeclared(facts, inventory, runner, census)
+            facts = UndeclaredFactsSource(facts, inventory, runner, census)
         look = cluster.facts if cluster else None
-        views, is_brief = ViewReader(whole, runner), purpose == "drills"
-        yield Site(
+        views, is_brief = ClusterReportReader(whole, runner), purpose == "drills"
+        yield SiteDrivers(
             inventory=inventory,
             clock=clock,
             runner=runner,
@@ -150,13 +150,13 @@ def connect(
             certificates=certificates,
             facts=facts,
             probes=lambda: _create_probe_session(inventory, references, runner, tunnels, maas),
-            leases=partial(try_leases, inventory, DhcpLeases()),
-            deadmen=DeadMen(runner),
-            circumstances=HostCircumstances(runner),
+            leases=partial(try_leases, inventory, DhcpLeaseTester()),
+            deadmen=DeadManTimers(runner),
+            circumstances=GuardFactsCollector(runner),
             every=every,
-            host_boots=HostBoots(inventory, runner, reachability=reachability),
+            host_boots=HostBootFactsCollector(inventory, runner, reachability=reachability),
             images=maas,
-            readiness=ReadinessCollector(inventory, runner, power, look, reachability),
+            readiness=HypervisorAndBmcCollector(inventory, runner, power, look, reachability),
             archives=cluster.archives if cluster else None,
             backups=cluster.backups if cluster else None,
             greetings={**_all_connection_tests(wires, cluster), **silent},
@@ -164,7 +164,9 @@ def connect(
             record_console=IpmiConsoles(endpoints),
             made_at=made_at,
             ups=_create_rack_ups(inventory, references),
-            host_power=HostBoots(inventory, runner, only=tuple(inventory.nodes), sections=OF_POWER),
+            host_power=HostBootFactsCollector(
+                inventory, runner, only=tuple(inventory.nodes), sections=OF_POWER
+            ),
             poll_s=POLL_S,
             state_readers=host_readers(
                 inventory,
@@ -183,8 +185,8 @@ def connect(
 
 
 def _discover_undeclared(
-    wires: Wires, purpose: Purpose
-) -> tuple[Census, Mapping[str, Callable[[], object]]]:
+    wires: DriverContext, purpose: Purpose
+) -> tuple[UndeclaredByHost, Mapping[str, Callable[[], object]]]:
     """Discover what the hosts run beyond the inventory. Also return, for checks, connection tests
     that fail at once for the endpoints that are down, so that each timeout is spent only once. A
     drill tries those endpoints again.
@@ -203,7 +205,9 @@ def _raise(error: DriverError) -> None:
     raise error
 
 
-def _all_connection_tests(wires: Wires, cluster: Cluster | None) -> dict[str, Callable[[], object]]:
+def _all_connection_tests(
+    wires: DriverContext, cluster: ClusterDrivers | None
+) -> dict[str, Callable[[], object]]:
     return {
         **_ssh_connection_tests(wires.inventory, wires.runner),
         **(cluster.greetings if cluster else {}),
@@ -211,14 +215,14 @@ def _all_connection_tests(wires: Wires, cluster: Cluster | None) -> dict[str, Ca
 
 
 @contextmanager
-def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterator[Contacts]:
+def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterator[EndpointDrivers]:
     """Yield a separate driver for each declared endpoint, for ``doctor``. See ``connect``."""
-    references = _References(rack_secrets)
+    references = _SecretReferenceResolver(rack_secrets)
     with ExitStack() as stack:
         runner = stack.enter_context(ssh_runner(inventory, rack_secrets))
         maas = _create_maas_api(inventory, references, stack)
-        wires = Wires(inventory, runner, SystemClock(), references, stack)
-        yield Contacts(
+        wires = DriverContext(inventory, runner, SystemClock(), references, stack)
+        yield EndpointDrivers(
             inventory=inventory,
             runner=runner,
             power=_create_power_control(
@@ -236,7 +240,7 @@ def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterat
         )
 
 
-class _References:
+class _SecretReferenceResolver:
     """Resolves the inventory's references to secrets and files, including those of a rack."""
 
     def __init__(self, rack_secrets: Path | None) -> None:
@@ -270,7 +274,9 @@ def _ssh_connection_tests(
     }
 
 
-def _connect_k3s(inventory: Inventory, references: _References, stack: ExitStack) -> K3sApi | None:
+def _connect_k3s(
+    inventory: Inventory, references: _SecretReferenceResolver, stack: ExitStack
+) -> K3sApi | None:
     declared = inventory.k3s
     if declared is None:
         return None
@@ -284,12 +290,12 @@ def _connect_k3s(inventory: Inventory, references: _References, stack: ExitStack
             checked=lambda file, private: resolve_path(f"file:{file}", None, private=private),
             directory=Path(stack.enter_context(TemporaryDirectory(prefix="blackstart-"))),
         )
-        api = K3sServers(
+        api = K3sClient(
             servers, token=login.token, ca=login.ca, identity=login.identity, source=login.source
         )
     else:
         token = references.text(declared.token or "")
-        api = K3sServers(servers, token=token, ca=references.public_file_path(declared.ca or ""))
+        api = K3sClient(servers, token=token, ca=references.public_file_path(declared.ca or ""))
     stack.callback(api.close)
     return api
 
@@ -301,13 +307,15 @@ def _k3s_endpoint(inventory: Inventory, server: str) -> tuple[str, int]:
     return endpoint_parts(server)
 
 
-def _connect_maas(inventory: Inventory, references: _References, closing: ExitStack) -> Maas | None:
+def _connect_maas(
+    inventory: Inventory, references: _SecretReferenceResolver, closing: ExitStack
+) -> MaasDriver | None:
     api = _create_maas_api(inventory, references, closing)
-    return Maas(api) if api is not None else None
+    return MaasDriver(api) if api is not None else None
 
 
 def _create_maas_api(
-    inventory: Inventory, references: _References, closing: ExitStack
+    inventory: Inventory, references: _SecretReferenceResolver, closing: ExitStack
 ) -> MaasApi | None:
     declared = inventory.maas
     if declared is None:
@@ -320,7 +328,9 @@ def _create_maas_api(
 
 
 def _create_power_control(
-    inventory: Inventory, references: _References, endpoints: Mapping[str, Endpoint]
+    inventory: Inventory,
+    references: _SecretReferenceResolver,
+    endpoints: Mapping[str, IpmiEndpoint],
 ) -> PowerControl:
     """Return the driver for all BMCs and power switches. Redfish is preferred to IPMI."""
     bmcs = (RedfishPower(_redfish_controllers(inventory, references)), IpmiPower(endpoints))
@@ -329,19 +339,21 @@ def _create_power_control(
         for name, node in inventory.nodes.items()
         if node.power_switch is not None
     ]
-    return PreferredPower(bmcs, switches)
+    return PowerDriverSelector(bmcs, switches)
 
 
-def _create_rack_ups(inventory: Inventory, references: _References) -> RackUps | None:
+def _create_rack_ups(inventory: Inventory, references: _SecretReferenceResolver) -> RackUps | None:
     if inventory.rack is None or not inventory.supplies:
         return None
     first = next(iter(inventory.supplies.values()))
     return RackUps(RedfishPower(_redfish_controllers(inventory, references)), first.host)
 
 
-def _ipmi_endpoints(inventory: Inventory, references: _References) -> Mapping[str, Endpoint]:
+def _ipmi_endpoints(
+    inventory: Inventory, references: _SecretReferenceResolver
+) -> Mapping[str, IpmiEndpoint]:
     return {
-        name: Endpoint(
+        name: IpmiEndpoint(
             address=str(node.ipmi.address),
             port=node.ipmi.port,
             user=node.ipmi.user,
@@ -352,9 +364,11 @@ def _ipmi_endpoints(inventory: Inventory, references: _References) -> Mapping[st
     }
 
 
-def _redfish_controllers(inventory: Inventory, references: _References) -> Mapping[str, Controller]:
+def _redfish_controllers(
+    inventory: Inventory, references: _SecretReferenceResolver
+) -> Mapping[str, RedfishEndpoint]:
     return {
-        name: Controller(
+        name: RedfishEndpoint(
             url=node.out_of_band.url,
             system=node.out_of_band.system,
             user=node.out_of_band.user,
@@ -368,10 +382,10 @@ def _redfish_controllers(inventory: Inventory, references: _References) -> Mappi
 
 def _create_probe_session(
     inventory: Inventory,
-    references: _References,
+    references: _SecretReferenceResolver,
     runner: CommandRunner,
     tunnels: Mapping[str, Tunnel],
-    maas: Maas | None,
+    maas: MaasDriver | None,
 ) -> ProbeSession:
     from blackstart.observe.probes.plan import probes_for
     from blackstart.observe.probes.runner import ProbeRunner

@@ -19,7 +19,7 @@ from blackstart.model.hypervisors.guest_network import nic_macs
 from blackstart.model.site.census import NO_ADDRESS
 from blackstart.model.site.inventory import Guest, Inventory
 from blackstart.model.snapshots.facts import NEIGHBOURS, GuestFacts
-from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
 
@@ -48,7 +48,7 @@ echo "$said $entry"
 )
 
 
-class WithAgentless:
+class AgentlessGuestControl:
     """A ``GuestControl`` wrapper that pings running guests that have no agent.
 
     The replies fill in whether such a guest has booted, and its address.
@@ -81,7 +81,7 @@ class WithAgentless:
         """Return the guest's status from the wrapped driver. Raises ``DriverError``."""
         return self.control.status(guest)
 
-    def uptime_and_memory(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> GuestRuntimeStatus:
         """Return the guest's uptime and memory from the wrapped driver. Raises ``DriverError``."""
         return self.control.uptime_and_memory(guest)
 

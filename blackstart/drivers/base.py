@@ -14,36 +14,36 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
-from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.model.hosts.open_writes import HostWrites, ServerQuery
 from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
 from blackstart.model.site.site_kind import SiteKind
 
 if TYPE_CHECKING:  # importing these takes pydantic 0.1 s, and reports need none
-    from blackstart.model.faults.deadman import DeadMan
-    from blackstart.model.faults.practice_ups import Course, Order
-    from blackstart.model.faults.undo import Undo
+    from blackstart.model.faults.deadman import DeadManTimer
+    from blackstart.model.faults.practice_ups import PowerSequenceProgress, PowerSequenceRequest
+    from blackstart.model.faults.undo import UndoStep
     from blackstart.model.hosts.boot import HostBootFacts
     from blackstart.model.hypervisors.proxmox_facts import Volume
     from blackstart.model.hypervisors.restore_points import ArchivedConfig
-    from blackstart.model.network.dhcp_facts import LeaseTrial
+    from blackstart.model.network.dhcp_facts import LeaseTestResult
     from blackstart.model.network.maas_facts import MaasFacts
-    from blackstart.model.outages.samples import Series
-    from blackstart.model.site.census import Census
+    from blackstart.model.outages.samples import ProbeSeries
+    from blackstart.model.site.census import UndeclaredByHost
     from blackstart.model.site.inventory import Inventory
-    from blackstart.model.snapshots.cluster import Cluster, View
+    from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
     from blackstart.model.snapshots.facts import CertificateFacts, GuestFacts, Mount, SiteFacts
     from blackstart.model.snapshots.k3s_facts import K3sNode
     from blackstart.model.snapshots.precondition_facts import (
-        Here,
-        HighAvailability,
-        Memory,
+        ClusterMemory,
+        GuestRuntimeStatus,
+        HaManagerState,
+        LocalMachine,
         NewestFile,
+        NodeStorage,
+        RunningJob,
         RunningTask,
         StorageHealth,
-        Store,
-        Vitals,
-        Work,
     )
     from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
     from blackstart.model.values.observed import Observed
@@ -51,7 +51,7 @@ if TYPE_CHECKING:  # importing these takes pydantic 0.1 s, and reports need none
 # --- Backups
 
 
-class ArchiveLook(Protocol):
+class BackupConfigReader(Protocol):
     """A callable that reads guests' configurations from their backups, without restoring."""
 
     def __call__(
@@ -63,7 +63,7 @@ class ArchiveLook(Protocol):
         """
 
 
-class BackupList(Protocol):
+class BackupLister(Protocol):
     """A callable that lists the backups of guests, without opening them."""
 
     def __call__(self) -> Mapping[str, Observed[tuple[Volume, ...]]]:
@@ -158,13 +158,13 @@ class PowerControl(Protocol):
         """Return what the machine does when mains power returns, as a Redfish value."""
 
 
-class PracticeUps(Protocol):
+class EmulatedUpsControl(Protocol):
     """The rack's emulated UPS, which plays scripted outages. Methods raise ``DriverError``."""
 
-    def outage_progress(self) -> Course:
+    def outage_progress(self) -> PowerSequenceProgress:
         """Return the progress of the latest simulated outage."""
 
-    def start_outage(self, order: Order) -> None:
+    def start_outage(self, order: PowerSequenceRequest) -> None:
         """Start a simulated outage, which continues even if the harness disappears."""
 
     def end_outage(self) -> None:
@@ -189,20 +189,20 @@ def no_console(_: str) -> ConsoleRecording | None:
 class DeadManControl(Protocol):
     """Control of dead-man timers, which revert a fault on its host if the harness cannot."""
 
-    def arm(self, deadman: DeadMan, actions: Sequence[Undo]) -> None:
+    def arm(self, deadman: DeadManTimer, actions: Sequence[UndoStep]) -> None:
         """Install a dead-man timer and verify that it is armed.
 
         Raises ``DriverError`` if that cannot be verified.
         """
 
-    def renew(self, deadman: DeadMan) -> None:
+    def renew(self, deadman: DeadManTimer) -> None:
         """Postpone the expiry of a dead-man timer.
 
         Raises ``Rejected`` if it has already fired, and another ``DriverError`` if its host does
         not answer.
         """
 
-    def disarm(self, deadman: DeadMan) -> tuple[str, ...]:
+    def disarm(self, deadman: DeadManTimer) -> tuple[str, ...]:
         """Remove a dead-man timer and return any leftovers. Raises ``DriverError``."""
 
     def traces(self, host: str) -> tuple[str, ...]:
@@ -218,7 +218,7 @@ class GuestControl(Protocol):
     def status(self, guest: str) -> str:
         """Return the guest's status, ``running`` or ``stopped``. Raises ``DriverError``."""
 
-    def uptime_and_memory(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> GuestRuntimeStatus:
         """Return the guest's current uptime and memory use. Raises ``DriverError``."""
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
@@ -256,23 +256,23 @@ class ClusterView(Protocol):
     def tasks_of_online_nodes(self) -> Observed[tuple[RunningTask, ...]]:
         """Return the unfinished tasks of the nodes that are up, with their targets."""
 
-    def stores(self) -> Observed[tuple[Store, ...]]:
+    def stores(self) -> Observed[tuple[NodeStorage, ...]]:
         """Return the enabled storage of every node. Never raises or hangs.
 
         The result is unknown while a node is offline.
         """
 
-    def high_availability(self) -> Observed[HighAvailability]:
+    def high_availability(self) -> Observed[HaManagerState]:
         """Return which guests move to another node when theirs fails. Never raises or hangs."""
 
     def votes(self) -> Observed[ClusterVotes]:
         """Return the votes of each node, and the quorum device. Never raises or hangs."""
 
-    def memory(self) -> Observed[Memory]:
+    def memory(self) -> Observed[ClusterMemory]:
         """Return the memory of nodes and guests. Never raises or hangs."""
 
 
-class ClusterViews(Protocol):
+class ClusterReportSource(Protocol):
     """Reads what nodes and guests report about their clusters. No method raises or hangs."""
 
     inventory: Inventory
@@ -282,28 +282,34 @@ class ClusterViews(Protocol):
     def machines(self) -> tuple[str, ...]:
         """The nodes and guests that may be read."""
 
-    def read(self, machines: Collection[str], known: Sequence[Cluster] = ()) -> dict[str, View]:
+    def read(
+        self, machines: Collection[str], known: Sequence[Cluster] = ()
+    ) -> dict[str, MachineClusterReport]:
         """Read some machines now. Those that run a member of a ``known`` cluster report on it."""
 
-    def read_members(self, known: Sequence[Cluster]) -> dict[str, View]:
+    def read_members(self, known: Sequence[Cluster]) -> dict[str, MachineClusterReport]:
         """Read the machines that have reported on these clusters."""
 
     def survey(
-        self, views: Mapping[str, View] | None = None, earlier: Sequence[Cluster] = ()
-    ) -> tuple[dict[str, View], list[Cluster]]:
+        self,
+        views: Mapping[str, MachineClusterReport] | None = None,
+        earlier: Sequence[Cluster] = (),
+    ) -> tuple[dict[str, MachineClusterReport], list[Cluster]]:
         """Complete the views of a site; also return the ``earlier`` clusters that still matter."""
 
 
-class Circumstances(Protocol):
+class GuardFactsSource(Protocol):
     """The facts about hosts that safety guards need. No method raises or hangs."""
 
-    def describe_local_machine(self) -> Observed[Here]:
+    def describe_local_machine(self) -> Observed[LocalMachine]:
         """Describe the machine that the harness runs on."""
 
-    def running_maintenance(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[Work, ...]]]:
+    def running_maintenance(
+        self, hosts: Iterable[str]
+    ) -> Mapping[str, Observed[tuple[RunningJob, ...]]]:
         """Return the backups, scrubs, resyncs and upgrades that are running on each host."""
 
-    def lasting_work(self, host: str, clock: Clock) -> Observed[tuple[Work, ...]]:
+    def lasting_work(self, host: str, clock: Clock) -> Observed[tuple[RunningJob, ...]]:
         """Return a host's work for a planned reboot, without programs that run for a moment."""
 
     def storage_health(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
@@ -355,22 +361,22 @@ class NameLookup(Protocol):
         """Return the sorted PTR names of an address, or an error. Never raises or hangs."""
 
 
-class CertificateLook(Protocol):
+class CertificateReader(Protocol):
     """An interface that reads the certificate of a TLS endpoint."""
 
     def look(self, host: str, port: int, ca: Path | None) -> CertificateFacts:
         """Describe the certificate presented at ``host:port``. Never raises or hangs."""
 
 
-class OfferLook(Protocol):
+class DhcpDiscovery(Protocol):
     """An interface that discovers DHCP servers without taking a lease."""
 
     def look(self, interface: str) -> Observed[tuple[str, ...]]:
         """List the DHCP servers that make offers on an interface. Never raises or hangs."""
 
 
-class EarlyOfferLook(OfferLook, Protocol):
-    """An ``OfferLook`` that can start listening before it is asked."""
+class EarlyDhcpDiscovery(DhcpDiscovery, Protocol):
+    """A ``DhcpDiscovery`` that can start listening before it is asked."""
 
     def start(self) -> None:
         """Start listening in the background; the next snapshot uses the result."""
@@ -379,10 +385,10 @@ class EarlyOfferLook(OfferLook, Protocol):
         """Make the next snapshot listen again."""
 
 
-class LeaseAttempt(Protocol):
+class LeaseTester(Protocol):
     """An interface that tests a DHCP server by taking, renewing and releasing a lease."""
 
-    def test_lease_cycle(self, interface: str, server: IPv4Address) -> Observed[LeaseTrial]:
+    def test_lease_cycle(self, interface: str, server: IPv4Address) -> Observed[LeaseTestResult]:
         """Take, renew and release a lease at one server. Never raises or hangs."""
 
 
@@ -414,7 +420,7 @@ class AddressSource(Protocol):
         """Read all facts; an unreadable fact has an error. Never raises or hangs."""
 
 
-class ImageSync(Protocol):
+class ImageImportControl(Protocol):
     """Control of boot image imports, which load their machine's memory, CPU and disk."""
 
     def start_import(self) -> None:
@@ -466,12 +472,12 @@ class ProbeSession(Protocol):
     def subjects(self) -> frozenset[str]:
         """Return the names of all probed subjects."""
 
-    def stop(self) -> tuple[Series, ...]:
+    def stop(self) -> tuple[ProbeSeries, ...]:
         """Stop probing and return all samples."""
 
 
 @dataclass(frozen=True, slots=True)
-class Site:
+class SiteDrivers:
     """A site's drivers, behind protocols. Only ``blackstart.connect.wiring`` constructs them."""
 
     inventory: Inventory
@@ -481,29 +487,29 @@ class Site:
     guests: GuestControl
     cluster: ClusterView
     names: NameLookup
-    certificates: CertificateLook
+    certificates: CertificateReader
     facts: FactsSource
     probes: Callable[[], ProbeSession]
     """Creates a new session of the site's probes."""
-    leases: Callable[[], Mapping[str, Observed[LeaseTrial]]]
+    leases: Callable[[], Mapping[str, Observed[LeaseTestResult]]]
     """Tests a lease at each DHCP server that allows it. For drills only (docs/how-to/dhcp.md)."""
     deadmen: DeadManControl
-    circumstances: Circumstances
+    circumstances: GuardFactsSource
     every: Callable[[float, Callable[[], None]], AbstractContextManager[None]]
     """Calls a function at an interval of seconds, in the background, while a block runs."""
     host_boots: Callable[[], Mapping[str, HostBootFacts]] = dict
     """Reads each host's facts about its next boot. For checks, not for drills."""
-    images: ImageSync | None = None
+    images: ImageImportControl | None = None
     """Control of MAAS image imports, if the inventory declares a MAAS."""
     readiness: Callable[[], HypervisorAndBmcFacts] | None = None
     """Reads the facts that only checks need. Never hangs or raises ``DriverError``."""
-    archives: ArchiveLook | None = None
+    archives: BackupConfigReader | None = None
     """Reads guest configurations from backups, if the hypervisor supports that."""
-    backups: BackupList | None = None
+    backups: BackupLister | None = None
     """Lists the backups of guests; present whenever ``archives`` is."""
     greetings: Mapping[str, Callable[[], object]] = field(default_factory=dict)
     """A first, cheap request that tests each endpoint, keyed by its name in ``reachability``."""
-    reachability: Reachability = field(default_factory=Reachability)
+    reachability: UnreachableEndpoints = field(default_factory=UnreachableEndpoints)
     record_console: Callable[[str], ConsoleRecording | None] = no_console
     """Starts recording a host's serial console; returns ``None`` if it has none."""
     made_at: float = 0.0
@@ -519,7 +525,7 @@ class Site:
     """Whether several threads may use the runner; the virtual clock of a simulation has one."""
     twin: bool = False
     """Whether the drivers lead to copies of the machines in QEMU (``drill --twin``)."""
-    ups: PracticeUps | None = None
+    ups: EmulatedUpsControl | None = None
     """The emulated UPS, on the rack only: a user's real UPS never receives commands."""
     host_power: Callable[[], Mapping[str, HostBootFacts]] | None = None
     """Reads only what nodes do when mains power fails; a much faster ``host_boots``."""
@@ -529,15 +535,15 @@ class Site:
     """A ``StateReader`` for each host that drills compare; ``None`` if simulated."""
     guest_readers: Mapping[str, Any] | None = None
     """The same for guests without an ssh login, which are compared only if they can be entered."""
-    offer_listener: EarlyOfferLook | None = None
+    offer_listener: EarlyDhcpDiscovery | None = None
     """Starts the longest part of ``facts`` ahead of time; ``None`` if simulated."""
     surveyed_states: dict[str, Any] = field(default_factory=dict)
     """The state or error of each host, which all plans of a session share."""
-    cluster_views: ClusterViews | None = None
+    cluster_views: ClusterReportSource | None = None
     """Reads the members of clusters; ``None`` if simulated."""
     monitors: Any = None
     """A ``observe.monitors.reader.MonitorReader``; ``None`` for twins and simulations."""
-    census: Census | None = None
+    census: UndeclaredByHost | None = None
     """What the hosts run that the inventory omits; ``None`` if that was not looked up."""
     locate_guests: Callable[[], Mapping[str, str]] | None = None
     """Returns each declared guest's present node, if guests can move. Raises ``DriverError``."""

@@ -7,23 +7,28 @@ from collections.abc import Callable
 from blackstart.drivers.https import NoTls
 from blackstart.drivers.ssh.connection import LoginRefused
 from blackstart.errors import DriverError, TimedOut, Unreachable, Untrusted
-from blackstart.model.results.reachability import Reach, State
+from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
 
-Question = Callable[[], tuple[Reach, ...]]
+Question = Callable[[], tuple[ConnectivityResult, ...]]
 
 
-def reachable_result(thing: str, said: str) -> Reach:
+def reachable_result(thing: str, said: str) -> ConnectivityResult:
     """Build the result for an endpoint that answers and provides what is needed."""
-    return Reach(thing=thing, state=State.REACHED, said=said)
+    return ConnectivityResult(thing=thing, state=ConnectivityState.REACHED, said=said)
 
 
-def misconfigured_result(thing: str, said: str, fix: str) -> Reach:
+def misconfigured_result(thing: str, said: str, fix: str) -> ConnectivityResult:
     """Build the result for an endpoint that answers but is misconfigured."""
-    return Reach(thing=thing, state=State.WRONG, said=said, fix=fix)
+    return ConnectivityResult(thing=thing, state=ConnectivityState.WRONG, said=said, fix=fix)
 
 
-def result_for_error(thing: str, error: DriverError, fix: str = "") -> Reach:
+def result_for_error(thing: str, error: DriverError, fix: str = "") -> ConnectivityResult:
     """Build the result for an error: "wrong" if the endpoint refused, "away" if it is silent."""
     refusing = isinstance(error, LoginRefused | Untrusted | NoTls)
     away = isinstance(error, Unreachable | TimedOut) and not refusing
-    return Reach(thing=thing, state=State.AWAY if away else State.WRONG, said=str(error), fix=fix)
+    return ConnectivityResult(
+        thing=thing,
+        state=ConnectivityState.AWAY if away else ConnectivityState.WRONG,
+        said=str(error),
+        fix=fix,
+    )

@@ -48,7 +48,7 @@ _WRAPPER = (
 
 
 @dataclass(frozen=True, slots=True)
-class GuestRunner:
+class GuestCommandRunner:
     """A ``CommandRunner`` for the guest ``vmid`` on ``node``.
 
     ``kind`` is ``incus``, ``libvirt``, or on Proxmox VE ``lxc`` or ``qemu``; ``attach`` runs what
@@ -120,7 +120,7 @@ class GuestRunner:
         """Do nothing, because there is no connection to the guest to drop."""
 
 
-class HypervisorRunner:
+class GuestRunnerViaHypervisor:
     """A ``CommandRunner`` for the guests of an inventory, which follows a guest that migrates."""
 
     def __init__(self, inventory: Inventory, runner: CommandRunner) -> None:
@@ -151,7 +151,7 @@ class HypervisorRunner:
     def forget(self, host: str) -> None:
         """Do nothing, because there is no connection to the guest to drop."""
 
-    def _shells(self, name: str) -> list[GuestRunner]:
+    def _shells(self, name: str) -> list[GuestCommandRunner]:
         """Return a runner for each node that may have the guest. Raises ``Rejected`` for none."""
         inventory, guest = self._inventory, self._inventory.guests[name]
         api = hypervisor_of(inventory, guest.node).api
@@ -168,7 +168,7 @@ class HypervisorRunner:
             kind = str(own.tool.kind) if api == "proxmox" else api
             others = proxmox_cluster_members(inventory) if api == "proxmox" else ()
             nodes = filter(inventory.ssh_of, dict.fromkeys((self._last_node[name], *others)))
-            return [GuestRunner(self._runner, node, own.id, kind) for node in nodes]
+            return [GuestCommandRunner(self._runner, node, own.id, kind) for node in nodes]
         raise Rejected(f"{name}: the guest has no ssh login, and {why}")
 
 

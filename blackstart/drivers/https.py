@@ -63,7 +63,7 @@ class ConnectionBroken(Unreachable):
 CauseCode = Literal["unverified", "not_pinned", "no_tls", "closed", "other"]
 
 
-class RootCause(str):
+class ConnectionErrorCause(str):
     """The text of a low-level connection error, with a ``code`` that classifies it."""
 
     code: CauseCode
@@ -171,7 +171,7 @@ def pin_certificate(session: requests.Session, fingerprint: str) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class Trust:
+class TlsVerification:
     """How a server's certificate is verified: by a pinned SHA-256, or else with a CA file.
 
     With neither, the system's CA store is used. ``identity`` holds the client certificate, if the
@@ -183,7 +183,7 @@ class Trust:
     identity: ssl.SSLContext | None = None
 
 
-class Bounds(NamedTuple):
+class HttpTimeouts(NamedTuple):
     """Timeouts in seconds: for connecting with TLS, for each read, and for the whole call."""
 
     connect_s: float
@@ -227,7 +227,7 @@ class JsonApi:
         name: str,
         declared: str,
         headers: Callable[[], Mapping[str, str]],
-        trust: Trust,
+        trust: TlsVerification,
     ) -> None:
         """Create a client. Raises ``UsageError`` if there is nothing to verify TLS against.
 
@@ -248,7 +248,7 @@ class JsonApi:
         self,
         method: Literal["GET", "POST"],
         path: str,
-        bounds: Bounds,
+        bounds: HttpTimeouts,
         *,
         query: Mapping[str, Any] | None = None,
         body: object = None,
@@ -287,7 +287,7 @@ class JsonApi:
         accepted = {"Accept": "application/json", "Accept-Encoding": "gzip, deflate"}
         return accepted | dict(self._headers())
 
-    def _send(self, request: requests.PreparedRequest, bounds: Bounds) -> HttpResponse:
+    def _send(self, request: requests.PreparedRequest, bounds: HttpTimeouts) -> HttpResponse:
         """Send a prepared request directly, since a session would use proxies and follow redirects.
 
         Any method but GET gets a new connection. The server might be just closing an idle one, and
@@ -313,7 +313,9 @@ def _is_connection_broken(error: Exception) -> bool:
     return isinstance(cause, urllib3.exceptions.ProtocolError)
 
 
-def to_driver_error(error: Exception, name: str, declared: str, bounds: Bounds) -> DriverError:
+def to_driver_error(
+    error: Exception, name: str, declared: str, bounds: HttpTimeouts
+) -> DriverError:
     """Convert a connection error to a ``DriverError``, quoting the OS or OpenSSL if possible."""
     kind: type[DriverError] = Unreachable
     match error:
@@ -369,33 +371,33 @@ def trust_store(ca: Path | None) -> str:
     return store
 
 
-def error_class_for(cause: RootCause) -> type[Unreachable]:
+def error_class_for(cause: ConnectionErrorCause) -> type[Unreachable]:
     """Choose the exception class for a connection error: ``Untrusted``, ``NoTls`` or generic."""
     if cause.code == "no_tls":
         return NoTls
     return Untrusted if cause.code in ("unverified", "not_pinned") else Unreachable
 
 
-def root_cause(error: BaseException) -> RootCause:
+def root_cause(error: BaseException) -> ConnectionErrorCause:
     """Return the message of the OS or OpenSSL at the bottom of a chain of exceptions."""
     words = str(error)
     for seen in _exception_chain(error):
         if isinstance(seen, ssl.SSLCertVerificationError):
-            return RootCause(f"{VERIFY_FAILED}: {seen.verify_message}", "unverified")
+            return ConnectionErrorCause(f"{VERIFY_FAILED}: {seen.verify_message}", "unverified")
         if isinstance(seen, ssl.SSLError) and seen.library == "X509":
             text = f"{VERIFY_FAILED}: the CA file contains no readable certificate"
-            return RootCause(text, "unverified")
+            return ConnectionErrorCause(text, "unverified")
         if isinstance(seen, ssl.SSLError) and any(words in str(seen) for words in _NOT_TLS_ERRORS):
-            return RootCause(NO_TLS, "no_tls")
+            return ConnectionErrorCause(NO_TLS, "no_tls")
         another = isinstance(seen, urllib3.exceptions.SSLError) and _FINGERPRINT_MISMATCH.match(
             str(seen)
         )
         if another:
-            return RootCause(_PRESENTED + format_fingerprint(another[1]), "not_pinned")
+            return ConnectionErrorCause(_PRESENTED + format_fingerprint(another[1]), "not_pinned")
         if isinstance(seen, OSError) and seen.strerror:
             words = seen.strerror
     closed = "EOF occurred" in words or "closed (EOF)" in words  # the latter on Python 3.11.2
-    return RootCause(words, "closed" if closed else "other")
+    return ConnectionErrorCause(words, "closed" if closed else "other")
 
 
 def _exception_chain(error: BaseException) -> Iterator[BaseException]:

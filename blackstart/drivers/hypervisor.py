@@ -11,15 +11,15 @@ from pathlib import Path
 from typing import Generic, Protocol, TypeVar
 
 from blackstart.drivers.base import (
-    ArchiveLook,
-    BackupList,
+    BackupConfigReader,
+    BackupLister,
     Clock,
     ClusterView,
     CommandRunner,
     GuestControl,
 )
 from blackstart.drivers.endpoint_results import Question
-from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.sections import SectionOutput
 from blackstart.model.hosts.survey import Domains
 from blackstart.model.hypervisors.guest_ids import nodes_with_api
@@ -33,7 +33,7 @@ DISCOVERY_PATIENCE = 5
 """The factor on timeouts in discovery, where a slow answer is better than a missing guest."""
 
 
-class Secrets(Protocol):
+class SecretResolver(Protocol):
     """A resolver of the inventory's secret references. Its methods raise ``UsageError``."""
 
     def text(self, reference: str) -> str:
@@ -44,35 +44,35 @@ class Secrets(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Wires:
+class DriverContext:
     """The dependencies that a driver is built from. ``closing`` collects its cleanup callbacks."""
 
     inventory: Inventory
     runner: CommandRunner
     clock: Clock
-    secrets: Secrets
+    secrets: SecretResolver
     closing: ExitStack
-    reachability: Reachability = field(default_factory=Reachability)
+    reachability: UnreachableEndpoints = field(default_factory=UnreachableEndpoints)
 
 
 @dataclass(frozen=True, slots=True)
-class Cluster:
+class ClusterDrivers:
     """What a cluster's API provides besides guest control; a site has at most one cluster."""
 
     view: ClusterView
     facts: Callable[[], ProxmoxFacts]
-    archives: ArchiveLook
-    backups: BackupList
+    archives: BackupConfigReader
+    backups: BackupLister
     greetings: Mapping[str, Callable[[], object]]
     locate_guests: Callable[[], Mapping[str, str]]
 
 
 @dataclass(frozen=True, slots=True)
-class Connected:
+class ConnectedDrivers:
     """The ready-to-use drivers of one hypervisor, covering all of its nodes."""
 
     guests: GuestControl
-    cluster: Cluster | None = None
+    cluster: ClusterDrivers | None = None
 
 
 class HypervisorDriver(ABC):
@@ -83,10 +83,10 @@ class HypervisorDriver(ABC):
     """Path patterns by which discovery recognises a host with this hypervisor."""
 
     @abstractmethod
-    def connect(self, wires: Wires) -> Connected | None:
+    def connect(self, wires: DriverContext) -> ConnectedDrivers | None:
         """Build the drivers without connecting; ``None`` if the site lacks this hypervisor."""
 
-    def doctor_tests(self, wires: Wires) -> Mapping[str, Question]:  # noqa: ARG002
+    def doctor_tests(self, wires: DriverContext) -> Mapping[str, Question]:  # noqa: ARG002
         """Return the tests that ``blackstart doctor`` runs on this hypervisor's endpoints."""
         return {}
 
@@ -111,11 +111,11 @@ class SshHypervisor(HypervisorDriver, Generic[F_co]):
         fix = next(it for sign, it in self.fixes.items() if sign in error)
         return fix.format(user=shlex.quote(user))
 
-    def connect(self, wires: Wires) -> Connected | None:
+    def connect(self, wires: DriverContext) -> ConnectedDrivers | None:
         """Build the guest control, if any node is declared with this hypervisor."""
         if not nodes_with_api(wires.inventory, self.api):
             return None
-        return Connected(self.build_guest_control(wires.runner, wires.inventory))
+        return ConnectedDrivers(self.build_guest_control(wires.runner, wires.inventory))
 
     @abstractmethod
     def build_guest_control(self, runner: CommandRunner, inventory: Inventory) -> GuestControl:

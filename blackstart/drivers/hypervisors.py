@@ -4,9 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.drivers.agentless import WithAgentless
+from blackstart.drivers.agentless import AgentlessGuestControl
 from blackstart.drivers.base import GuestControl
-from blackstart.drivers.hypervisor import Connected, HypervisorDriver, SshHypervisor, Wires
+from blackstart.drivers.hypervisor import (
+    ConnectedDrivers,
+    DriverContext,
+    HypervisorDriver,
+    SshHypervisor,
+)
 from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.libvirt.driver import LibvirtDriver
 from blackstart.drivers.null_drivers import NoGuestControl
@@ -17,7 +22,7 @@ from blackstart.model.hypervisors.guest_ids import guests_on_hypervisor, hypervi
 from blackstart.model.hypervisors.guest_tools import WITHOUT_API, Api
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import GuestFacts, unknown_record
-from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from blackstart.model.values.observed import Record
 from blackstart.pace import paced
 
@@ -36,20 +41,20 @@ def ssh_driver_of(inventory: Inventory, host: str) -> SshHypervisor[Record] | No
     return OVER_SSH.get(hypervisor_of(inventory, host).api)
 
 
-def connect_all(wires: Wires) -> Connected:
+def connect_all(wires: DriverContext) -> ConnectedDrivers:
     """Combine all hypervisors of a site. Guests that none of them controls get unknown facts."""
     inventory = wires.inventory
     connected = {api: it for api, driver in DRIVERS.items() if (it := driver.connect(wires))}
     absent = NoGuestControl(guests_on_hypervisor(inventory, WITHOUT_API))
     if not connected:
-        return Connected(absent)
+        return ConnectedDrivers(absent)
     controls = {WITHOUT_API: absent, **{api: it.guests for api, it in connected.items()}}
-    guests = GuestsByNode(inventory, controls) if len(controls) > 1 else controls[WITHOUT_API]
+    guests = GuestControlRouter(inventory, controls) if len(controls) > 1 else controls[WITHOUT_API]
     cluster = next((it.cluster for it in connected.values() if it.cluster), None)
-    return Connected(WithAgentless(inventory, guests, wires.runner), cluster)
+    return ConnectedDrivers(AgentlessGuestControl(inventory, guests, wires.runner), cluster)
 
 
-class GuestsByNode:
+class GuestControlRouter:
     """A ``GuestControl`` that routes each call to the driver of the node's hypervisor."""
 
     def __init__(self, inventory: Inventory, controls: Mapping[Api, GuestControl]) -> None:
@@ -74,7 +79,7 @@ class GuestsByNode:
         """Return the guest's status from its hypervisor. Raises ``DriverError``."""
         return self._control_for_guest(guest).status(guest)
 
-    def uptime_and_memory(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> GuestRuntimeStatus:
         """Return the guest's uptime and memory from its hypervisor. Raises ``DriverError``."""
         return self._control_for_guest(guest).uptime_and_memory(guest)
 

@@ -16,7 +16,13 @@ from typing import TypeVar
 
 from pydantic import BaseModel, Field, ValidationError
 
-from blackstart.drivers.https import Bounds, HttpResponse, JsonApi, Trust, validate_header_secret
+from blackstart.drivers.https import (
+    HttpResponse,
+    HttpTimeouts,
+    JsonApi,
+    TlsVerification,
+    validate_header_secret,
+)
 from blackstart.drivers.timeouts import combine_errors
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.results.cause import Cause, first_cause_if_all_known
@@ -57,7 +63,7 @@ def _attempts_until(deadline: float) -> Iterator[None]:
         yield
 
 
-class K3sServers:
+class K3sClient:
     """A thread-safe client that reads one cluster's API from any server that responds."""
 
     def __init__(
@@ -89,7 +95,7 @@ class K3sServers:
                 name=name,
                 declared=source.replace("{", "{{").replace("}", "}}") or "`{}:` of k3s",
                 headers=lambda: {"Authorization": f"Bearer {token}"} if token else {},
-                trust=Trust(ca, identity=identity),
+                trust=TlsVerification(ca, identity=identity),
             )
             for name, (address, port) in servers.items()
         }
@@ -175,7 +181,7 @@ class K3sServers:
 
         Raises ``_TryAgain`` or ``DriverError``.
         """
-        bounds = Bounds(CONNECT_S, READ_S, CONNECT_S + READ_S)
+        bounds = HttpTimeouts(CONNECT_S, READ_S, CONNECT_S + READ_S)
         try:
             answer = self._apis[server].request("GET", path, bounds)
             if answer.status in _MAY_BE_TEMPORARY:
@@ -227,7 +233,7 @@ class _Address(BaseModel):
     address: str
 
 
-class _Status(BaseModel):
+class _NodeStatus(BaseModel):
     conditions: tuple[_Condition, ...] | None = None
     addresses: tuple[_Address, ...] | None = None
 
@@ -237,14 +243,14 @@ class _Metadata(BaseModel):
     labels: dict[str, str] | None = None
 
 
-class _Spec(BaseModel):
+class _NodeSpec(BaseModel):
     unschedulable: bool | None = None
 
 
 class _Node(BaseModel):
     metadata: _Metadata
-    spec: _Spec | None = None
-    status: _Status | None = None
+    spec: _NodeSpec | None = None
+    status: _NodeStatus | None = None
 
 
 class _Nodes(BaseModel):

@@ -27,24 +27,24 @@ RETRY_S = 20.0
 _retry_at: dict[Path, float] = {}
 
 
-class Resolved(NamedTuple):
+class ResolvedAddresses(NamedTuple):
     """The addresses of a name, and whether they come from an earlier lookup."""
 
     addresses: tuple[str, ...]
     is_stale: bool = False
 
 
-def resolve(name: str) -> Resolved:
+def resolve(name: str) -> ResolvedAddresses:
     """Return the present or else the last known addresses of a name. Raises ``OSError``."""
     if family(name) is not None:
-        return Resolved((name,))
+        return ResolvedAddresses((name,))
     if not (known := last_addresses(name)):
-        return Resolved(look_up(name))
+        return ResolvedAddresses(look_up(name))
     if time.monotonic() >= _retry_at.get(_file(name), 0.0):
         with suppress(OSError):
-            return Resolved(in_background(partial(look_up, name)).result(LOOKUP_S))
+            return ResolvedAddresses(in_background(partial(look_up, name)).result(LOOKUP_S))
         _retry_at[_file(name)] = time.monotonic() + RETRY_S
-    return Resolved(known, is_stale=True)
+    return ResolvedAddresses(known, is_stale=True)
 
 
 def look_up(name: str) -> tuple[str, ...]:

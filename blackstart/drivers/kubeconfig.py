@@ -36,7 +36,7 @@ Entry = Mapping[str, object]
 
 
 @dataclass(frozen=True, slots=True)
-class Login:
+class KubeconfigCredentials:
     """The credentials of one kubeconfig context; ``source`` names the context in error messages.
 
     It has a token, or an ``identity`` with a client certificate, or both.
@@ -65,7 +65,7 @@ def read_login(
     *,
     checked: Checked,
     directory: Path,
-) -> Login:
+) -> KubeconfigCredentials:
     """Read the credentials of ``context`` from the kubeconfig at ``path``.
 
     Without ``context``, the context that points to one of ``servers`` is used, so that ``kubectl
@@ -96,7 +96,7 @@ def read_login(
             (problem for key, problem in _UNSUPPORTED_LOGINS.items() if key in user), _NO_LOGIN
         )
         raise UsageError(f"{source} {why}; create a service account token as in docs/how-to/k3s.md")
-    return Login(source, ca, token, identity)
+    return KubeconfigCredentials(source, ca, token, identity)
 
 
 @dataclass(frozen=True, slots=True)

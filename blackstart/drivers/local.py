@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from blackstart.drivers.base import CommandResult, CommandRunner
-from blackstart.drivers.sudo import PASSWORDS, Privilege, Sudo
+from blackstart.drivers.sudo import PASSWORDS, Privilege, SudoSession
 from blackstart.drivers.timeouts import TIMEOUT_EXITS, with_remote_timeout
 from blackstart.errors import TimedOut
 
@@ -29,7 +29,7 @@ class LocalRunner:
 
     here: Collection[str]
     others: CommandRunner
-    sudo: Sudo | None = None
+    sudo: SudoSession | None = None
 
     def run(
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None

@@ -9,11 +9,11 @@ from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
 from blackstart.model.site.inventory import Guest
 from blackstart.model.snapshots.facts import GuestFacts, Observed, unknown_record
 from blackstart.model.snapshots.precondition_facts import (
-    HighAvailability,
-    Memory,
+    ClusterMemory,
+    GuestRuntimeStatus,
+    HaManagerState,
+    NodeStorage,
     RunningTask,
-    Store,
-    Vitals,
 )
 
 WHY = "the inventory declares no hypervisor API (`proxmox:` and `api: proxmox` of a node)"
@@ -34,7 +34,7 @@ class NoGuestControl:
         """Raise ``Rejected``, because no API can report the guest's status."""
         raise Rejected(f"{guest}: {WHY}")
 
-    def uptime_and_memory(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> GuestRuntimeStatus:
         """Raise ``Rejected``, because no API can report the guest's uptime and memory."""
         raise Rejected(f"{guest}: {WHY}")
 
@@ -72,19 +72,19 @@ class NoClusterView:
         """Report no running tasks."""
         return self.running_tasks()
 
-    def stores(self) -> Observed[tuple[Store, ...]]:
+    def stores(self) -> Observed[tuple[NodeStorage, ...]]:
         """Report no storage, since there is no API that could define any."""
         return Observed(source=SOURCE, value=())
 
-    def high_availability(self) -> Observed[HighAvailability]:
+    def high_availability(self) -> Observed[HaManagerState]:
         """Report that no guest is managed by high availability."""
-        nothing = HighAvailability(managed=(), maintenance=(), disarmed=False)
+        nothing = HaManagerState(managed=(), maintenance=(), disarmed=False)
         return Observed(source=SOURCE, value=nothing)
 
     def votes(self) -> Observed[ClusterVotes]:
         """Report the votes as unknown."""
         return Observed(source=SOURCE, error=WHY)
 
-    def memory(self) -> Observed[Memory]:
+    def memory(self) -> Observed[ClusterMemory]:
         """Report the memory of nodes and guests as unknown."""
         return Observed(source=SOURCE, error=WHY)

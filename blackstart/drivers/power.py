@@ -13,7 +13,7 @@ from blackstart.errors import DriverError, NotOffered, Rejected, TimedOut, Unrea
 T = TypeVar("T")
 
 
-class PreferredPower:
+class PowerDriverSelector:
     """A ``PowerControl`` that picks, for each call, one of a host's drivers (Redfish, IPMI).
 
     It uses the first driver whose BMC responds and supports the operation, with these limits:

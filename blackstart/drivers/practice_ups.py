@@ -8,26 +8,28 @@ from pydantic import ValidationError
 
 from blackstart.drivers.redfish import RedfishPower
 from blackstart.errors import Rejected
-from blackstart.model.faults.practice_ups import PATH, Course, Order
+from blackstart.model.faults.practice_ups import PATH, PowerSequenceProgress, PowerSequenceRequest
 
 
 @dataclass(frozen=True, slots=True)
 class RackUps:
-    """The ``PracticeUps`` implementation, which talks to the BMC of ``host``."""
+    """The ``EmulatedUpsControl`` implementation, which talks to the BMC of ``host``."""
 
     controllers: RedfishPower
     host: str
 
-    def outage_progress(self) -> Course:
+    def outage_progress(self) -> PowerSequenceProgress:
         """Return the progress of the latest simulated outage."""
         try:
-            return Course.model_validate(self.controllers.read(self.host, PATH).get("Course"))
+            return PowerSequenceProgress.model_validate(
+                self.controllers.read(self.host, PATH).get("Course")
+            )
         except ValidationError as error:
             raise Rejected(
                 f"{self.host}: its BMC does not provide the simulated UPS that this version expects"
             ) from error
 
-    def start_outage(self, order: Order) -> None:
+    def start_outage(self, order: PowerSequenceRequest) -> None:
         """Start a simulated outage with a single command, which is never repeated."""
         self.controllers.post(self.host, f"{PATH}/Play", order.model_dump(mode="json"))
 

@@ -14,7 +14,7 @@ from blackstart.errors import DriverError
 LEAST_S = 0.1
 
 
-class Reachability:
+class UnreachableEndpoints:
     """The endpoints that are known to be down, shared by a site's drivers and collectors.
 
     Every endpoint counts as up outside ``marked_down``. Thread-safe, as drivers only read it.

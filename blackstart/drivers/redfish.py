@@ -17,7 +17,7 @@ from typing import Any, Literal, TypeVar
 from urllib.parse import urljoin, urlsplit
 
 from blackstart.drivers.base import BackOn, PowerState
-from blackstart.drivers.https import Bounds, HttpResponse, JsonApi, Trust
+from blackstart.drivers.https import HttpResponse, HttpTimeouts, JsonApi, TlsVerification
 from blackstart.errors import NotOffered, Rejected, TimedOut, Unreachable, UsageError
 from blackstart.model.results.cause import Cause
 from blackstart.model.site.document import section
@@ -69,7 +69,7 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
-class Controller:
+class RedfishEndpoint:
     """The address and login of one machine's BMC. ``system`` is the machine's name below
     ``/redfish/v1/Systems``, or a full path.
     """
@@ -87,7 +87,7 @@ class Controller:
 class RedfishPower:
     """A ``PowerControl`` for the hosts that have a Redfish BMC."""
 
-    def __init__(self, controllers: Mapping[str, Controller]) -> None:
+    def __init__(self, controllers: Mapping[str, RedfishEndpoint]) -> None:
         """Raise ``UsageError`` for a URL that is not https, which would expose the password."""
         for host, controller in controllers.items():
             if not controller.url.startswith("https://"):
@@ -166,7 +166,7 @@ class RedfishPower:
             api.close()
 
 
-def _open_api(host: str, controller: Controller) -> JsonApi:
+def _open_api(host: str, controller: RedfishEndpoint) -> JsonApi:
     login = f"{controller.user}:{controller.password}"
     try:
         encoded = login.encode("latin-1")
@@ -178,14 +178,14 @@ def _open_api(host: str, controller: Controller) -> JsonApi:
         name=f"{host}: BMC {controller.url}",
         declared=f"`{{}}:` of nodes.{host}.out_of_band",
         headers=lambda: headers,
-        trust=Trust(controller.ca),
+        trust=TlsVerification(controller.ca),
     )
 
 
 class _System:
     """A machine's Redfish ``ComputerSystem`` resource, fetched for one operation."""
 
-    def __init__(self, host: str, controller: Controller, api: JsonApi) -> None:
+    def __init__(self, host: str, controller: RedfishEndpoint, api: JsonApi) -> None:
         """Fetch the resource. Raises ``DriverError``."""
         self._host, self._controller, self._api = host, controller, api
         self._until = time.monotonic() + OPERATION_S
@@ -304,7 +304,7 @@ class _System:
         """
         path, who = _link_path(link), f"{self._host}: its BMC"
         for _ in range(MAX_REDIRECTS + 1):
-            bounds = Bounds(CONNECT_S, READ_S, max(until - time.monotonic(), 0.0))
+            bounds = HttpTimeouts(CONNECT_S, READ_S, max(until - time.monotonic(), 0.0))
             answer = self._api.request(method, path, bounds, body=body)
             if answer.status not in _FOLLOWED[method]:
                 return answer

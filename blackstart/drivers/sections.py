@@ -84,7 +84,7 @@ blocked() { [ -O / ] || (
 
 
 @dataclass(frozen=True, slots=True)
-class Section:
+class ScriptSection:
     """One command of a host script: ``line`` is its shell text, and ``seconds`` its timeout.
 
     ``statuses`` are the exit statuses with valid output. ``source`` describes the command in
@@ -186,16 +186,16 @@ def parse_yes_no(lines: tuple[str, ...], yes: str, no: str) -> bool:
 
 def program_section(
     name: str, seconds: int, *words: str, statuses: tuple[int, ...] = (0,), source: str = ""
-) -> Section:
+) -> ScriptSection:
     """Build a section that runs a program with its arguments under a timeout."""
     seconds = paced_seconds(seconds)
     line = f"{_timeout_prefix(seconds)} {shlex.join(words)}"
-    return Section(name, seconds, line, statuses, source)
+    return ScriptSection(name, seconds, line, statuses, source)
 
 
 def shell_section(
     name: str, seconds: int, text: str, *, statuses: tuple[int, ...] = (0,), source: str = ""
-) -> Section:
+) -> ScriptSection:
     """Build a script section that runs ``text`` in its own shell, with a timeout.
 
     The script's arguments are available as $1 and $2. Put ``exec`` before the last command to save
@@ -203,12 +203,12 @@ def shell_section(
     """
     seconds = paced_seconds(seconds)
     line = f'{_timeout_prefix(seconds)} sh -c {shlex.quote(text)} sh "$1" "$2"'
-    return Section(name, seconds, line, statuses, source)
+    return ScriptSection(name, seconds, line, statuses, source)
 
 
-def builtin_section(name: str, text: str, *, source: str = "") -> Section:
+def builtin_section(name: str, text: str, *, source: str = "") -> ScriptSection:
     """Build a section without its own process or timeout, for reads that cannot hang (procfs)."""
-    return Section(name, 0, text, source=source)
+    return ScriptSection(name, 0, text, source=source)
 
 
 def print_blocked(prefix: str, need: Literal["find", "read"], patterns: Iterable[str]) -> str:
@@ -221,8 +221,8 @@ def print_blocked(prefix: str, need: Literal["find", "read"], patterns: Iterable
 
 
 def require_file_access(
-    section: Section, *, read: Sequence[str] = (), find: Sequence[str] = ()
-) -> Section:
+    section: ScriptSection, *, read: Sequence[str] = (), find: Sequence[str] = ()
+) -> ScriptSection:
     """Return the section with a test that fails it if the login cannot access these files.
 
     ``read`` and ``find`` are patterns of files that must be readable, or at least visible. Without
@@ -234,7 +234,7 @@ def require_file_access(
     return replace(section, line="\n".join([*tests, section.line]))
 
 
-def only_if_path_exists(section: Section, *paths: str, otherwise: str = ":") -> Section:
+def only_if_path_exists(section: ScriptSection, *paths: str, otherwise: str = ":") -> ScriptSection:
     """Make a section run only on hosts where one of these paths exists, to save processes.
 
     ``otherwise`` is the shell text for the other hosts. If the login cannot tell whether the paths
@@ -245,7 +245,7 @@ def only_if_path_exists(section: Section, *paths: str, otherwise: str = ":") -> 
     return replace(section, line=f"if {asked}; then {section.line}\nelse {otherwise}; fi")
 
 
-def only_if_installed(section: Section, name: str, otherwise: str) -> Section:
+def only_if_installed(section: ScriptSection, name: str, otherwise: str) -> ScriptSection:
     """Make a section run only if the named program is installed, and ``otherwise`` if not."""
     asked = f"command -v {name} >/dev/null 2>&1"
     return replace(section, line=f"if {asked}; then {section.line}\nelse {otherwise}; fi")
@@ -255,19 +255,19 @@ def _timeout_prefix(seconds: int) -> str:
     return f"timeout -k {KILL_AFTER_S} {seconds}"
 
 
-def _scale_timeout(section: Section, factor: int) -> Section:
+def _scale_timeout(section: ScriptSection, factor: int) -> ScriptSection:
     seconds = section.seconds * factor
     old, new = (f"{_timeout_prefix(it)} " for it in (section.seconds, seconds))
     return replace(section, seconds=seconds, line=section.line.replace(old, new, 1))
 
 
-def build_script(sections: Iterable[Section], token: str) -> str:
+def build_script(sections: Iterable[ScriptSection], token: str) -> str:
     """Build a POSIX shell script that runs the sections one after another."""
     runs = [f"begin {item.name}\n{{ {item.line}\n}} </dev/null; end $?" for item in sections]
     return "\n".join([f"mark={shlex.quote(f'@@{token}')}", _PROLOGUE, _BLOCKED, *runs, ""])
 
 
-def max_duration_s(sections: Iterable[Section]) -> int:
+def max_duration_s(sections: Iterable[ScriptSection]) -> int:
     """Return the longest time in seconds that a script of these sections can take."""
     return sum(item.seconds + KILL_AFTER_S for item in sections) + 1
 
@@ -275,7 +275,7 @@ def max_duration_s(sections: Iterable[Section]) -> int:
 def run(  # noqa: PLR0913
     runner: CommandRunner,
     host: str,
-    sections: Sequence[Section],
+    sections: Sequence[ScriptSection],
     *,
     arguments: Sequence[str] = (),
     timeout_s: float,
@@ -300,7 +300,7 @@ def run(  # noqa: PLR0913
 
 
 def run_section(
-    runner: CommandRunner, host: str, section: Section, *, timeout_s: float
+    runner: CommandRunner, host: str, section: ScriptSection, *, timeout_s: float
 ) -> tuple[str, ...]:
     """Run one section and return its lines. Raises ``DriverError``."""
     return run(runner, host, (section,), timeout_s=timeout_s)[section.name].output()
@@ -314,7 +314,7 @@ def require_outputs(answers: Mapping[str, SectionOutput]) -> dict[str, tuple[str
 
 
 def split_output(
-    sections: Iterable[Section], token: str, stdout: str, stderr: str
+    sections: Iterable[ScriptSection], token: str, stdout: str, stderr: str
 ) -> Mapping[str, SectionOutput]:
     """Split a script's output by section, ignoring other text such as a login banner."""
     out, errors = _split_at_markers(stdout, token), _split_at_markers(stderr, token)
@@ -345,7 +345,7 @@ def _split_at_markers(text: str, token: str) -> dict[str, _Part]:
     return parts
 
 
-def _build_answer(section: Section, out: _Part | None, errors: _Part | None) -> SectionOutput:
+def _build_answer(section: ScriptSection, out: _Part | None, errors: _Part | None) -> SectionOutput:
     if out is None:
         return SectionOutput(error=NOT_REACHED)
     lines, status = out
@@ -358,7 +358,7 @@ def _build_answer(section: Section, out: _Part | None, errors: _Part | None) -> 
 
 
 def _section_error(
-    section: Section, status: int, lines: list[str], stderr: list[str]
+    section: ScriptSection, status: int, lines: list[str], stderr: list[str]
 ) -> str | None:
     """Return why the output of a finished section cannot be used, if it cannot."""
     if status in _TIMED_OUT:

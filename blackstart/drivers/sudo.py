@@ -70,7 +70,7 @@ class SudoRefused(DriverError):
 
 
 @dataclass(slots=True, eq=False)
-class Sudo:
+class SudoSession:
     """The sudo state of one login on one host. Thread-safe.
 
     A rejected password is never sent again: repeated failures would lock the account.

@@ -27,8 +27,8 @@ TIMEOUT_S = paced(5.0)
 OWN_CERTIFICATE = "/etc/pve/local/pve-ssl.pem, or pveproxy-ssl.pem if that exists"
 
 
-class TlsLook:
-    """The ``CertificateLook`` implementation, based on the standard library's ``ssl``."""
+class TlsCertificateReader:
+    """The ``CertificateReader`` implementation, based on the standard library's ``ssl``."""
 
     def __init__(
         self, *, timeout_s: float = TIMEOUT_S, tunnels: Mapping[str, Tunnel] | None = None
@@ -136,7 +136,7 @@ def untrusted_certificate_advice(host: str, port: int, error: str) -> str:
     """
     if VERIFY_FAILED not in error:
         return ""
-    seen = TlsLook().look(host, port, None).fingerprint_sha256
+    seen = TlsCertificateReader().look(host, port, None).fingerprint_sha256
     if seen.value is None:
         return ""
     return (

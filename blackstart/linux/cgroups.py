@@ -21,7 +21,7 @@ _UNIT = re.compile(r"/([^/]+\.(?:service|scope|socket|mount|swap))(/.*|$)")
 _NESTED_SYSTEM = re.compile(r"/(payload|init\.scope|[^/]+\.slice|lxc[^/]*)(/|$)")
 
 
-class Location(NamedTuple):
+class CgroupOwner(NamedTuple):
     """The owner of a cgroup.
 
     Attributes:
@@ -43,7 +43,7 @@ class Location(NamedTuple):
         return self.manager in (GUEST, POD)
 
 
-def locate(cgroup: str, root: str = "") -> Location:
+def locate(cgroup: str, root: str = "") -> CgroupOwner:
     """Return the owner of a path from ``/proc/PID/cgroup``.
 
     ``root`` is the cgroup of the host's root slice, if the host is a container without a cgroup
@@ -51,24 +51,24 @@ def locate(cgroup: str, root: str = "") -> Location:
     """
     path = cgroup.removeprefix(root.rstrip("/"))
     if _GUEST.match(path):
-        return Location(GUEST)
+        return CgroupOwner(GUEST)
     if path.startswith(("/kubepods", "/kubelet.slice/kubelet-kubepods")):
-        return Location(POD)
+        return CgroupOwner(POD)
     path = _SLICES.sub("", path, count=1)
     for engine, pattern in _CONTAINERS.items():
         if container := pattern.match(path):
-            return Location(engine, "", container[1], engine)
+            return CgroupOwner(engine, "", container[1], engine)
     unit = _UNIT.match(path)
-    return _locate_in_unit(unit[1], unit[2]) if unit else Location()
+    return _locate_in_unit(unit[1], unit[2]) if unit else CgroupOwner()
 
 
-def _locate_in_unit(unit: str, subgroup: str) -> Location:
+def _locate_in_unit(unit: str, subgroup: str) -> CgroupOwner:
     is_user = unit.startswith("user@")
     for engine, pattern in _CONTAINERS.items():
         if container := pattern.search(subgroup) if is_user else pattern.match(subgroup):
-            return Location(USER if is_user else engine, unit, container[1], engine)
+            return CgroupOwner(USER if is_user else engine, unit, container[1], engine)
     if is_user:
-        return Location(USER, unit)
+        return CgroupOwner(USER, unit)
     if "/kubepods" in subgroup:
-        return Location(POD, unit)
-    return Location(GUEST if _NESTED_SYSTEM.search(subgroup) else SYSTEMD, unit)
+        return CgroupOwner(POD, unit)
+    return CgroupOwner(GUEST if _NESTED_SYSTEM.search(subgroup) else SYSTEMD, unit)

@@ -75,7 +75,7 @@ def option_values(options: Iterable[str]) -> dict[str, str]:
 
 
 @dataclass(frozen=True)
-class Mount:
+class MountInfoEntry:
     """A line of mountinfo (proc_pid_mountinfo(5)); ``root`` is the mounted part of the source.
 
     A ``private`` mount receives no later mounts from another namespace. ``options`` are those of
@@ -99,7 +99,7 @@ class Mount:
         return is_remote(self.type)
 
 
-def parse_mountinfo(lines: Iterable[str]) -> list[Mount]:
+def parse_mountinfo(lines: Iterable[str]) -> list[MountInfoEntry]:
     """Parse ``/proc/PID/mountinfo``. Raises ``ValueError``."""
     mounts = []
     for line in lines:
@@ -111,5 +111,5 @@ def parse_mountinfo(lines: Iterable[str]) -> list[Mount]:
         if "\\" in line:
             root, path, source = map(unescape, (root, path, source))
         flags = writable, private, tuple(shared.split(",")), options[:2] == "rw"
-        mounts.append(Mount(number, device, root, path, kind, source, *flags))
+        mounts.append(MountInfoEntry(number, device, root, path, kind, source, *flags))
     return mounts

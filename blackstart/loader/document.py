@@ -98,7 +98,7 @@ def _may_be_secret(path: Path) -> bool:
     return bool(keys) and _PRIVATE.search(keys[-1]) is not None
 
 
-class NodeReader:
+class YamlNodeConverter:
     """Converts YAML nodes to plain data, expanding each alias wherever it is used.
 
     ``MAX_DEPTH`` and ``MAX_VALUES`` limit the expansion of nested aliases.
@@ -244,7 +244,7 @@ def _parse_cached(text: str) -> YamlDocument:
     document = YamlDocument()
     if root is not None:
         document.lines[()] = root.start_mark.line + 1
-        document.data = NodeReader(document).value(root, ())
+        document.data = YamlNodeConverter(document).value(root, ())
     return document
 
 

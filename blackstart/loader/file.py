@@ -12,7 +12,7 @@ from pydantic import BaseModel, ValidationError
 
 from blackstart.loader.document import LineProblem, NotReadable, YamlDocument
 from blackstart.loader.messages import describe_validation_error
-from blackstart.model.site.document import Problem
+from blackstart.model.site.document import InventoryProblem
 from blackstart.model.values.encodings import decode, encoding_of
 
 MAX_BYTES = 1 << 18
@@ -68,7 +68,7 @@ def validate_document(document: YamlDocument, model: type[M]) -> tuple[M | None,
         return None, [*found, *_validation_problems(document, error, model)]
 
 
-def with_line_numbers(document: YamlDocument, problem: Problem) -> LineProblem:
+def with_line_numbers(document: YamlDocument, problem: InventoryProblem) -> LineProblem:
     """Attach line numbers to a problem: its own, and that of the conflicting entry, if any."""
     also = f" (line {document.line_of(problem.also)})" if problem.also is not None else ""
     return LineProblem(document.line_of(problem.path), f"{problem.what}{also}; {problem.remedy}")

@@ -19,7 +19,7 @@ from blackstart.loader.file import (
     with_line_numbers,
 )
 from blackstart.model.site import consents, contradictions, power_switch, references, tolerances
-from blackstart.model.site.document import Problem
+from blackstart.model.site.document import InventoryProblem
 from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.shipped import example_inventory_path
 
@@ -72,7 +72,7 @@ def parse(text: str, name: str, *, any_fault: bool = False) -> Inventory:
     return inventory
 
 
-def _run_cross_reference_rules(data: dict[str, object]) -> Iterator[Problem]:
+def _run_cross_reference_rules(data: dict[str, object]) -> Iterator[InventoryProblem]:
     for part in (references, contradictions, consents, tolerances, power_switch):
         for rule in part.RULES:
             yield from rule(data)

@@ -11,7 +11,7 @@ from itertools import pairwise
 from typing import Any, get_args
 
 from blackstart.model.site.inventory import HOST_KEYS, Inventory
-from blackstart.model.site.sections import Part
+from blackstart.model.site.sections import InventorySection
 from blackstart.model.values.durations import PATTERN
 
 _UNITS = {86400: "d", 3600: "h", 60: "m", 1: "s"}
@@ -25,7 +25,7 @@ def json_schema() -> dict[str, Any]:
     """
     for field in Inventory.model_fields.values():
         # older pydantic cannot serialise a model that is not built yet
-        if isinstance(field.default, Part):
+        if isinstance(field.default, InventorySection):
             field.default.model_rebuild()
     schema = Inventory.model_json_schema()
     _simplify_for_editors(schema)
@@ -47,23 +47,23 @@ def _allow_earlier_host_key(section: dict[str, Any]) -> None:
         section["anyOf"] = [{"required": [name]} for name in HOST_KEYS]
 
 
-def _section_models(annotation: object) -> Iterator[type[Part]]:
+def _section_models(annotation: object) -> Iterator[type[InventorySection]]:
     """Yield every inventory section that a type annotation contains, at any depth."""
     inner = get_args(annotation)
-    if not inner and isinstance(annotation, type) and issubclass(annotation, Part):
+    if not inner and isinstance(annotation, type) and issubclass(annotation, InventorySection):
         yield annotation
         inner = tuple(field.annotation for field in annotation.model_fields.values())
     for item in inner:
         yield from _section_models(item)
 
 
-def _describe_keys(section: dict[str, Any], model: type[Part]) -> None:
+def _describe_keys(section: dict[str, Any], model: type[InventorySection]) -> None:
     """Copy the docstring below each field of a model into its section of the schema.
 
     pydantic's ``use_attribute_docstrings`` would do this, but on every load of an inventory.
     """
     for base in reversed(model.__mro__):
-        if issubclass(base, Part):
+        if issubclass(base, InventorySection):
             for key, text in _field_docstrings(base).items():
                 section["properties"][key]["description"] = text
 
@@ -74,7 +74,7 @@ def _class_definitions(module: str) -> dict[str, ast.ClassDef]:
     return {node.name: node for node in tree.body if isinstance(node, ast.ClassDef)}
 
 
-def _field_docstrings(model: type[Part]) -> dict[str, str]:
+def _field_docstrings(model: type[InventorySection]) -> dict[str, str]:
     """Return the docstring of each field that a class defines itself, by field name."""
     found = {}
     for pair in pairwise(_class_definitions(model.__module__)[model.__name__].body):

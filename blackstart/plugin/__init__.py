@@ -59,18 +59,18 @@ from blackstart.plugin.fact_fixtures import (
 )
 from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.old_fixtures import is_replaced, rehearsal_turn, warn_about_old_fixtures
-from blackstart.plugin.outcome import Outcomes
+from blackstart.plugin.outcome import ExitCodePlugin
 from blackstart.plugin.pytest_private import require_supported_pytest
 from blackstart.plugin.scenarios import (
     DRILL,
-    Scenarios,
-    Signals,
+    ScenarioResultPlugin,
+    SignalHandlingPlugin,
     parametrize_batches,
     parametrize_restores,
 )
-from blackstart.plugin.service_drills import ServiceDrills, target_unit_or_container
+from blackstart.plugin.service_drills import ServiceDrillsPlugin, target_unit_or_container
 from blackstart.plugin.simulated import DRILLS as SIMULATED_DRILLS
-from blackstart.plugin.simulated import Simulated, add_options, check_options
+from blackstart.plugin.simulated import SimulatedSitePlugin, add_options, check_options
 from blackstart.plugin.targets import (
     TARGETS,
     guests_checked,
@@ -85,7 +85,7 @@ from blackstart.plugin.targets import (
     willing_guest,
     willing_host,
 )
-from blackstart.plugin.together import YOUNG, AllTargets, parameter_names, target_parameters
+from blackstart.plugin.together import YOUNG, FastExitPlugin, parameter_names, target_parameters
 from blackstart.runtime.directories import TWIN_DRILLS
 from blackstart.runtime.invocation import blackstart_command, repeating_options
 from blackstart.runtime.shipped import shipped_module_name
@@ -93,7 +93,7 @@ from blackstart.ui.streams import filter_streams
 
 if TYPE_CHECKING:
     from blackstart.drills.engine import Drill
-    from blackstart.drivers.base import Site
+    from blackstart.drivers.base import SiteDrivers
     from blackstart.model.site.inventory import Inventory
     from blackstart.plugin.service_source import ServiceSource
     from blackstart.plugin.twin_session import TwinSession
@@ -133,7 +133,7 @@ NO_GUEST = Cause(
 )
 INVENTORY = pytest.StashKey["Inventory"]()
 UNASKED = pytest.StashKey[bool]()
-SIMULATED = pytest.StashKey[Simulated]()
+SIMULATED = pytest.StashKey[SimulatedSitePlugin]()
 """The stash key of the simulated site; it is set only with ``--simulated``."""
 TWINS: pytest.StashKey[TwinSession] = pytest.StashKey()
 """The stash key of the site's twins; it is set only with ``--twin``."""
@@ -297,7 +297,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
             unread.enter_context(repeating_options(inventory=given.inventory, drills=given.drills))
             early_config.add_cleanup(unread.close)
             if given.simulated:
-                early_config.stash[SIMULATED] = Simulated.from_options(given, inventory)
+                early_config.stash[SIMULATED] = SimulatedSitePlugin.from_options(given, inventory)
             words = [str(word) for word in early_config.invocation_params.args]
             if given.twin and twins is None:
                 twins = twin.become_reader_process(given, inventory, pytest_command(*words))
@@ -342,41 +342,43 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(config.stash[TWINS], "blackstart-twins")
         if config.option.drills == DRILLS:
             config.option.drills = str(TWIN_DRILLS)
-    config.pluginmanager.register(Outcomes(), "blackstart-outcomes")
+    config.pluginmanager.register(ExitCodePlugin(), "blackstart-outcomes")
     planned = _inventory_of(config) if config.stash.get(UNASKED, False) else None
-    config.pluginmanager.register(Scenarios(planned), "blackstart-scenarios")
+    config.pluginmanager.register(ScenarioResultPlugin(planned), "blackstart-scenarios")
     file, inventory = config.getoption("findings"), config.stash.get(INVENTORY, None)
     if inventory is not None:
-        from blackstart.plugin.custom_tests import Own
+        from blackstart.plugin.custom_tests import CustomTestsPlugin
 
-        config.pluginmanager.register(Own(config), "blackstart-own")
-        service_drills = ServiceDrills(config, inventory, _service_source)
+        config.pluginmanager.register(CustomTestsPlugin(config), "blackstart-own")
+        service_drills = ServiceDrillsPlugin(config, inventory, _service_source)
         config.pluginmanager.register(service_drills, "blackstart-services")
     if inventory is not None and config.getoption("outlook"):
-        from blackstart.plugin.outlook import OutlookWriter
+        from blackstart.plugin.outlook import RunPrecheckPlugin
 
-        config.pluginmanager.register(OutlookWriter(inventory), "blackstart-outlook")
+        config.pluginmanager.register(RunPrecheckPlugin(inventory), "blackstart-outlook")
     if file or inventory is not None:
-        from blackstart.plugin.accounting import Accounting
-        from blackstart.plugin.checks import Findings
+        from blackstart.plugin.accounting import CheckCoverageTracker
+        from blackstart.plugin.checks import FindingsPlugin
 
-        accounting = Accounting(config)
+        accounting = CheckCoverageTracker(config)
         config.pluginmanager.register(accounting, "blackstart-accounting")
-        collected = Findings(inventory, Path(file) if file else None, accounting)
+        collected = FindingsPlugin(inventory, Path(file) if file else None, accounting)
         config.pluginmanager.register(collected, "blackstart-findings")
     if config.getoption("together"):
-        config.pluginmanager.register(AllTargets(), "blackstart-together")
-    config.pluginmanager.register(Signals(), "blackstart-signals")
+        config.pluginmanager.register(FastExitPlugin(), "blackstart-together")
+    config.pluginmanager.register(SignalHandlingPlugin(), "blackstart-signals")
     if inventory is not None and not file:
-        from blackstart.plugin.display import DISPLAY, Display
-        from blackstart.plugin.tally import Tally
+        from blackstart.plugin.display import DISPLAY, DisplayPlugin
+        from blackstart.plugin.tally import DrillSummaryPlugin
 
-        display = config.stash[DISPLAY] = Display(config)
+        display = config.stash[DISPLAY] = DisplayPlugin(config)
         config.pluginmanager.register(display, "blackstart-display")
         site_to_arm = (
             None if inventory.rack is not None or TWINS in config.stash else inventory.site
         )
-        tally = Tally(config, inventory, display, site_to_arm, offline=planned is not None)
+        tally = DrillSummaryPlugin(
+            config, inventory, display, site_to_arm, offline=planned is not None
+        )
         config.pluginmanager.register(tally, "blackstart-tally")
 
 
@@ -542,7 +544,7 @@ def inventory(pytestconfig: pytest.Config) -> Inventory:
 @pytest.fixture(scope="session")
 def site(
     request: pytest.FixtureRequest, inventory: Inventory, pytestconfig: pytest.Config
-) -> Iterator[Site]:
+) -> Iterator[SiteDrivers]:
     """Return the site's drivers, which are connected once for the whole session."""
     if SIMULATED in pytestconfig.stash:
         yield pytestconfig.stash[SIMULATED].site
@@ -553,7 +555,7 @@ def site(
 
 
 @pytest.fixture
-def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
+def drill(request: pytest.FixtureRequest, site: SiteDrivers) -> Drill:
     """Return the ``Drill`` with which a scenario injects its fault and states its invariants."""
     from blackstart.connect.locate import location_of
     from blackstart.drills.engine import Drill

@@ -17,7 +17,7 @@ import pytest
 
 from blackstart.errors import Unproven
 from blackstart.model.results.cause import Cause
-from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.plugin.custom_tests import PREFIX, shipped_directories_to_add
 from blackstart.plugin.targets import NothingDeclared
@@ -44,7 +44,7 @@ def is_shipped(item: pytest.Item) -> bool:
     return (shipped_module_name(item.path) or "").startswith(f"{PACKAGE.name}.{SHIPPED.name}.")
 
 
-class Accounting:
+class CheckCoverageTracker:
     """Calls the shipped checks, and finds those that are missing from a run."""
 
     def __init__(self, config: pytest.Config) -> None:
@@ -134,7 +134,7 @@ def _not_run_finding(check: str, target: str, site: str) -> Finding:
         target=target,
         verdict=Verdict.UNPROVEN,
         severity=Severity.CRITICAL,
-        breaks=Breaks.BOOT,
+        breaks=FindingImpact.BOOT,
         claim=f"{check.replace('_', ' ').capitalize()}.",
         problem=str(_suppressed_error("this check was not collected, or was removed")),
         touches=(site,),

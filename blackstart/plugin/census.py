@@ -20,17 +20,17 @@ from blackstart.plugin.pytest_private import fixture_definitions
 
 if TYPE_CHECKING:
     from blackstart.connect.wiring import Purpose
-    from blackstart.drivers.base import Site
-    from blackstart.model.site.census import Census
+    from blackstart.drivers.base import SiteDrivers
+    from blackstart.model.site.census import UndeclaredByHost
     from blackstart.model.site.inventory import Inventory
-    from blackstart.model.snapshots.cluster import Cluster, View
+    from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
 
 SOURCES = ("inventory", "site", "looks", "facts", "host_boots", "readiness")
 """The fixtures that read the site. If a conftest.py overrides one, no census is taken."""
 
 
 @dataclass(frozen=True, slots=True)
-class Checked:
+class SiteUnderCheck:
     """The declared inventory, the inventory completed by the census, and the connected site.
 
     ``error`` is set if the census failed.
@@ -38,12 +38,12 @@ class Checked:
 
     declared: Inventory
     inventory: Inventory
-    census: Census | None = None
-    site: Site | None = None
+    census: UndeclaredByHost | None = None
+    site: SiteDrivers | None = None
     error: BlackstartError | None = None
 
 
-CHECKED = pytest.StashKey[Checked]()
+CHECKED = pytest.StashKey[SiteUnderCheck]()
 READ_SITE = pytest.StashKey["Site"]()
 """The site that the facts were read from; there is none if a conftest.py supplies them."""
 
@@ -72,7 +72,7 @@ def prepare_checks(metafunc: pytest.Metafunc, declared: Inventory) -> None:
     try:
         config.stash[CHECKED] = _take_census(config, declared)
     except BlackstartError as error:  # each check reports it; collection must not fail
-        config.stash[CHECKED] = Checked(declared, declared, error=error)
+        config.stash[CHECKED] = SiteUnderCheck(declared, declared, error=error)
 
 
 def checked_inventory(config: pytest.Config, declared: Inventory) -> Inventory:
@@ -81,7 +81,7 @@ def checked_inventory(config: pytest.Config, declared: Inventory) -> Inventory:
     return declared if checked is None else checked.inventory
 
 
-def _checked_site(config: pytest.Config) -> Site | None:
+def _checked_site(config: pytest.Config) -> SiteDrivers | None:
     """Return the site that the census has connected. Raises the error that prevented the census."""
     checked = config.stash.get(CHECKED, None)
     if checked is not None and checked.error is not None:
@@ -110,9 +110,9 @@ def read_site(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[s
 
 def read_cluster_views(
     request: pytest.FixtureRequest, inventory: Inventory
-) -> tuple[Mapping[str, View], Sequence[Cluster]]:
+) -> tuple[Mapping[str, MachineClusterReport], Sequence[Cluster]]:
     """Read each machine's view of its clusters, from here or from a worker of ``--engine``."""
-    from blackstart.observe.clusters.read import ViewReader
+    from blackstart.observe.clusters.read import ClusterReportReader
 
     config = request.config
     if config.getoption("no_requests", False):
@@ -126,7 +126,7 @@ def read_cluster_views(
     site = config.stash.get(READ_SITE, None)
     if site is None or getattr(site, "cluster_views", None) is None:
         return {}, ()
-    return ViewReader(inventory, site.runner).survey()
+    return ClusterReportReader(inventory, site.runner).survey()
 
 
 @contextmanager
@@ -137,7 +137,9 @@ def _explaining_missing_dask() -> Iterator[None]:
         raise missing_dependency_error(error) or error from None
 
 
-def session_site(session: pytest.Session, inventory: Inventory) -> AbstractContextManager[Site]:
+def session_site(
+    session: pytest.Session, inventory: Inventory
+) -> AbstractContextManager[SiteDrivers]:
     """Return a context that connects the ``site`` fixture.
 
     Checks reuse the census's connections. Drills get new ones, because they probe only what the
@@ -158,20 +160,20 @@ def overrides_site_fixtures(metafunc: pytest.Metafunc) -> bool:
     return any(definitions and not definitions[-1].is_built_in for definitions in defined)
 
 
-def _take_census(config: pytest.Config, declared: Inventory) -> Checked:
+def _take_census(config: pytest.Config, declared: Inventory) -> SiteUnderCheck:
     from blackstart.model.site.census import with_census_additions
 
     site = None
     if engine := config.getoption("engine"):
         with _explaining_missing_dask():
             from blackstart.plugin.engine import census_on_workers
-        census: Census | None = census_on_workers(engine, declared)
+        census: UndeclaredByHost | None = census_on_workers(engine, declared)
     else:
         stack = ExitStack()
         config.add_cleanup(stack.close)
         site = stack.enter_context(connect_site(config, declared, "checks"))
         census = getattr(site, "census", None)
-    return Checked(
+    return SiteUnderCheck(
         declared, with_census_additions(declared, census) if census else declared, census, site
     )
 
@@ -179,7 +181,7 @@ def _take_census(config: pytest.Config, declared: Inventory) -> Checked:
 @contextmanager
 def connect_site(
     config: pytest.Config, declared: Inventory, purpose: Purpose | None
-) -> Iterator[Site]:
+) -> Iterator[SiteDrivers]:
     """Connect to the real site or the rack."""
     from blackstart.connect.locate import location_of
     from blackstart.connect.wiring import connect

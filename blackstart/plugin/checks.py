@@ -14,13 +14,24 @@ import pytest
 
 from blackstart.errors import BlackstartError, Found, Unproven
 from blackstart.model.outages.impact import scope_of
-from blackstart.model.outages.operation import REBOOT, Act
+from blackstart.model.outages.operation import REBOOT, PlannedOperation
 from blackstart.model.results.applicability import nas_without_login_reason, not_applicable_reasons
-from blackstart.model.results.finding import FINDINGS, Breaks, Finding, Severity, valid_acceptances
+from blackstart.model.results.finding import (
+    FINDINGS,
+    Finding,
+    FindingImpact,
+    Severity,
+    valid_acceptances,
+)
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.printable import printable
-from blackstart.plugin.accounting import SUPPRESSED, Accounting, is_shipped, verified_results
+from blackstart.plugin.accounting import (
+    SUPPRESSED,
+    CheckCoverageTracker,
+    is_shipped,
+    verified_results,
+)
 from blackstart.plugin.targets import TARGETS
 from blackstart.plugin.together import AROUND_CALL
 from blackstart.runtime.redaction import mask
@@ -31,7 +42,7 @@ NOTES = re.compile(r"\n\s*\n\s*Notes:")
 """Matches the start of the notes in a check's docstring, which a finding leaves out."""
 
 
-class Findings:
+class FindingsPlugin:
     """A pytest plugin that collects a finding for each check, and can write them to a file.
 
     A finding that the inventory accepts (``accept:``) is skipped with its reason and listed at the
@@ -39,7 +50,7 @@ class Findings:
     """
 
     def __init__(
-        self, inventory: Inventory | None, file: Path | None, accounting: Accounting
+        self, inventory: Inventory | None, file: Path | None, accounting: CheckCoverageTracker
     ) -> None:
         self.found: list[Finding] = []
         self._inventory = inventory
@@ -171,7 +182,7 @@ def _count_checks(items: Sequence[pytest.Item]) -> int:
 
 def _names_affected_by_reboots(inventory: Inventory) -> frozenset[str]:
     """Return the names of everything that a reboot of any node affects."""
-    acts = (Act(kind=REBOOT, node=name) for name in inventory.nodes)
+    acts = (PlannedOperation(kind=REBOOT, node=name) for name in inventory.nodes)
     return frozenset().union(*(scope_of(act, inventory) or () for act in acts))
 
 
@@ -196,7 +207,7 @@ def finding_of(
         "check": getattr(item, "originalname", item.name).removeprefix("test_"),
         "target": target,
         "severity": Severity(given.get("severity", Severity.CRITICAL)),
-        "breaks": Breaks(given.get("breaks", Breaks.BOOT)),
+        "breaks": FindingImpact(given.get("breaks", FindingImpact.BOOT)),
         "incident": given.get("incident"),
         "harms": tuple(given.get("harms", ())),
         "claim": _describe_check(item),

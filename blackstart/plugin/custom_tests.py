@@ -27,7 +27,7 @@ PREFIX = "test_"
 PLACED = pytest.mark.check(placed=True)
 
 
-class Shipped(pytest.Module):
+class BuiltinModuleCollector(pytest.Module):
     """A pytest collector that imports a shipped check or scenario as part of the package. pytest
     would import it by its bare name, and reject a user's file with the same name.
     """
@@ -49,7 +49,7 @@ class Shipped(pytest.Module):
         return False
 
 
-class Own:
+class CustomTestsPlugin:
     """A pytest plugin that merges the user's checks and scenarios with the shipped ones."""
 
     def __init__(self, config: pytest.Config) -> None:
@@ -77,7 +77,9 @@ class Own:
             for ours in self._added:
                 for file in sorted(ours.glob(f"{PREFIX}*.py")):
                     nodeid = f"{PACKAGE.name}/{ours.name}/{file.name}"
-                    report.result.append(Shipped.from_parent(collector, path=file, nodeid=nodeid))
+                    report.result.append(
+                        BuiltinModuleCollector.from_parent(collector, path=file, nodeid=nodeid)
+                    )
         return report
 
     def pytest_ignore_collect(self, collection_path: Path) -> bool | None:
@@ -91,7 +93,7 @@ class Own:
         """Import a shipped file as part of the package, even if it was given as an argument."""
         if shipped_module_name(module_path) is None:
             return None
-        module: pytest.Module = Shipped.from_parent(parent, path=module_path)
+        module: pytest.Module = BuiltinModuleCollector.from_parent(parent, path=module_path)
         return module
 
     @pytest.hookimpl(tryfirst=True)

@@ -21,14 +21,14 @@ from blackstart.ui.streams import can_redraw
 if TYPE_CHECKING:
     from blackstart.drills.engine.observers import ObserverGroup
     from blackstart.drivers.base import Clock
-    from blackstart.reports.drill.summary import Summary
-    from blackstart.ui.console import Console
+    from blackstart.reports.drill.summary import DrillSummary
+    from blackstart.ui.console import EscapingConsole
     from blackstart.ui.status import StatusLine
 
-DISPLAY: pytest.StashKey[Display] = pytest.StashKey()
+DISPLAY: pytest.StashKey[DisplayPlugin] = pytest.StashKey()
 
 
-class Display:
+class DisplayPlugin:
     """A pytest plugin that prints labelled lines, with colour and wrapping on a terminal.
 
     ``reported`` holds the causes that were printed, so that each is printed once per run.
@@ -38,7 +38,7 @@ class Display:
     def __init__(self, config: pytest.Config) -> None:
         self._config = config
         self.reported: set[str] = set()
-        self.summaries: list[Summary] = []
+        self.summaries: list[DrillSummary] = []
         self.has_drilled = False
         self._terminal: IO[str] | None = None
         self._status: StatusLine | None = None
@@ -62,10 +62,10 @@ class Display:
                 self._log_descriptor = os.dup(sys.stdout.fileno())
 
     @cached_property
-    def _console(self) -> Console:
-        from blackstart.ui.console import Console
+    def _console(self) -> EscapingConsole:
+        from blackstart.ui.console import EscapingConsole
 
-        return Console(file=self._terminal, highlight=False)
+        return EscapingConsole(file=self._terminal, highlight=False)
 
     def print(self, label: str, text: str, style: str = "") -> None:
         """Print a labelled line; without a ``style``, the label selects its colour."""
@@ -193,18 +193,22 @@ def is_quiet(config: pytest.Config) -> bool:
 
 def drill_observers(config: pytest.Config, clock: Clock, *, simulated: bool) -> ObserverGroup:
     """Return the observers of one drill: terminal output, evidence files, and Allure."""
-    from blackstart.drills.engine.observers import ObserverGroup, Progress, Uncaptured
-    from blackstart.plugin.unblocked import Unblocked
+    from blackstart.drills.engine.observers import (
+        ObserverGroup,
+        ProgressPrinter,
+        UncapturedObserver,
+    )
+    from blackstart.plugin.unblocked import NonBlockingWriter
     from blackstart.reports.drill.allure_live import AllureObserver
-    from blackstart.reports.drill.files import EvidenceFiles
-    from blackstart.reports.drill.terminal import Headlines, PlanLines, TerminalSummary
-    from blackstart.ui.console import Console
+    from blackstart.reports.drill.files import EvidenceFileWriter
+    from blackstart.reports.drill.terminal import BriefProgressPrinter, PlanPrinter, TerminalSummary
+    from blackstart.ui.console import EscapingConsole
 
     if DISPLAY not in config.stash:
-        config.stash[DISPLAY] = Display(config)
+        config.stash[DISPLAY] = DisplayPlugin(config)
     display, log = config.stash[DISPLAY], config.getoption("drill_log")
     display.has_drilled = True
-    write = Unblocked(display.print_formatted if log else display.write_plain)
+    write = NonBlockingWriter(display.print_formatted if log else display.write_plain)
 
     @contextmanager
     def uncaptured() -> Iterator[None]:
@@ -214,14 +218,18 @@ def drill_observers(config: pytest.Config, clock: Clock, *, simulated: bool) -> 
 
     # Drawing takes longer than a simulated drill does, so it is left to `blackstart report`.
     full = not simulated or bool(config.getoption("allure_report_dir", None))
-    files = (EvidenceFiles(), AllureObserver()) if full else (EvidenceFiles(pictures=False),)
+    files = (
+        (EvidenceFileWriter(), AllureObserver()) if full else (EvidenceFileWriter(pictures=False),)
+    )
     if not log:
-        summary = Uncaptured(TerminalSummary(Console()), uncaptured)
-        return ObserverGroup((Progress(clock, write), *files, summary))
-    logged = Progress(clock, _line_appender(Path(log)))
+        summary = UncapturedObserver(TerminalSummary(EscapingConsole()), uncaptured)
+        return ObserverGroup((ProgressPrinter(clock, write), *files, summary))
+    logged = ProgressPrinter(clock, _line_appender(Path(log)))
     if config.getoption("plan"):
-        return ObserverGroup((logged, PlanLines(write, write.wait_until_written, display.reported)))
-    brief = Headlines(
+        return ObserverGroup(
+            (logged, PlanPrinter(write, write.wait_until_written, display.reported))
+        )
+    brief = BriefProgressPrinter(
         clock.monotonic,
         write,
         write.wait_until_written,

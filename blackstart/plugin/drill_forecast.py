@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 from pydantic import TypeAdapter
 
-from blackstart.drills.safety.options import Terms
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
 from blackstart.model.site.inventory import Inventory
@@ -22,9 +22,9 @@ from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.collect.snapshots import HOSTS, READINESS, require_snapshots
 from blackstart.pace import paced
 from blackstart.predict.forecast.collect import Boots, calculate_expectation, read_boots
-from blackstart.predict.forecast.expectation import Expectation
-from blackstart.predict.forecast.model import Occasion, PastDrill, Score
-from blackstart.predict.graph.builder import BootInputs, boot_inputs
+from blackstart.predict.forecast.expectation import ExplainedForecast
+from blackstart.predict.forecast.model import ForecastOperation, ForecastScore, PastDrill
+from blackstart.predict.graph.builder import BootGraphInputs, boot_inputs
 from blackstart.reports.drill.previous_times import past_drills
 from blackstart.reports.drill.scoring import score_so_far
 from blackstart.runtime.permissions import write_private
@@ -37,7 +37,7 @@ JOURNALS_S, CALCULATION_S = paced(2.0), paced(3.0)
 _OF_THE_RUN: pytest.StashKey[DrillForecaster] = pytest.StashKey()
 
 
-def inputs_of_a_drill(inventory: Inventory, before: SiteFacts) -> BootInputs:
+def inputs_of_a_drill(inventory: Inventory, before: SiteFacts) -> BootGraphInputs:
     """Return the forecast's inputs, without slow-to-read data such as fstab."""
     return boot_inputs(inventory, before, {}, None)
 
@@ -49,19 +49,19 @@ class DrillForecaster:
     A site on a virtual clock has no boot journals, so no background thread is used for it.
     """
 
-    site: Site
+    site: SiteDrivers
     _looks: Mapping[str, Any] | None = None
 
     @classmethod
-    def for_site(cls, config: pytest.Config, site: Site) -> DrillForecaster:
+    def for_site(cls, config: pytest.Config, site: SiteDrivers) -> DrillForecaster:
         """Return the forecaster for this run and site; tests may use different sites."""
         if _OF_THE_RUN not in config.stash or config.stash[_OF_THE_RUN].site is not site:
             config.stash[_OF_THE_RUN] = cls(site)
         return config.stash[_OF_THE_RUN]
 
     def begin(
-        self, terms: Terms, occasion: Occasion, before: SiteFacts
-    ) -> Callable[[], Expectation]:
+        self, terms: DrillOptions, occasion: ForecastOperation, before: SiteFacts
+    ) -> Callable[[], ExplainedForecast]:
         """Start reading the hosts' boot journals, and return a function that makes the forecast."""
         inventory, earlier = self.site.inventory, partial(self._past_drills, terms)
         given = inputs_of_a_drill(inventory, before)
@@ -79,7 +79,7 @@ class DrillForecaster:
         )
         reader.start()
 
-        def finish() -> Expectation:
+        def finish() -> ExplainedForecast:
             reader.join(JOURNALS_S)
             boots = read[0] if read else {}
             if boots:
@@ -91,15 +91,15 @@ class DrillForecaster:
 
         return finish
 
-    def score(self, directory: Path) -> Score | None:
+    def score(self, directory: Path) -> ForecastScore | None:
         """Score the forecast of the drill in a directory; ``None`` if it cannot be scored."""
         return score_so_far(directory)
 
-    def _past_drills(self, terms: Terms) -> Sequence[PastDrill]:
+    def _past_drills(self, terms: DrillOptions) -> Sequence[PastDrill]:
         """Return the site's past drills; none for a simulated drill, which must be repeatable."""
         return () if self.site.simulated else past_drills(self.site.inventory.site, terms.drills)
 
-    def _read_boot_inputs(self, before: SiteFacts) -> BootInputs | None:
+    def _read_boot_inputs(self, before: SiteFacts) -> BootGraphInputs | None:
         """Read all inputs of the boot graph, once for all plans; ``None`` if that fails."""
         if self._looks is None:
             try:

@@ -17,14 +17,14 @@ from blackstart.plugin.consent_hints import want_consent
 from blackstart.plugin.targets import is_selected_by_name
 
 if TYPE_CHECKING:
-    from blackstart.drills.safety.options import Terms
+    from blackstart.drills.safety.options import DrillOptions
 
 WAIVED = pytest.StashKey[Mapping[str, str]]()
 
 
-def terms_of(item: pytest.Item, *, is_unattended: bool) -> Terms:
+def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
     """Return the options of a test's drill on a real site. Raises ``UsageError``."""
-    from blackstart.drills.safety.options import Terms, unused_path
+    from blackstart.drills.safety.options import DrillOptions, unused_path
     from blackstart.drills.safety.site_lock import lease_directory
     from blackstart.model.values.durations import parse_duration
     from blackstart.reports.drill.previous_times import past_drills
@@ -38,7 +38,7 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> Terms:
     drills = config.rootpath / str(config.getoption("drills"))
     stamp = datetime.now(UTC).strftime("%Y%m%d-%H%M%S")
     name = f"{stamp}-{item.name}".translate(str.maketrans("[]/", "--_")).rstrip("-")
-    return Terms(
+    return DrillOptions(
         scenario=item.name,
         budget_s=paced(parse_duration(marker.kwargs["budget"])),
         armed=config.getoption("arm"),

@@ -22,14 +22,14 @@ from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable, Usag
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.outages.subjects import host_batch_count, hosts_with_ssh_login
 from blackstart.model.results.cause import Cause
-from blackstart.model.site.census import Census
+from blackstart.model.site.census import UndeclaredByHost
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import View
-from blackstart.model.snapshots.precondition_facts import Activity
+from blackstart.model.snapshots.cluster import MachineClusterReport
+from blackstart.model.snapshots.precondition_facts import SiteActivity
 from blackstart.model.values.observed import unknown_record
-from blackstart.observe.clusters.read import ViewReader, longest_read_s
+from blackstart.observe.clusters.read import ClusterReportReader, longest_read_s
 from blackstart.observe.collect.activity import BATCH_TIMEOUT_S, read_activity
-from blackstart.observe.collect.host.boot import HostBoots
+from blackstart.observe.collect.host.boot import HostBootFactsCollector
 from blackstart.observe.collect.snapshots import (
     ALL,
     FACTS,
@@ -82,15 +82,17 @@ def _read_on_one_worker(
     return result
 
 
-def census_on_workers(engine: str, inventory: Inventory) -> Census:
+def census_on_workers(engine: str, inventory: Inventory) -> UndeclaredByHost:
     """Take the census of the site on a worker. Raises as ``read_site_on_workers``."""
     read = partial(_take_census, inventory)
-    return Census.model_validate(_read_on_one_worker(engine, inventory, "site", read, WHOLE_S))
+    return UndeclaredByHost.model_validate(
+        _read_on_one_worker(engine, inventory, "site", read, WHOLE_S)
+    )
 
 
 def _take_census(inventory: Inventory) -> Mapping[str, Any]:
     with unprofiled(), connect(inventory, purpose="checks") as site:
-        return (site.census or Census()).model_dump()
+        return (site.census or UndeclaredByHost()).model_dump()
 
 
 def read_upgrades_on_workers(
@@ -128,25 +130,27 @@ def _read_pending_upgrades(
         return read_pending_upgrades(site.runner, boots)
 
 
-def read_cluster_views_on_workers(engine: str, inventory: Inventory) -> Mapping[str, View]:
+def read_cluster_views_on_workers(
+    engine: str, inventory: Inventory
+) -> Mapping[str, MachineClusterReport]:
     """Read the views of the site's clusters on one worker. Raises ``Unproven`` if that fails."""
     read = partial(_read_cluster_views, inventory)
     timeout_s = 2 * longest_read_s() * host_batch_count(inventory)
     return _read_on_one_worker(engine, inventory, "clusters", read, timeout_s)
 
 
-def _read_cluster_views(inventory: Inventory) -> Mapping[str, View]:
+def _read_cluster_views(inventory: Inventory) -> Mapping[str, MachineClusterReport]:
     with unprofiled(), connect(inventory) as site:
-        return ViewReader(inventory, site.runner).survey()[0]
+        return ClusterReportReader(inventory, site.runner).survey()[0]
 
 
 def read_activity_on_workers(
     engine: str, inventory: Inventory, hosts: Sequence[str], *, with_tasks: bool
-) -> Activity:
+) -> SiteActivity:
     """Run ``read_activity`` on one worker. Raises ``Unproven`` if that fails."""
     read = partial(_read_activity, inventory, hosts, with_tasks=with_tasks)
     timeout_s = 2 * BATCH_TIMEOUT_S * host_batch_count(inventory)
-    return Activity(**_read_on_one_worker(engine, inventory, "running work", read, timeout_s))
+    return SiteActivity(**_read_on_one_worker(engine, inventory, "running work", read, timeout_s))
 
 
 def _read_activity(
@@ -221,7 +225,9 @@ def _take_snapshots(
 ) -> Mapping[str, Any]:
     """Take some snapshots of some hosts; runs on a worker."""
     with unprofiled(), connect(inventory) as site:
-        boots = HostBoots(inventory, site.runner, reachability=site.reachability, only=hosts)
+        boots = HostBootFactsCollector(
+            inventory, site.runner, reachability=site.reachability, only=hosts
+        )
         greeted = hosts if tuple(only) == (HOSTS,) else site.greetings
         greetings = {name: ask for name, ask in site.greetings.items() if name in greeted}
         return take_snapshots(replace(site, host_boots=boots, greetings=greetings), only)

@@ -13,14 +13,14 @@ from blackstart.errors import DriverError, Unproven
 from blackstart.plugin.census import read_cluster_views, read_site
 
 if TYPE_CHECKING:
-    from blackstart.drivers.base import Site
+    from blackstart.drivers.base import SiteDrivers
     from blackstart.model.hosts.boot import HostBootFacts
     from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
     from blackstart.model.outages.boot_graph import BootGraph
-    from blackstart.model.outages.boot_schedule import BootPrediction
+    from blackstart.model.outages.boot_schedule import BootPredictionInputs
     from blackstart.model.results.finding import Finding
     from blackstart.model.site.inventory import Inventory
-    from blackstart.model.snapshots.cluster import Cluster, View
+    from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
     from blackstart.model.snapshots.facts import SiteFacts
     from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
     from blackstart.model.values.observed import Observed
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 HOST_STATES = pytest.StashKey["dict[str, HostState]"]()
 """The states that ``verify`` has read before the checks."""
-_Views = tuple[Mapping[str, "View"], Sequence["Cluster"]]
+_Views = tuple[Mapping[str, "MachineClusterReport"], Sequence["Cluster"]]
 CLUSTER_VIEWS = pytest.StashKey[_Views]()
 """The views in those states, and the earlier clusters that complete them."""
 SERVICE_FINDINGS = pytest.StashKey[Sequence["Finding"]]()
@@ -93,7 +93,7 @@ def host_states(request: pytest.FixtureRequest) -> Mapping[str, HostState]:
 @pytest.fixture(scope="session")
 def cluster_views(
     request: pytest.FixtureRequest, inventory: Inventory
-) -> Mapping[str, Observed[View]]:
+) -> Mapping[str, Observed[MachineClusterReport]]:
     """Return what each node and guest that was read reports about its clusters."""
     from blackstart.model.values.observed import Observed
 
@@ -213,7 +213,7 @@ def boot_graph(
 
 
 @pytest.fixture
-def boot_prediction(site: Site, pytestconfig: pytest.Config) -> BootPrediction:
+def boot_prediction(site: SiteDrivers, pytestconfig: pytest.Config) -> BootPredictionInputs:
     """Predict when each part of the site is up after a cold start, from facts and past drills."""
     from blackstart.plugin.display import DISPLAY, is_quiet
     from blackstart.predict.forecast.boot_inputs import boot_inputs_of

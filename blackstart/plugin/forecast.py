@@ -17,8 +17,8 @@ from blackstart.model.outages.operation import parse_act
 from blackstart.model.results.applicability import not_applicable_reasons
 from blackstart.plugin.verify import report_step
 from blackstart.predict.forecast.collect import calculate_expectation, read_boots
-from blackstart.predict.forecast.expectation import Expectation
-from blackstart.predict.forecast.model import Occasion
+from blackstart.predict.forecast.expectation import ExplainedForecast
+from blackstart.predict.forecast.model import ForecastOperation
 from blackstart.predict.graph.builder import boot_inputs
 from blackstart.reports.drill.previous_times import past_drills
 from blackstart.runtime.redaction import mask
@@ -36,7 +36,7 @@ def _write_forecast(request: pytest.FixtureRequest) -> Iterator[None]:
     try:
         calculate = _prepare_forecast(request)
     except Exception as error:  # if the site caused it, the checks report it too
-        calculate = partial(Expectation, error=mask(describe_error(error)))
+        calculate = partial(ExplainedForecast, error=mask(describe_error(error)))
     yield
     expectation = calculate()
     with suppress(OSError, ValueError):
@@ -45,17 +45,19 @@ def _write_forecast(request: pytest.FixtureRequest) -> Iterator[None]:
         )
 
 
-def _prepare_forecast(request: pytest.FixtureRequest) -> Callable[[], Expectation]:
+def _prepare_forecast(request: pytest.FixtureRequest) -> Callable[[], ExplainedForecast]:
     config, fixture = request.config, request.getfixturevalue
     inventory, facts = fixture("inventory"), fixture("facts")
     given = boot_inputs(inventory, facts, fixture("host_boots"), fixture("readiness").proxmox)
-    occasion = Occasion.from_operation(parse_act(config.getoption("forecast_of"), inventory))
+    occasion = ForecastOperation.from_operation(
+        parse_act(config.getoption("forecast_of"), inventory)
+    )
     report_step(config, "reading past boots for the forecast")
     # With --engine, this computer may not be able to reach the site.
     boots = {} if config.getoption("engine") else read_boots(fixture("site"), facts, occasion)
     drills = config.invocation_params.dir / str(config.getoption("drills"))
 
-    def calculate() -> Expectation:
+    def calculate() -> ExplainedForecast:
         checks = config.pluginmanager.get_plugin("blackstart-findings")
         waived = not_applicable_reasons(inventory)
         findings = [item for item in checks.found if item.key not in waived] if checks else []

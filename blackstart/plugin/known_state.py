@@ -16,8 +16,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.safety.options import Terms
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import BlackstartError
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.questions import repeats_comparison
@@ -26,11 +26,11 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.pace import paced
 from blackstart.plugin.display import DISPLAY
-from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.reports.drill.summary import DrillSummary, stored_summary
 from blackstart.runtime.directories import DRILLS, SiteDirectories, using_directories
 from blackstart.runtime.invocation import inventory_file, module_command
 from blackstart.runtime.signals import child_environment
-from blackstart.verify.verification.blockers import Blocker, drill_blockers
+from blackstart.verify.verification.blockers import DrillBlocker, drill_blockers
 from blackstart.verify.verification.record import SiteRecord
 from blackstart.verify.verification.status import read_site_status
 
@@ -42,7 +42,9 @@ _OF_FINAL_STATE = ("came-back", "nothing-else-changed", "containers-run")
 """The invariants that fail only for something that is still wrong when the drill ends."""
 
 
-def with_known_state(request: pytest.FixtureRequest, inventory: Inventory, terms: Terms) -> Terms:
+def with_known_state(
+    request: pytest.FixtureRequest, inventory: Inventory, terms: DrillOptions
+) -> DrillOptions:
     """Return a real drill's terms with its blockers. Skips it if an earlier one left damage."""
     config = request.config
     if DAMAGE in config.stash:
@@ -76,7 +78,7 @@ def _known_failures(inventory: Inventory, drills: Path) -> tuple[Finding, ...]:
 
 
 def open_blockers(
-    site: Site,
+    site: SiteDrivers,
     drills: Path,
     plan: FaultPlan,
     today: date | None = None,
@@ -88,7 +90,7 @@ def open_blockers(
     With ``may_verify``, ``verify`` runs first if one of its findings would block the fault.
     """
 
-    def blockers() -> list[Blocker]:
+    def blockers() -> list[DrillBlocker]:
         status = replace(read_site_status(site.inventory, drills), today=today)
         return drill_blockers(status, plan.fault, plan.target, plan.blast_radius)
 
@@ -142,7 +144,7 @@ def ask_on_terminal(question: str) -> bool:
     return False
 
 
-def remaining_damage(summary: Summary) -> list[str]:
+def remaining_damage(summary: DrillSummary) -> list[str]:
     """Return what a failed drill has left broken. A recovery that was only late leaves nothing."""
     if summary.marks.injected_at is None or summary.verdict is not Verdict.FAIL:
         return []
@@ -152,7 +154,7 @@ def remaining_damage(summary: Summary) -> list[str]:
     return [f"{it.target}: {it.reason.partition('; ')[0]}" for it in failed]
 
 
-def _note_damage(config: pytest.Config, terms: Terms) -> None:
+def _note_damage(config: pytest.Config, terms: DrillOptions) -> None:
     with suppress(BlackstartError, OSError, ValueError, LookupError):  # the drill never began
         if damage := remaining_damage(stored_summary(terms.directory)):
             config.stash[DAMAGE] = (

@@ -6,19 +6,19 @@ from types import ModuleType
 
 import pytest
 
-from blackstart.drills.engine.last_reads import LastReads
-from blackstart.drivers.base import Site
+from blackstart.drills.engine.last_reads import PreviousDrillReads
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.runtime.shipped import shipped_module_name
 
-_LAST_READS = pytest.StashKey[LastReads]()
+_LAST_READS = pytest.StashKey[PreviousDrillReads]()
 
 
-def last_reads_of(session: pytest.Session, site: Site) -> LastReads:
-    """Return the session's ``LastReads``. A simulated site is reset between its drills."""
+def last_reads_of(session: pytest.Session, site: SiteDrivers) -> PreviousDrillReads:
+    """Return the session's ``PreviousDrillReads``. A simulated site is reset between its drills."""
     if _LAST_READS not in session.stash:
         is_exclusive = site.kind is SiteKind.REAL and not _runs_user_code(session)
-        session.stash[_LAST_READS] = LastReads(is_exclusive)
+        session.stash[_LAST_READS] = PreviousDrillReads(is_exclusive)
     return session.stash[_LAST_READS]
 
 

@@ -23,7 +23,7 @@ COLOUR = re.compile(r"\x1b\[[\d;]*m")
 
 
 @dataclass(eq=False)
-class Outcomes:
+class ExitCodePlugin:
     """A pytest plugin that counts failed, unproven and misused tests, and sets the exit code."""
 
     failed: int = 0

@@ -17,19 +17,19 @@ import pytest
 from pydantic import ValidationError
 
 from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
-from blackstart.drills.safety.guard import GUARDS, Request, run_guards
+from blackstart.drills.safety.guard import GUARDS, GuardContext, run_guards
 from blackstart.drills.safety.guards.practised import journals_of_scenario
 from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drills.safety.options import Terms
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError
 from blackstart.model.faults import strength
 from blackstart.model.faults.parameters import limited_to
 from blackstart.model.faults.settings import settings_for
 from blackstart.model.faults.table import kind_of
-from blackstart.model.results.schedule_outlook import Obstacle, Outlook
+from blackstart.model.results.schedule_outlook import RunPrecheck, RunRefusalReason
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.plugin.census import connect_site
@@ -46,7 +46,7 @@ PERSISTENT_GUARDS = frozenset({"not-halted", "practised", "nothing-open", "block
 
 
 @dataclass
-class _ClockAt(SystemClock):
+class _FixedClock(SystemClock):
     at: float
 
     def wall(self) -> float:
@@ -54,7 +54,7 @@ class _ClockAt(SystemClock):
 
 
 @dataclass(eq=False)
-class OutlookWriter:
+class RunPrecheckPlugin:
     """A pytest plugin that writes the outlook for the selected drills, instead of running them."""
 
     inventory: Inventory
@@ -65,32 +65,34 @@ class OutlookWriter:
         try:
             obstacles = tuple(self._find_obstacles(session))
         except BlackstartError as error:
-            obstacles = (Obstacle(key="error", text=mask(str(error))),)
+            obstacles = (RunRefusalReason(key="error", text=mask(str(error))),)
         notes = tuple(describe_file_matches(session.config, session.items))
-        outlook = Outlook(obstacles=obstacles, notes=notes)
+        outlook = RunPrecheck(obstacles=obstacles, notes=notes)
         Path(session.config.getoption("outlook")).write_text(outlook.model_dump_json(), "utf-8")
         return True
 
-    def _find_obstacles(self, session: pytest.Session) -> Iterator[Obstacle]:
+    def _find_obstacles(self, session: pytest.Session) -> Iterator[RunRefusalReason]:
         drills = {
             item: marker.kwargs.get("fault", "")
             for item in session.items
             if (marker := item.get_closest_marker("drill")) and not item.get_closest_marker("skip")
         }
         if session.testsfailed:
-            yield Obstacle(key="error", text="a file of scenarios cannot be loaded")
+            yield RunRefusalReason(key="error", text="a file of scenarios cannot be loaded")
         elif not drills:
-            yield Obstacle(key="error", text="its arguments select no drill that can run here")
+            yield RunRefusalReason(
+                key="error", text="its arguments select no drill that can run here"
+            )
         else:
             with connect_site(session.config, self.inventory, None) as site:
                 for item, fault in drills.items():
                     yield from _run_guards(item, fault, site)
 
 
-def _run_guards(item: pytest.Item, fault: str, site: Site) -> Iterator[Obstacle]:
+def _run_guards(item: pytest.Item, fault: str, site: SiteDrivers) -> Iterator[RunRefusalReason]:
     if lacks_target(item):
         text = f"consent: no target of {item.name.partition('[')[0]} has {fault} in `may_break:`"
-        yield Obstacle(key=f"{item.name} consent", text=text)
+        yield RunRefusalReason(key=f"{item.name} consent", text=text)
         return
     terms = terms_of(item, is_unattended=True)
     due = item.config.getoption("outlook_at")
@@ -107,17 +109,19 @@ def _run_guards(item: pytest.Item, fault: str, site: Site) -> Iterator[Obstacle]
             names -= {"consent", "blockers"}
         elif kind_of(fault).takes_all_down:
             plan = replace(plan, consent_required_from=tuple(site.inventory.nodes))
-    now = Request(site, terms, plan, SiteFacts(taken_at=site.clock.wall()))
-    then = replace(now, site=replace(site, clock=_ClockAt(due)))
+    now = GuardContext(site, terms, plan, SiteFacts(taken_at=site.clock.wall()))
+    then = replace(now, site=replace(site, clock=_FixedClock(due)))
     for guard in (guard for guard in GUARDS if guard.name in names):
         is_dated = guard.name in DATED_GUARDS
         (answer,) = run_guards(then if is_dated else now, [guard])
         if answer.blocks_drill:
             label = f"{guard.name}, as of that run" if is_dated else guard.name
-            yield Obstacle(key=f"{item.name} {guard.name}", text=mask(f"{label}: {answer.refusal}"))
+            yield RunRefusalReason(
+                key=f"{item.name} {guard.name}", text=mask(f"{label}: {answer.refusal}")
+            )
 
 
-def _recorded_plan(inventory: Inventory, terms: Terms) -> FaultPlan | None:
+def _recorded_plan(inventory: Inventory, terms: DrillOptions) -> FaultPlan | None:
     """Return the plan of the scenario's latest drill, at the least strength of the next one."""
     for journal, _ in journals_of_scenario(terms.drills, inventory.site, terms.scenario):
         with suppress(JournalError, ValidationError, LookupError):

@@ -20,7 +20,7 @@ UNSUPPORTED = (
 
 
 @dataclass(frozen=True, slots=True)
-class Definition:
+class FixtureDefinition:
     """One definition of a fixture, with the names of the fixtures that it requests."""
 
     function: Callable[..., object]
@@ -33,14 +33,16 @@ class Definition:
         return self.function.__module__.startswith("blackstart.")
 
 
-def fixture_definitions(node: pytest.Item | pytest.Collector, name: str) -> list[Definition]:
+def fixture_definitions(node: pytest.Item | pytest.Collector, name: str) -> list[FixtureDefinition]:
     """Return the definitions of a fixture that a node can see. The last overrides the others.
 
     Raises ``pytest.UsageError`` if this version of pytest is not supported.
     """
     try:
         found = node.session._fixturemanager.getfixturedefs(name, node) or ()
-        return [Definition(each.func, tuple(each.argnames), bool(each.params)) for each in found]
+        return [
+            FixtureDefinition(each.func, tuple(each.argnames), bool(each.params)) for each in found
+        ]
     except (AttributeError, TypeError) as error:
         raise _unsupported(str(error)) from error
 

@@ -32,7 +32,7 @@ EMPTY = "got empty parameter set"
 """The beginning of pytest's reason for a test without parameters."""
 
 
-class Scenarios:
+class ScenarioResultPlugin:
     """A pytest plugin that checks how each scenario ended, after its body and after its teardown.
 
     ``planned`` is the inventory if the plan is made offline. No scenario runs then, so only its
@@ -185,7 +185,7 @@ def parametrize_restores(metafunc: pytest.Metafunc, inventory: Callable[[], Inve
 # Signal handling.
 
 
-class Signals:
+class SignalHandlingPlugin:
     """A pytest plugin that turns termination signals into Ctrl-C, so that drills roll back."""
 
     def __init__(self) -> None:

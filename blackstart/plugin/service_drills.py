@@ -24,7 +24,7 @@ from blackstart.plugin.targets import SERVICE_FIXTURE, describe_override, is_sel
 
 if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
-    from blackstart.observe.services.choice import Choice
+    from blackstart.observe.services.choice import ServiceSelection
     from blackstart.observe.services.model import HostServices
     from blackstart.plugin.service_source import ServiceSource
 
@@ -43,11 +43,11 @@ class NoService:
 
 
 @dataclass
-class _Selection:
+class _ServiceSelection:
     """What was read and chosen for one fault, by host."""
 
     services: dict[str, HostServices] = field(default_factory=dict)
-    choices: dict[str, Choice] = field(default_factory=dict)
+    choices: dict[str, ServiceSelection] = field(default_factory=dict)
     parameters: list[object] = field(default_factory=list)
 
 
@@ -62,7 +62,7 @@ def target_unit_or_container(request: pytest.FixtureRequest) -> ServiceTarget:
     return parameter
 
 
-class ServiceDrills:
+class ServiceDrillsPlugin:
     """A pytest plugin that generates the drills of services, orders them and lists the rest.
 
     ``make_source`` takes a scenario, whose fixtures may replace the site.
@@ -76,7 +76,7 @@ class ServiceDrills:
     ) -> None:
         self._config, self._inventory, self._make_source = config, inventory, make_source
         self._scenario: pytest.Metafunc | None = None
-        self._selections: dict[str, _Selection] = {}
+        self._selections: dict[str, _ServiceSelection] = {}
         self._selected: dict[str, pytest.Item] = {}
         self._tried: set[tuple[str, ServiceTarget]] = set()
         self._lines: list[str] = []
@@ -133,10 +133,10 @@ class ServiceDrills:
         is_named = is_selected_by_name(self._config, scenario.originalname)
         return dict.fromkeys(hosts, ("all",)) if self._source.consent_assumed and is_named else {}
 
-    def _select(self, fault: str, wanted: Mapping[str, tuple[str, ...]]) -> _Selection:
+    def _select(self, fault: str, wanted: Mapping[str, tuple[str, ...]]) -> _ServiceSelection:
         from blackstart.observe.services.choice import choose
 
-        selection = _Selection()
+        selection = _ServiceSelection()
         for host, services in self._source.read(wanted).items():
             if isinstance(services, str):
                 reason = services.removeprefix(f"{host}: ")
@@ -160,7 +160,9 @@ class ServiceDrills:
             )
         return selection
 
-    def _narrow_setting(self, fault: str, selection: _Selection, names: tuple[str, ...]) -> None:
+    def _narrow_setting(
+        self, fault: str, selection: _ServiceSelection, names: tuple[str, ...]
+    ) -> None:
         """Apply each name of ``--set`` to the hosts that run it and, if any does, that allow it."""
         from blackstart.observe.services.choice import choose, missing_consent
 
@@ -228,7 +230,7 @@ class ServiceDrills:
             proposed_units,
         )
 
-        source, selection = self._source, self._selections.get(fault, _Selection())
+        source, selection = self._source, self._selections.get(fault, _ServiceSelection())
         for host, choice in selection.choices.items():
             if host in self._selected_hosts or (choice.omitted and not choice.chosen):
                 services = selection.services[host]
@@ -275,7 +277,7 @@ class ServiceDrills:
         is_run = not (self._config.getoption("plan") or self._config.option.collectonly)
         for fault in dict.fromkeys(map(_fault_of, self._selected.values())) if is_run else ():
             tried = {target for name, target in self._tried if name == fault}
-            read = self._selections.get(fault, _Selection()).services
+            read = self._selections.get(fault, _ServiceSelection()).services
             hosts = (services for host, services in read.items() if host in self._selected_hosts)
             if line := describe_untried(hosts, fault, tried):
                 display.print("not tried", line)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 if TYPE_CHECKING:
-    from blackstart.observe.services.model import HostServices, Service
+    from blackstart.observe.services.model import HostService, HostServices
 
 
 def id_for_name(host: str, name: str) -> str:
@@ -17,7 +17,7 @@ def id_for_name(host: str, name: str) -> str:
     return f"{host}-" + re.sub(r"[^\w.-]", "-", name.replace("\\x2d", "-"))
 
 
-def id_for_service(services: HostServices, service: Service) -> str:
+def id_for_service(services: HostServices, service: HostService) -> str:
     """Return a service's ID. It has a suffix only if another running service shares the ID."""
     plain = id_for_name(services.host, service.short_name)
     rivals = [

@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from contextlib import AbstractContextManager
 
-    from blackstart.copies.twin.site.plan import SitePlan
-    from blackstart.drivers.base import CommandRunner, Site
+    from blackstart.copies.twin.site.plan import TwinSitePlan
+    from blackstart.drivers.base import CommandRunner, SiteDrivers
     from blackstart.model.site.inventory import Inventory
     from blackstart.observe.services.clients import Clients
     from blackstart.observe.services.model import HostServices
@@ -54,11 +54,11 @@ class ServiceSource:
 
 
 def _assumed_services(host: str, names: Collection[str]) -> HostServices:
-    from blackstart.observe.services.model import HostServices, Service
+    from blackstart.observe.services.model import HostService, HostServices
 
     stems = {name.removesuffix(".service") for name in names} - {"all"}
     return HostServices.of(
-        host, (Service(f"{stem}.service", programs=frozenset({stem})) for stem in stems)
+        host, (HostService(f"{stem}.service", programs=frozenset({stem})) for stem in stems)
     )
 
 
@@ -85,7 +85,7 @@ class TwinServices(ServiceSource):
 
     consent_assumed = True
 
-    def __init__(self, plan: SitePlan) -> None:
+    def __init__(self, plan: TwinSitePlan) -> None:
         super().__init__(plan.real)
         self._plan = plan
 
@@ -101,7 +101,9 @@ class TwinServices(ServiceSource):
         return clients_by_service(self.inventory, states)
 
 
-def with_services(plan: SitePlan, runner: CommandRunner, options: argparse.Namespace) -> SitePlan:
+def with_services(
+    plan: TwinSitePlan, runner: CommandRunner, options: argparse.Namespace
+) -> TwinSitePlan:
     """Add the hosts' services to a plan for twins, if a drill may need them."""
     from blackstart.model.outages.subjects import hosts_with_login
     from blackstart.observe.services.collect import read_hosts
@@ -118,7 +120,7 @@ class RealServices(ServiceSource):
     """The services of the real hosts, each of which is read at most once."""
 
     def __init__(
-        self, inventory: Inventory, connect: Callable[[], AbstractContextManager[Site]]
+        self, inventory: Inventory, connect: Callable[[], AbstractContextManager[SiteDrivers]]
     ) -> None:
         super().__init__(inventory)
         self._connect = connect

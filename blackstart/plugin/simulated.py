@@ -17,7 +17,7 @@ import pytest
 from blackstart.errors import UsageError
 
 if TYPE_CHECKING:
-    from blackstart.drivers.base import Site
+    from blackstart.drivers.base import SiteDrivers
     from blackstart.model.site.inventory import Inventory
     from blackstart.practice.simulation.world import World
 
@@ -62,14 +62,14 @@ def check_options(given: argparse.Namespace) -> None:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Simulated:
+class SimulatedSitePlugin:
     """A pytest plugin that holds the in-memory site of a simulated run."""
 
     world: World
-    site: Site
+    site: SiteDrivers
 
     @classmethod
-    def from_options(cls, given: argparse.Namespace, inventory: Inventory) -> Simulated:
+    def from_options(cls, given: argparse.Namespace, inventory: Inventory) -> SimulatedSitePlugin:
         """Build the simulated site from the options. Raises ``UsageError`` for invalid ones."""
         for name, why in EXCLUDED.items():
             if getattr(given, name):

@@ -12,7 +12,7 @@ import pytest
 from blackstart.errors import BlackstartError, UsageError
 from blackstart.model.values.text import join_first
 from blackstart.plugin.consent_hints import consent_hints
-from blackstart.plugin.display import Display, is_quiet
+from blackstart.plugin.display import DisplayPlugin, is_quiet
 from blackstart.plugin.outcome import EXIT_CODE, REASONS, REFUSED
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ _HIDDEN = "shown by blackstart"
 
 
 @dataclass
-class _Test:
+class _TestResult:
     """The worst result of a test's phases, and the reasons for it."""
 
     name: str
@@ -34,7 +34,7 @@ class _Test:
     reasons: list[str] = field(default_factory=list)
 
 
-class Tally:
+class DrillSummaryPlugin:
     """A pytest plugin that summarises a run of drills.
 
     ``site_to_arm`` is ``None`` for the rack. ``offline`` means that only the inventory is planned,
@@ -45,7 +45,7 @@ class Tally:
         self,
         config: pytest.Config,
         inventory: Inventory,
-        display: Display,
+        display: DisplayPlugin,
         site_to_arm: str | None,
         *,
         offline: bool,
@@ -55,7 +55,7 @@ class Tally:
         self._display = display
         self._site_to_arm = site_to_arm
         self._offline = offline
-        self._tests: dict[str, _Test] = {}
+        self._tests: dict[str, _TestResult] = {}
 
     def pytest_report_teststatus(self, report: pytest.TestReport) -> tuple[str, str, str] | None:
         """Suppress pytest's progress letters and failure lines, which the summary replaces."""
@@ -70,7 +70,7 @@ class Tally:
         if report.passed and report.when != "call":
             return
         name = report.nodeid.rpartition("::")[2].removesuffix("[None]")
-        test = self._tests.setdefault(report.nodeid, _Test(name))
+        test = self._tests.setdefault(report.nodeid, _TestResult(name))
         test.result = max(test.result, self._result_of(report), key=RESULTS.index)
         if report.skipped and isinstance(report.longrepr, tuple):
             test.reasons.append(report.longrepr[2].removeprefix("Skipped: "))

@@ -150,7 +150,7 @@ def results_by_target(item: pytest.Item, error: BaseException) -> Iterator[Endin
     ended.clear()  # their tracebacks hold a lot of memory
 
 
-class AllTargets:
+class FastExitPlugin:
     """A pytest plugin that speeds up the exit of a run with ``--together``."""
 
     def pytest_unconfigure(self) -> None:

@@ -80,10 +80,10 @@ def drill_process_session() -> TwinSession | None:
 
     if (handover := take_handover()) is None:
         return None
-    from blackstart.copies.twin.site.plan import SitePlan
+    from blackstart.copies.twin.site.plan import TwinSitePlan
     from blackstart.plugin.twin_session import TwinSession
 
-    assert isinstance(handover.content, SitePlan)
+    assert isinstance(handover.content, TwinSitePlan)
     return TwinSession(handover.content, handover.descriptors)
 
 
@@ -99,19 +99,21 @@ def become_reader_process(
     from blackstart.copies.twin import stored
     from blackstart.copies.twin.resources import parse_limit
     from blackstart.copies.twin.site import reader_process
-    from blackstart.copies.twin.site.plan import Options, plan_site
+    from blackstart.copies.twin.site.plan import TwinSiteOptions, plan_site
     from blackstart.plugin.service_source import with_services
     from blackstart.plugin.twin_session import TwinSession
     from blackstart.runtime.signals import signals_as_interrupts
-    from blackstart.ui.console import Console
+    from blackstart.ui.console import EscapingConsole
     from blackstart.ui.terminal import print_line
 
     limit, kept = parse_limit(given.twin_limit), stored.cache_directory(given.twin_cache)
-    location, console = location_of(inventory), Console(highlight=False)
+    location, console = location_of(inventory), EscapingConsole(highlight=False)
     location.enter(command)
     reader_process.die_with_parent()
     records = Path.cwd() / VERIFIED / "twin"
-    options = Options(given.twin_of, limit, records, kept, location.secrets, location.boot_files)
+    options = TwinSiteOptions(
+        given.twin_of, limit, records, kept, location.secrets, location.boot_files
+    )
 
     def report(label: str, text: str) -> None:
         print_line(console, label, text, "bold")

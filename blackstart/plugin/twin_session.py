@@ -13,15 +13,15 @@ import pytest
 
 from blackstart.connect.access import ssh_targets
 from blackstart.connect.wiring import Purpose, connect
-from blackstart.copies.twin.loss import COMPLETE, Loss
-from blackstart.copies.twin.site.catch_up import FirstBoot, is_accepted
+from blackstart.copies.twin.loss import COMPLETE, TwinRegression
+from blackstart.copies.twin.site.catch_up import FirstBootDifferences, is_accepted
 from blackstart.copies.twin.site.first_boot import boot_site
-from blackstart.copies.twin.site.plan import SitePlan
+from blackstart.copies.twin.site.plan import TwinSitePlan
 from blackstart.copies.twin.site.record import record_failed_boot
-from blackstart.copies.twin.site.running import Twins, running_twins
+from blackstart.copies.twin.site.running import RunningTwins, running_twins
 from blackstart.copies.twin.site.sandbox import SCRATCH
 from blackstart.drills.safety.halt import halt
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import BlackstartError, JournalError, Unproven
 from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.results.fixes import (
@@ -30,7 +30,7 @@ from blackstart.model.results.fixes import (
 )
 from blackstart.model.site.pacing import scale_for_slow_hosts
 from blackstart.pace import SLOWNESS
-from blackstart.plugin.display import DISPLAY, Display
+from blackstart.plugin.display import DISPLAY, DisplayPlugin
 from blackstart.plugin.outcome import REFUSED
 
 NO_CHECK = "checks read the real hosts, so they do not run in drills on twins"
@@ -47,15 +47,15 @@ class TwinSession:
         leases: The directory for locks and halts, which only this process sees.
     """
 
-    def __init__(self, plan: SitePlan, descriptors: Mapping[str, int] | None) -> None:
+    def __init__(self, plan: TwinSitePlan, descriptors: Mapping[str, int] | None) -> None:
         self.plan, self._descriptors = plan, descriptors
         self.inventory = scale_for_slow_hosts(plan.inventory, SLOWNESS)
         self.leases = SCRATCH / "twins"
         self._stack, self._watching = ExitStack(), ExitStack()
-        self._twins: Twins | None = None
-        self._site: Site | None = None
+        self._twins: RunningTwins | None = None
+        self._site: SiteDrivers | None = None
         self._is_spoilt = False
-        self._failures: list[tuple[str, Loss]] = []
+        self._failures: list[tuple[str, TwinRegression]] = []
         self._unproven: list[str] = []
         self._acceptable: list[str] = []
         self._left_out = list(plan.left_out())
@@ -71,13 +71,13 @@ class TwinSession:
         return {key: text for key, lines in parts.items() if (text := "; ".join(lines))}
 
     @contextmanager
-    def connected(self) -> Iterator[Site]:
+    def connected(self) -> Iterator[SiteDrivers]:
         """Yield the drivers with which the drills reach the running twins."""
         with self._connect("drills") as self._site:
             yield self._site
 
     @contextmanager
-    def _connect(self, purpose: Purpose | None) -> Iterator[Site]:
+    def _connect(self, purpose: Purpose | None) -> Iterator[SiteDrivers]:
         assert self._twins is not None
         secrets = self.plan.options.secrets
         with connect(self.inventory, rack_secrets=secrets, purpose=purpose) as site:
@@ -113,7 +113,7 @@ class TwinSession:
             return True
         return None if is_ready else True
 
-    def _boot(self, display: Display, descriptors: Mapping[str, int]) -> bool:
+    def _boot(self, display: DisplayPlugin, descriptors: Mapping[str, int]) -> bool:
         """Boot the twins, report how they differ from the site, and return whether to drill."""
         twins = self._twins = self._stack.enter_context(running_twins(self.plan, descriptors))
         self._stack.enter_context(self._watching)
@@ -145,7 +145,7 @@ class TwinSession:
             return False
         return True
 
-    def _follow_boot(self, display: Display, twins: Twins) -> FirstBoot:
+    def _follow_boot(self, display: DisplayPlugin, twins: RunningTwins) -> FirstBootDifferences:
         display.set_status("booting the twins", numbered=False)
         targets = ssh_targets(self.inventory, self.plan.options.secrets)
         result = boot_site(
@@ -205,7 +205,7 @@ class TwinSession:
         elif broken or (self._unproven and session.exitstatus == pytest.ExitCode.OK):
             session.exitstatus = Unproven.exit_code
 
-    def _record_failures(self, display: Display, drills: Path) -> None:
+    def _record_failures(self, display: DisplayPlugin, drills: Path) -> None:
         problems = [
             (name, append_fix(_describe(name, loss), loss.fix)) for name, loss in self._failures
         ]
@@ -228,6 +228,6 @@ def _acceptance_hint(machines: Iterable[str]) -> Iterator[str]:
         yield f"- {{check: {COMPLETE}, target: '{name}', reason: not in twins, until: {until}}}"
 
 
-def _describe(machine: str, loss: Loss) -> str:
+def _describe(machine: str, loss: TwinRegression) -> str:
     lack = f"; {loss.lack.reason}" if loss.lack else ""
     return f"{machine}: {loss.explanation}{lack}"

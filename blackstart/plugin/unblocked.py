@@ -16,7 +16,7 @@ PATIENCE_S = 2.0
 
 
 @dataclass
-class Unblocked:
+class NonBlockingWriter:
     """Passes lines to ``write`` in order from a background thread, so the caller never blocks.
 
     Use it from one thread at a time. While a line is blocked, later ones are queued immediately.

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from blackstart.model.outages.service_outages import HostOutages, format_range
-from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.monitor_results import MonitorResults
-from blackstart.model.results.questions import RESOLVER, TITLES, Missing, Question
+from blackstart.model.results.questions import RESOLVER, TITLES, UnrecoveredItem, VerdictCategory
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.values.text import join_first
@@ -26,20 +26,20 @@ _WORDS = {Verdict.FAIL: "failed", Verdict.UNPROVEN: "unproven", Verdict.PASS: "t
 
 
 @dataclass(frozen=True, slots=True)
-class Item:
+class ProblemItem:
     """An item that did not pass, or whose loss is tolerated. ``label`` is empty if it is unknown.
 
     ``machine`` and ``key`` identify it, so that an item that is both declared and compared counts
     once. In a declared item, an empty one matches anything.
     """
 
-    question: Question
+    question: VerdictCategory
     verdict: Verdict
     label: str = ""
     machine: str = ""
     key: str = ""
 
-    def is_reported_by(self, other: Item) -> bool:
+    def is_reported_by(self, other: ProblemItem) -> bool:
         """Return whether another item describes the same problem, at least as severely."""
         return (
             other.question is self.question
@@ -50,13 +50,13 @@ class Item:
 
 
 @dataclass(frozen=True, slots=True)
-class Return:
+class RecoveredItem:
     """An item that came back after ``back_s``, and not before ``earliest_s``.
 
     ``away_s`` are the bounds of its outage.
     """
 
-    question: Question
+    question: VerdictCategory
     name: str
     back_s: float
     away_s: tuple[float, float] | None = None
@@ -64,10 +64,10 @@ class Return:
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class CategoryResultRow:
     """The answer to one question: ``passed`` of ``total`` items were seen to work again."""
 
-    question: Question
+    question: VerdictCategory
     verdict: Verdict
     passed: int
     total: int
@@ -88,7 +88,7 @@ class Row:
 
 
 @dataclass
-class Measurements:
+class RecoveryMeasurements:
     """Accumulates what a drill or an observed reboot has measured.
 
     Attributes:
@@ -102,24 +102,26 @@ class Measurements:
     """
 
     moment: str = "after {}"
-    declared: Counter[Question] = field(default_factory=Counter)
-    compared: Counter[Question] = field(default_factory=Counter)
-    items: list[Item] = field(default_factory=list)
-    returns: list[Return] = field(default_factory=list)
-    unread: dict[Question, list[str]] = field(default_factory=dict)
-    notes: dict[Question, list[str]] = field(default_factory=dict)
-    untimed: Counter[Question] = field(default_factory=Counter)
+    declared: Counter[VerdictCategory] = field(default_factory=Counter)
+    compared: Counter[VerdictCategory] = field(default_factory=Counter)
+    items: list[ProblemItem] = field(default_factory=list)
+    returns: list[RecoveredItem] = field(default_factory=list)
+    unread: dict[VerdictCategory, list[str]] = field(default_factory=dict)
+    notes: dict[VerdictCategory, list[str]] = field(default_factory=dict)
+    untimed: Counter[VerdictCategory] = field(default_factory=Counter)
     shared: set[str] = field(default_factory=set)
 
-    def add_host(self, host: str, coverage: Coverage, verdict: Verdict, suffix: str = "") -> None:
+    def add_host(
+        self, host: str, coverage: ComparisonCoverage, verdict: Verdict, suffix: str = ""
+    ) -> None:
         """Add a host's comparison, which had this ``verdict``; ``suffix`` follows each name."""
-        self.count(Question.DNS, coverage.dns_items)
+        self.count(VerdictCategory.DNS, coverage.dns_items)
         notes = [text for title, text in coverage.clusters.items() if title not in self.shared]
-        self.notes.setdefault(Question.CLUSTERS, []).extend(filter(None, notes))
-        self.count(Question.CLUSTERS, coverage.clusters)
+        self.notes.setdefault(VerdictCategory.CLUSTERS, []).extend(filter(None, notes))
+        self.count(VerdictCategory.CLUSTERS, coverage.clusters)
         for kind, number in coverage.compared.items():
             # Ports, answers and data belong to a service, which counts once.
-            if (question := question_of_kind(kind)) is not Question.OTHER or kind == "unit":
+            if (question := question_of_kind(kind)) is not VerdictCategory.OTHER or kind == "unit":
                 self.compared[question] += number
         items = [_named_item(host, entry, suffix) for entry in coverage.missing if entry.name]
         for entry in coverage.missing:
@@ -129,16 +131,16 @@ class Measurements:
             items = [*_unnamed_items(coverage, verdict)]
         explained = {item.verdict for item in items} | {entry.verdict for entry in coverage.missing}
         if verdict is not Verdict.PASS and verdict not in explained:
-            items.append(Item(Question.OTHER, verdict, host, host))
+            items.append(ProblemItem(VerdictCategory.OTHER, verdict, host, host))
         items += (
-            Item(Question.GUESTS, Verdict.UNPROVEN, name, host, name)
+            ProblemItem(VerdictCategory.GUESTS, Verdict.UNPROVEN, name, host, name)
             for name in coverage.unjudged_guests
         )
         for item in items:
             if not (_is_shared(item.question, item.key) and item in self.items):
                 self.items.append(item)
 
-    def count(self, question: Question, names: Iterable[str]) -> None:
+    def count(self, question: VerdictCategory, names: Iterable[str]) -> None:
         """Count compared items, and those that several hosts share only once."""
         for name in names:
             if name not in self.shared:
@@ -155,33 +157,37 @@ class Measurements:
             question, name = _identify_service(outage.service)
             is_precise = back_s + host.excluded_s - outage.lower_s <= PRECISE_S
             earliest_s = None if is_precise else outage.lower_s - host.excluded_s
-            if question is not Question.DNS:  # a resolver's probe has its own record
-                self.returns.append(Return(question, name + suffix, back_s, None, earliest_s))
+            if question is not VerdictCategory.DNS:  # a resolver's probe has its own record
+                self.returns.append(
+                    RecoveredItem(question, name + suffix, back_s, None, earliest_s)
+                )
             if outage.service in dns_servers:
                 away_s = (outage.lower_s - outage.down_s, outage.upper_s or 0.0)
-                self.returns.append(Return(Question.DNS, name + suffix, back_s, away_s, earliest_s))
+                self.returns.append(
+                    RecoveredItem(VerdictCategory.DNS, name + suffix, back_s, away_s, earliest_s)
+                )
 
     def add_monitors(self, results: MonitorResults) -> None:
         """Add the probes, targets and alerts of the owner's monitoring."""
-        question = Question.MONITORS
+        question = VerdictCategory.MONITORS
         self.compared[question] = results.green + len(results.items)
-        self.items += (Item(question, item.verdict, item.name) for item in results.items)
+        self.items += (ProblemItem(question, item.verdict, item.name) for item in results.items)
         if results.last is not None:
-            self.returns.append(Return(question, *results.last))
+            self.returns.append(RecoveredItem(question, *results.last))
         if results.gaps:
             self.notes[question] = [f"{len(results.gaps)} not checked"]
 
     def add_gaps(self, number: int) -> None:
         """Add the number of services and other items of which something was not compared."""
         if number:
-            self.notes.setdefault(Question.OTHER, []).append(f"{number} only partly checked")
+            self.notes.setdefault(VerdictCategory.OTHER, []).append(f"{number} only partly checked")
 
-    def rows(self) -> tuple[Row, ...]:
+    def rows(self) -> tuple[CategoryResultRow, ...]:
         """Return a row for each question whose subject the site has."""
-        rows = map(self._row, Question)
+        rows = map(self._row, VerdictCategory)
         return tuple(row for row in rows if row.total or row.question in self.unread)
 
-    def _row(self, question: Question) -> Row:
+    def _row(self, question: VerdictCategory) -> CategoryResultRow:
         items = [item for item in self.items if item.question is question]
         unread = [*dict.fromkeys(self.unread.get(question, ()))]
         # Most declared items are compared too, so a sum would claim more than was observed.
@@ -195,9 +201,11 @@ class Measurements:
         if self.untimed[question]:
             details.append(f"{self.untimed[question]} not timed")
         details += self.notes.get(question, ())
-        return Row(question, worst(verdicts), total - len(items), total, "; ".join(details))
+        return CategoryResultRow(
+            question, worst(verdicts), total - len(items), total, "; ".join(details)
+        )
 
-    def _describe_returns(self, question: Question, total: int) -> Iterator[str]:
+    def _describe_returns(self, question: VerdictCategory, total: int) -> Iterator[str]:
         """Name the item that came back last, and say for how long such items were away."""
         returns = [entry for entry in self.returns if entry.question is question]
         if not returns:
@@ -210,51 +218,53 @@ class Measurements:
             if total == 1:
                 yield f"away for {length}, back {when}"
                 return
-            if question is Question.DNS and len(returns) == 1:
+            if question is VerdictCategory.DNS and len(returns) == 1:
                 yield f"{last.name} was away for {length}, back {when}"
                 return
             yield f"longest away {length}"
         yield f"last: {last.name} {when}"
 
 
-def _identify_service(service: str) -> tuple[Question, str]:
+def _identify_service(service: str) -> tuple[VerdictCategory, str]:
     """Return the question and the name of a timed service, such as ``guest web``."""
     noun, _, name = service.partition(" ")
     if service.startswith(RESOLVER):
-        return Question.DNS, name
+        return VerdictCategory.DNS, name
     if noun.endswith(".mount"):
-        return Question.MOUNTS, service
+        return VerdictCategory.MOUNTS, service
     question = question_of_kind(noun)
-    return question, service if question is Question.OTHER else name
+    return question, service if question is VerdictCategory.OTHER else name
 
 
-def _is_shared(question: Question, name: str) -> bool:
-    return question is Question.CLUSTERS or (question is Question.DNS and name.startswith(RESOLVER))
+def _is_shared(question: VerdictCategory, name: str) -> bool:
+    return question is VerdictCategory.CLUSTERS or (
+        question is VerdictCategory.DNS and name.startswith(RESOLVER)
+    )
 
 
-def _named_item(host: str, entry: Missing, suffix: str) -> Item:
+def _named_item(host: str, entry: UnrecoveredItem, suffix: str) -> ProblemItem:
     if _is_shared(entry.question, entry.name):
         name = entry.name.removeprefix(RESOLVER)
-        return Item(entry.question, entry.verdict, name, name, entry.name)
+        return ProblemItem(entry.question, entry.verdict, name, name, entry.name)
     if entry.guest:
         suffix = f" in {entry.guest}"
-    label = entry.name if entry.question is Question.GUESTS else entry.name + suffix
-    return Item(entry.question, entry.verdict, label, entry.guest or host, entry.name)
+    label = entry.name if entry.question is VerdictCategory.GUESTS else entry.name + suffix
+    return ProblemItem(entry.question, entry.verdict, label, entry.guest or host, entry.name)
 
 
-def _unnamed_items(coverage: Coverage, verdict: Verdict) -> Iterator[Item]:
+def _unnamed_items(coverage: ComparisonCoverage, verdict: Verdict) -> Iterator[ProblemItem]:
     """Yield the missing items of a result that an earlier version stored with counts only."""
-    absent: Counter[Question] = Counter()
+    absent: Counter[VerdictCategory] = Counter()
     for kind, total in coverage.compared.items():
         question, number = question_of_kind(kind), total - coverage.came_back.get(kind, 0)
-        if question is Question.OTHER:
+        if question is VerdictCategory.OTHER:
             absent[question] = max(absent[question], number)
         else:
             absent[question] += number
-    return (Item(question, verdict) for question in absent.elements())
+    return (ProblemItem(question, verdict) for question in absent.elements())
 
 
-def _describe_items(items: Sequence[Item]) -> Iterator[str]:
+def _describe_items(items: Sequence[ProblemItem]) -> Iterator[str]:
     for verdict, word in _WORDS.items():
         labels = [item.label for item in items if item.verdict is verdict]
         if labels:
@@ -265,9 +275,9 @@ def _describe_items(items: Sequence[Item]) -> Iterator[str]:
             )
 
 
-def rows_of_boot(boot: ObservedBoot) -> tuple[Row, ...]:
+def rows_of_boot(boot: ObservedBoot) -> tuple[CategoryResultRow, ...]:
     """Return the rows for a reboot that ``verify`` has observed, including the other hosts."""
-    measured = Measurements(moment="{} into the boot")
+    measured = RecoveryMeasurements(moment="{} into the boot")
     monitors = boot.monitors or MonitorResults()
     measured.add_monitors(monitors)
     is_explained = monitors.verdict is boot.verdict
@@ -284,7 +294,7 @@ def rows_of_boot(boot: ObservedBoot) -> tuple[Row, ...]:
     return measured.rows()
 
 
-def row_lines(rows: Iterable[Row]) -> Iterator[tuple[str, str]]:
+def row_lines(rows: Iterable[CategoryResultRow]) -> Iterator[tuple[str, str]]:
     """Yield a label and a text for each row, in aligned columns. Only a problem has a label."""
     rows = tuple(rows)
     title_width = max((len(row.title) for row in rows), default=0)

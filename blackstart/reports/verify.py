@@ -23,7 +23,7 @@ from blackstart.model.hosts.races import CHANGE_RACES, RACES
 from blackstart.model.outages.operation import CHANGE, COLD_START, UPGRADE
 from blackstart.model.results.applicability import DECLARED
 from blackstart.model.results.cause import Cause
-from blackstart.model.results.finding import CAME_BACK, OPEN_FAULT, Decision, Finding
+from blackstart.model.results.finding import CAME_BACK, OPEN_FAULT, Finding, GoNoGoDecision
 from blackstart.model.results.fixes import (
     INSPECT,
     for_pasting,
@@ -37,7 +37,7 @@ from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.values.printable import printable
 from blackstart.model.values.text import count
 from blackstart.predict.forecast import report as forecast
-from blackstart.predict.forecast.expectation import Expectation
+from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.reports.questions import row_lines, rows_of_boot
 from blackstart.reports.reboot_verdict import fit_verdict
 from blackstart.runtime.invocation import blackstart_command, program_command
@@ -121,7 +121,7 @@ ChangedServices = Mapping[str, Sequence[Mapping[str, Any]] | None]
 
 
 def document(
-    decision: Decision,
+    decision: GoNoGoDecision,
     findings: Sequence[Finding],
     site: str,
     taken_at: str,
@@ -148,7 +148,7 @@ def document(
     }
 
 
-def sort_findings(decision: Decision, found: Sequence[Finding]) -> tuple[Finding, ...]:
+def sort_findings(decision: GoNoGoDecision, found: Sequence[Finding]) -> tuple[Finding, ...]:
     """Sort findings for numbering: blockers, unproven critical checks, warnings, other unproven
     checks, accepted findings, findings unrelated to the operation, and passes."""
     wrong = [*decision.blockers, *decision.unseen, *decision.warnings, *decision.unread]
@@ -220,7 +220,7 @@ def _finding_to_json(number: int, finding: Finding) -> dict[str, Any]:
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class VerifyReport:
     """Everything that the terminal output of ``verify`` shows.
 
     - ``new``: the keys of findings that the last run did not have; ``None`` on a first run.
@@ -243,10 +243,10 @@ class Report:
     - ``with_twin``: the command that boots twins.
     """
 
-    decision: Decision
+    decision: GoNoGoDecision
     findings: tuple[Finding, ...]
     site: str
-    expected: Expectation | None
+    expected: ExplainedForecast | None
     new: frozenset[tuple[str, str]] | None
     own_checks: str | None = None
     down: tuple[str, ...] = ()
@@ -306,12 +306,12 @@ ROOMS = (
 """The limits to try, in order; the first with which the output fits on one screen is used."""
 
 
-def show(console: Console, report: Report, *, everything: bool) -> None:
+def show(console: Console, report: VerifyReport, *, everything: bool) -> None:
     """Print the report on one screen, or with ``everything`` print every finding in full."""
     print_lines(console, lines(report, everything=everything))
 
 
-def lines(report: Report, *, everything: bool = False) -> tuple[Line, ...]:
+def lines(report: VerifyReport, *, everything: bool = False) -> tuple[Line, ...]:
     """Return the report's lines. Those about upgrades may exceed the one screen."""
     fitted = _fit_to_screen(report, everything=everything)
     end = [label for label, _, _ in fitted].index("next")
@@ -334,14 +334,14 @@ def lines(report: Report, *, everything: bool = False) -> tuple[Line, ...]:
     return fit_verdict(result, report.decision.verdict)
 
 
-def _reboot_warnings(report: Report) -> list[str]:
+def _reboot_warnings(report: VerifyReport) -> list[str]:
     """Return a text for each service that differs since a reboot, in a way that may be intended."""
     texts = [f"{boot.host}: {text}" for boot in report.reboots for text in boot.warnings]
     texts += (text for boot in report.reboots if boot.monitors for text in boot.monitors.warnings)
     return [*map(printable, dict.fromkeys(texts))]
 
 
-def _fit_to_screen(report: Report, *, everything: bool) -> tuple[Line, ...]:
+def _fit_to_screen(report: VerifyReport, *, everything: bool) -> tuple[Line, ...]:
     """Return the report's lines, shortened to fit one screen.
 
     Findings take priority; details of the forecast are added only if rows are left.
@@ -382,7 +382,7 @@ def count_screen_rows(text: str) -> int:
 
 
 def _build_lines(
-    report: Report, limits: LineLimits, details: Sequence[forecast.Line]
+    report: VerifyReport, limits: LineLimits, details: Sequence[forecast.Line]
 ) -> Iterator[Line]:
     decision = report.decision
     headline = _headline(report)
@@ -400,7 +400,7 @@ def _build_lines(
     remaining = (tuple(item for item in own if item not in notices) for own in minors)
     wrong = (decision.blockers, decision.unseen, *remaining)
     blockers, unproven, warnings, minor = wrong if limits.rows is None else group_by_cause(wrong)
-    listed = _FindingLines(report, limits)
+    listed = _FindingFormatter(report, limits)
     lost = sum(finding.check == CAME_BACK or _is_race(finding) for finding in decision.blockers)
     most, most_warnings = limits.blockers and max(limits.blockers, lost), limits.others
     if report.judges_reboot:
@@ -442,7 +442,7 @@ def _build_lines(
         yield "", f"or test the boot on a copy: {report.with_twin}", ""
 
 
-def _reboot_lines(boot: ObservedBoot, report: Report, limits: LineLimits) -> Iterator[Line]:
+def _reboot_lines(boot: ObservedBoot, report: VerifyReport, limits: LineLimits) -> Iterator[Line]:
     """Yield what came back on a rebooted host and its neighbours, and what was not compared."""
     yield "reboot", printable(boot.brief or boot.summary), _STYLES[boot.verdict]
     rows = rows_of_boot(boot)
@@ -471,7 +471,7 @@ def _reboot_lines(boot: ObservedBoot, report: Report, limits: LineLimits) -> Ite
         yield "", "these losses have been repaired or tolerated since then", ""
 
 
-def _meaning_of_go(report: Report) -> str:
+def _meaning_of_go(report: VerifyReport) -> str:
     """Return the caveat that ends a GO line, which says what was and was not tested."""
     if report.decision.verdict is not Verdict.PASS:
         return ""
@@ -488,7 +488,7 @@ def _meaning_of_go(report: Report) -> str:
     return f"; no known cause of failure was found{besides}, and {booted}"
 
 
-def _changed_service_lines(report: Report, limits: LineLimits) -> Iterator[Line]:
+def _changed_service_lines(report: VerifyReport, limits: LineLimits) -> Iterator[Line]:
     """Yield, for a GO, the running services whose files changed after they were started."""
     if report.decision.verdict is not Verdict.PASS:
         return
@@ -520,10 +520,10 @@ def _truncate(text: str, limits: LineLimits) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _FindingLines:
+class _FindingFormatter:
     """Formats findings and causes, each with its number for ``blackstart explain``."""
 
-    report: Report
+    report: VerifyReport
     limits: LineLimits
     noted: set[str] = field(default_factory=set)
 
@@ -600,7 +600,7 @@ def _text_lines(label: str, texts: Sequence[str], limits: LineLimits) -> Iterato
     yield from _omitted_line(label, len(texts), limits.others)
 
 
-def _headline(report: Report) -> str:
+def _headline(report: VerifyReport) -> str:
     """Return the operation, and how many checks had each result."""
     decision, site = report.decision, "" if report.hosts else report.site
     warnings = len(decision.warnings) + len(_reboot_warnings(report))
@@ -644,7 +644,7 @@ def _join_to_fit(names: Sequence[str], limits: LineLimits) -> str:
 
 
 def _downtime_lines(
-    report: Report, limits: LineLimits, details: Sequence[forecast.Line]
+    report: VerifyReport, limits: LineLimits, details: Sequence[forecast.Line]
 ) -> Iterator[Line]:
     if report.expected is None:
         return
@@ -657,7 +657,7 @@ def _downtime_lines(
     yield from ((label, text, "") for label, text in details)
 
 
-def _describe_new_findings(report: Report, limits: LineLimits) -> str:
+def _describe_new_findings(report: VerifyReport, limits: LineLimits) -> str:
     """Name the findings that are new since the last run; those with one cause are named by it."""
     if report.new is None:
         return "first run: no earlier result to compare with"
@@ -675,7 +675,7 @@ def _describe_new_findings(report: Report, limits: LineLimits) -> str:
     return f"new findings since the last run: {_join_to_fit(tuple(new), limits)}"
 
 
-def _next_command(report: Report) -> str:
+def _next_command(report: VerifyReport) -> str:
     decision, file = report.decision, shlex.quote(report.inventory)
     site = report.hosts or f"--inventory {file}"
     if report.possible is not None:

@@ -1,7 +1,7 @@
 """Where the commands for a site run, and as which user.
 
 A user's site is reached directly from this computer. The rack is in a separate network namespace,
-so it has its own subclass of ``Location``.
+so it has its own subclass of ``SiteAccessLocation``.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ _RESTART_VARIABLES = ("BLACKSTART_ENTERED", "BLACKSTART_ENVIRONMENT_FILE")
 """The rack sets these when it restarts a command in its network, or through sudo."""
 
 
-class Location:
+class SiteAccessLocation:
     """The place from which a site is reached; this base class is the local computer."""
 
     @property
@@ -73,11 +73,11 @@ class Location:
         yield
 
 
-HERE = Location()
+HERE = SiteAccessLocation()
 
 
 def is_restarted() -> bool:
-    """Return whether this process is a restart of the user's command by ``Location``."""
+    """Return whether this process is a restart of the user's command by ``SiteAccessLocation``."""
     return any(name in os.environ for name in _RESTART_VARIABLES)
 
 

@@ -15,7 +15,7 @@ from typing import NamedTuple
 FILE, DIRECTORY = 0o600, 0o700
 
 
-class Caller(NamedTuple):
+class SudoUser(NamedTuple):
     """The user who ran sudo."""
 
     name: str
@@ -23,12 +23,12 @@ class Caller(NamedTuple):
     gid: int
 
 
-def sudo_caller() -> Caller | None:
+def sudo_caller() -> SudoUser | None:
     """Return the user who ran sudo, or ``None`` if this process is not root through sudo."""
     given = os.environ.get("SUDO_UID", ""), os.environ.get("SUDO_GID", "")
     if os.geteuid() != 0 or not all(part.isdecimal() for part in given):
         return None
-    return Caller(os.environ.get("SUDO_USER", ""), int(given[0]), int(given[1]))
+    return SudoUser(os.environ.get("SUDO_USER", ""), int(given[0]), int(given[1]))
 
 
 def chown_to_sudo_caller(file: int) -> None:

@@ -12,7 +12,7 @@ from blackstart.model.values.printable import printable
 from blackstart.ui.streams import unfiltered
 
 
-class Console(rich.console.Console):
+class EscapingConsole(rich.console.Console):
     """A rich console that escapes control characters in text, but not in its own styles."""
 
     @property

@@ -17,16 +17,16 @@ from typing import Self, TextIO
 import click
 
 from blackstart.errors import UsageError
-from blackstart.ui.console import Console
+from blackstart.ui.console import EscapingConsole
 
 STDOUT = Path("-")
 _STDOUTS = frozenset({STDOUT, *map(Path, ("/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"))})
 """The paths that mean standard output. If it is redirected to a file, that is not replaced."""
 
 
-def console(output: Path | None, width: int | None = None) -> Console:
+def console(output: Path | None, width: int | None = None) -> EscapingConsole:
     """Return the console for human-readable output: standard error if the JSON goes to stdout."""
-    return Console(highlight=False, width=width, stderr=output in _STDOUTS)
+    return EscapingConsole(highlight=False, width=width, stderr=output in _STDOUTS)
 
 
 def write_atomically(text: str, output: Path, mode: int | None = None) -> None:

@@ -11,7 +11,7 @@ from threading import Event, Thread
 
 from rich.text import Text
 
-from blackstart.ui.console import Console
+from blackstart.ui.console import EscapingConsole
 from blackstart.ui.terminal import print_text
 
 REDRAW_S = 0.5
@@ -53,7 +53,7 @@ def showing_progress(file: Path) -> Iterator[None]:
 
     A terminal gets one line that is redrawn and then erased.
     """
-    console, began, done = Console(stderr=True, highlight=False), time.monotonic(), Event()
+    console, began, done = EscapingConsole(stderr=True, highlight=False), time.monotonic(), Event()
     redraws = can_redraw(console)
     display = _display.get() if redraws else None
     status = console.status(last_step(file)) if redraws and display is None else None
@@ -88,6 +88,6 @@ def showing_progress(file: Path) -> Iterator[None]:
                 display("")
 
 
-def can_redraw(console: Console) -> bool:
+def can_redraw(console: EscapingConsole) -> bool:
     """Return whether the console is a terminal on which a line can be redrawn."""
     return console.is_interactive and console.file.isatty()

@@ -1,7 +1,7 @@
 """Keeps control characters from hosts, users and their checks away from the terminal.
 
 Every command and every pytest run on a site writes through ``FilteredStream``. Styled output uses
-``console.Console``, which escapes the text and then adds its own sequences.
+``EscapingConsole``, which escapes the text and then adds its own sequences.
 """
 
 from __future__ import annotations

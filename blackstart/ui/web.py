@@ -79,7 +79,7 @@ WIDE = 4
 Row = Sequence[str]
 
 
-class Link(NamedTuple):
+class LinkCell(NamedTuple):
     """A table cell that links to ``url``."""
 
     text: str
@@ -145,7 +145,11 @@ def bar(body: Element, share: float, about: str) -> None:
 
 
 def table(
-    body: Element, title: str, columns: Row, rows: Iterable[Sequence[str | Link]], tag: str = "h2"
+    body: Element,
+    title: str,
+    columns: Row,
+    rows: Iterable[Sequence[str | LinkCell]],
+    tag: str = "h2",
 ) -> None:
     """Add a table, below a heading if it has a title. Add nothing if there are no rows."""
     rows = tuple(rows)
@@ -165,7 +169,7 @@ def table(
         line = SubElement(inner, "tr")
         for number, text in enumerate(row):
             cell = SubElement(line, "td")
-            if isinstance(text, Link):
+            if isinstance(text, LinkCell):
                 SubElement(cell, "a", href=text.url).text = text.text
                 continue
             cell.text, found, target = text.partition("[")

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.faults.reboot import power_cut
-from blackstart.drivers.ipmi.driver import Endpoint, IpmiConsoles, Recording
+from blackstart.drivers.ipmi.driver import IpmiConsoleRecording, IpmiConsoles, IpmiEndpoint
 from blackstart.reports.drill.allure_steps import list_attachments
 from tests import programs
 from tests.contract.ipmi_sim import PASSWORD, USER, Emulator, emulator
@@ -45,25 +45,25 @@ def bmc(tmp_path: Path) -> Iterator[Emulator]:
         writer.join(timeout=60)
 
 
-def endpoint(bmc: Emulator, password: str = PASSWORD) -> Endpoint:
+def endpoint(bmc: Emulator, password: str = PASSWORD) -> IpmiEndpoint:
     """How it is reached."""
-    return Endpoint("127.0.0.1", bmc.port, USER, password)
+    return IpmiEndpoint("127.0.0.1", bmc.port, USER, password)
 
 
-def recorded(recording: Recording, seconds: float = 5.0) -> str:
+def recorded(recording: IpmiConsoleRecording, seconds: float = 5.0) -> str:
     """What it has after a while."""
     time.sleep(seconds)
     return recording.end()
 
 
 def test_what_a_machine_shows_is_recorded_as_plain_text(bmc: Emulator) -> None:
-    lines = recorded(Recording(endpoint(bmc))).splitlines()
+    lines = recorded(IpmiConsoleRecording(endpoint(bmc))).splitlines()
     assert "[    1.000000] You are in emergency mode." in lines
     assert "lost" not in lines[-1]
 
 
 def test_why_there_is_nothing_is_in_its_place(bmc: Emulator) -> None:
-    said = recorded(Recording(endpoint(bmc, "battery-staple")))
+    said = recorded(IpmiConsoleRecording(endpoint(bmc, "battery-staple")))
     assert said == "\n[the console was lost: Incorrect password provided]\n"
 
 

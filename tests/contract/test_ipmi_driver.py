@@ -13,7 +13,7 @@ from blackstart.drills.engine import DrillUnproven
 from blackstart.drills.faults.reboot import power_cut
 from blackstart.drivers.base import PowerState
 from blackstart.drivers.ipmi import driver as module
-from blackstart.drivers.ipmi.driver import Endpoint, IpmiPower
+from blackstart.drivers.ipmi.driver import IpmiEndpoint, IpmiPower
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from blackstart.practice.simulation.drivers import SimulatedPower
 from tests import programs
@@ -32,7 +32,7 @@ def bmc(tmp_path: Path) -> Iterator[Emulator]:
 
 def driver(bmc: Emulator, user: str = USER, password: str = PASSWORD) -> IpmiPower:
     """Our driver, for a host of this name."""
-    return IpmiPower({"one": Endpoint("127.0.0.1", bmc.port, user, password)})
+    return IpmiPower({"one": IpmiEndpoint("127.0.0.1", bmc.port, user, password)})
 
 
 def test_off_and_on_are_two_commands(bmc: Emulator) -> None:

@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from blackstart.drivers.ipmi.driver import Endpoint, IpmiPower, Recording
+from blackstart.drivers.ipmi.driver import IpmiConsoleRecording, IpmiEndpoint, IpmiPower
 from blackstart.practice.rack import ipmi
-from blackstart.practice.rack.controller import Controller, command_app
-from blackstart.practice.rack.directories import Home
+from blackstart.practice.rack.controller import RackSupervisor, command_app
+from blackstart.practice.rack.directories import RackDirectory
 from tests import programs
 from tests.contract.ipmi_sim import PROGRAM
 from tests.support.rack.small_topology import SMALL
@@ -48,8 +48,8 @@ def machine() -> Machine:
 
 
 @pytest.fixture
-def home(tmp_path: Path) -> Home:
-    made = Home(tmp_path / "home")
+def home(tmp_path: Path) -> RackDirectory:
+    made = RackDirectory(tmp_path / "home")
     made.secrets_directory.mkdir(parents=True)
     (made.secrets_directory / "bmc-password").write_text(PASSWORD)
     made.machine_files("one").directory.mkdir()
@@ -59,8 +59,8 @@ def home(tmp_path: Path) -> Home:
 
 @pytest.fixture
 def bmc(
-    machine: Machine, home: Home, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> Iterator[Endpoint]:
+    machine: Machine, home: RackDirectory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[IpmiEndpoint]:
     """The controller process in a thread; its machine is on."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         probe.bind(("127.0.0.1", 0))
@@ -73,7 +73,7 @@ def bmc(
     running: list[tuple[asyncio.AbstractEventLoop, asyncio.Event]] = []
 
     async def serve() -> None:
-        app = command_app(Controller({"one": machine}, "b1", kvm=False), ONE)
+        app = command_app(RackSupervisor({"one": machine}, "b1", kvm=False), ONE)
         runner = web.AppRunner(app, access_log=None)
         await runner.setup()
         await web.UnixSite(runner, str(commands)).start()
@@ -89,13 +89,13 @@ def bmc(
     thread = threading.Thread(target=lambda: asyncio.run(serve()), daemon=True)
     thread.start()
     assert began.wait(START_S)
-    yield Endpoint("127.0.0.1", port, "blackstart", PASSWORD)
+    yield IpmiEndpoint("127.0.0.1", port, "blackstart", PASSWORD)
     ((loop, over),) = running
     loop.call_soon_threadsafe(over.set)
     thread.join(START_S)
 
 
-def test_power_is_that_of_the_machine(bmc: Endpoint, machine: Machine) -> None:
+def test_power_is_that_of_the_machine(bmc: IpmiEndpoint, machine: Machine) -> None:
     power = IpmiPower({"one": bmc})
     assert power.state("one") == "on"
     power.off("one")
@@ -104,8 +104,10 @@ def test_power_is_that_of_the_machine(bmc: Endpoint, machine: Machine) -> None:
     assert (machine.state, power.state("one")) == ("On", "on")
 
 
-def test_the_console_shows_what_a_machine_writes_from_now_on(bmc: Endpoint, home: Home) -> None:
-    recording = Recording(bmc)
+def test_the_console_shows_what_a_machine_writes_from_now_on(
+    bmc: IpmiEndpoint, home: RackDirectory
+) -> None:
+    recording = IpmiConsoleRecording(bmc)
     until = time.monotonic() + START_S
     with home.machine_files("one").serial_log.open("a") as console:
         while "emergency" not in recording.shown() and time.monotonic() < until:

@@ -12,9 +12,9 @@ import shlex
 import pytest
 import requests
 
-from blackstart.drivers.k3s import K3sServers
+from blackstart.drivers.k3s import K3sClient
 from blackstart.drivers.kubeconfig import read_login
-from blackstart.drivers.tls import TlsLook
+from blackstart.drivers.tls import TlsCertificateReader
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from blackstart.observe.collect.k3s import collect_k3s
 from tests.support.paths import ROOT
@@ -90,7 +90,7 @@ def get(plane, path, token):
 
 def test_the_manuals_account_can_read_all_facts(plane, token):
     with plane.api(token) as api:
-        facts = collect_k3s(api, TlsLook(), timeout_s=60)
+        facts = collect_k3s(api, TlsCertificateReader(), timeout_s=60)
     reported = json.loads(plane.kubectl("version", "-o", "json"))["serverVersion"]["gitVersion"]
     assert facts.version.value == reported
     assert [
@@ -148,7 +148,7 @@ def test_a_kubeconfig_written_by_kubectl_logs_in(plane, token, kind, tmp_path):
     servers = {"k3s1": ("127.0.0.1", plane.port)}
     file = plane.write_kubeconfig(f"{kind}.yaml", *credentials)
     login = read_login(file, None, servers.values(), checked=lambda it, _: it, directory=tmp_path)
-    api = K3sServers(servers, token=login.token, ca=login.ca, identity=login.identity)
+    api = K3sClient(servers, token=login.token, ca=login.ca, identity=login.identity)
     try:
         assert [it.name for it in api.nodes()] == ["k3s1", "k3s2", "k3s3"]
     finally:
@@ -164,7 +164,7 @@ def test_a_server_that_is_down_is_skipped(plane, token):
 
 def test_a_server_with_another_ca_is_not_trusted(plane, token, tmp_path):
     other = Authority.make(tmp_path, "other CA")
-    api = K3sServers({"k3s1": ("127.0.0.1", plane.port)}, token=token, ca=other.ca)
+    api = K3sClient({"k3s1": ("127.0.0.1", plane.port)}, token=token, ca=other.ca)
     with pytest.raises(Unreachable, match="certificate verify failed"):
         api.nodes()
     api.close()

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from blackstart.drivers.tls import TlsLook
+from blackstart.drivers.tls import TlsCertificateReader
 from blackstart.errors import Rejected
 from blackstart.observe.collect.k3s import collect_k3s
 from tests.support.vendors.k3s_cluster import ADDRESSES, BLIND_TOKEN, TOKEN, Cluster, cluster
@@ -28,7 +28,7 @@ def healthy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 def test_the_driver_finds_a_healthy_cluster(healthy: Cluster) -> None:
     with healthy.api() as api:
-        facts = collect_k3s(api, TlsLook(), timeout_s=30)
+        facts = collect_k3s(api, TlsCertificateReader(), timeout_s=30)
     assert facts.version.value == "v1.33.6+k3s1"
     nodes = {node.name: node for node in facts.nodes.value or ()}
     assert {name: node.addresses for name, node in nodes.items()} == {

@@ -11,9 +11,9 @@ from urllib.parse import urlencode
 
 import pytest
 
-from blackstart.drivers.maas.driver import Maas
+from blackstart.drivers.maas.driver import MaasDriver
 from blackstart.errors import Rejected
-from blackstart.model.network.address_findings import Judged, evaluate_address_book
+from blackstart.model.network.address_findings import AddressCheckResults, evaluate_address_book
 from blackstart.model.network.address_rows import address_book
 from blackstart.model.network.maas_facts import MaasFacts
 from blackstart.model.site.inventory import Inventory
@@ -40,10 +40,10 @@ def recorded(*, administrator: bool = True) -> MaasFacts:
             raise Rejected("not recorded")
         return bodies.get(whole, [])
 
-    return Maas(SimpleNamespace(get=get)).observe()
+    return MaasDriver(SimpleNamespace(get=get)).observe()
 
 
-def judged(home: Path, maas: MaasFacts, **guests: tuple[int, int]) -> Judged:
+def judged(home: Path, maas: MaasFacts, **guests: tuple[int, int]) -> AddressCheckResults:
     """Each guest with the last number of its address and of its MAC."""
     # As the file was while its leases lasted.
     text = (CAPTURES / "dhcpd.leases-left-over-lease").read_text().partition("server-duid")[0]

@@ -12,8 +12,8 @@ from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 
-from blackstart.drivers.maas.api import Key, MaasApi
-from blackstart.drivers.maas.driver import Maas
+from blackstart.drivers.maas.api import MaasApi, MaasApiKey
+from blackstart.drivers.maas.driver import MaasDriver
 from blackstart.errors import DriverError, Unreachable
 from blackstart.model.network.maas_facts import MaasFacts
 from tests.support.servers.tls_server import Authority, Server, serving
@@ -34,7 +34,7 @@ from tests.support.vendors.maas_recorded import (
 )
 
 pytestmark = needs_recordings
-KEY = Key(CONSUMER, TOKEN, SECRET)
+KEY = MaasApiKey(CONSUMER, TOKEN, SECRET)
 
 
 @pytest.fixture(scope="module")
@@ -92,7 +92,7 @@ def fact(facts: MaasFacts, name: str) -> Any:
 def test_every_fact_of_an_administrator_is_known_but_a_version_that_says_none(
     replay: Replay, api: MaasApi
 ) -> None:
-    facts = Maas(api).observe()
+    facts = MaasDriver(api).observe()
     unknown = {name: fact(facts, name).error for name in MaasFacts.model_fields}
     assert {name: error for name, error in unknown.items() if error} == {
         "version": "MAAS reports no valid version: 'None'"
@@ -100,7 +100,7 @@ def test_every_fact_of_an_administrator_is_known_but_a_version_that_says_none(
 
 
 def test_both_lists_of_fixed_addresses_are_read(replay: Replay, api: MaasApi) -> None:
-    facts = Maas(api).observe()
+    facts = MaasDriver(api).observe()
     assert facts.reservations.value is not None
     seen = {
         (held.ip, held.kind, held.mac, held.hostname, held.source.removeprefix("maas GET "))
@@ -125,7 +125,7 @@ def test_what_else_the_facts_say(replay: Replay, api: MaasApi) -> None:
     replay.instead["GET devices/"] = replace(
         recorded("devices list"), body=[recorded("device read").body]
     )
-    facts = Maas(api).observe()
+    facts = MaasDriver(api).observe()
     assert facts.is_admin_key.value is True
     (subnet,) = facts.subnets.value or ()
     assert (subnet.cidr, subnet.racks, subnet.dhcp_on) == ("198.51.100.0/24", ("bw344m",), False)
@@ -167,7 +167,7 @@ def check_asked(exchange: Exchange, server: Server, api: MaasApi) -> Replay:
     if name is None:
         check_act(exchange, api)
         return replay
-    seen = fact(Maas(api).observe(), name)
+    seen = fact(MaasDriver(api).observe(), name)
     understood = exchange.title != "version" and exchange.query.get("name") != "maas_name"
     assert seen.known is (exchange.status == 200 and understood), seen.error
     assert seen.error is None or "\n" not in seen.error
@@ -176,7 +176,11 @@ def check_asked(exchange: Exchange, server: Server, api: MaasApi) -> Replay:
 
 def check_act(exchange: Exchange, api: MaasApi) -> None:
     """An import that is started or stopped, or refused with MAAS' words."""
-    act = Maas(api).stop_import if "stop" in exchange.query["op"] else Maas(api).start_import
+    act = (
+        MaasDriver(api).stop_import
+        if "stop" in exchange.query["op"]
+        else MaasDriver(api).start_import
+    )
     if exchange.status == 200:
         act()
         return
@@ -227,7 +231,7 @@ def test_every_call_has_a_recorded_exchange_and_stands_in_the_vendors_schema(
     replay: Replay, server: Server, api: MaasApi
 ) -> None:
     server.asked.clear()
-    maas = Maas(api)
+    maas = MaasDriver(api)
     images = maas.observe().images.value or ()
     maas.start_import()
     maas.stop_import()

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.maas import api as maas_api
-from blackstart.drivers.maas.api import Key, MaasApi
-from blackstart.drivers.maas.driver import NO_ADMINISTRATOR, Maas
+from blackstart.drivers.maas.api import MaasApi, MaasApiKey
+from blackstart.drivers.maas.driver import NO_ADMINISTRATOR, MaasDriver
 from blackstart.errors import Rejected
 from blackstart.model.network.maas_facts import MaasFacts
 from blackstart.model.values.observed import Observed
@@ -30,7 +30,7 @@ from tests.support.vendors.maas_recorded import (
 )
 
 pytestmark = needs_recordings
-KEY = Key(CONSUMER, TOKEN, SECRET)
+KEY = MaasApiKey(CONSUMER, TOKEN, SECRET)
 NEEDS_NO_KEY = {"version"}
 FILTERED = {"reservations", "nodes", "dns_records", "racks", "events"}
 
@@ -57,11 +57,11 @@ def replay(server: Server) -> Replay:
     return server.otherwise
 
 
-def observe(server: Server, authority: Authority, key: Key = KEY) -> MaasFacts:
+def observe(server: Server, authority: Authority, key: MaasApiKey = KEY) -> MaasFacts:
     """All facts by a client of its own."""
     api = MaasApi(f"https://127.0.0.1:{server.port}/MAAS", key=key, ca=authority.ca)
     try:
-        return Maas(api).observe()
+        return MaasDriver(api).observe()
     finally:
         api.close()
 
@@ -90,18 +90,21 @@ def test_of_a_healthy_maas_all_is_known(server: Server, authority: Authority) ->
     ("key", "words"),
     [
         (
-            Key("c2", TOKEN, SECRET),
+            MaasApiKey("c2", TOKEN, SECRET),
             "401 MAAS does not know the consumer key (the first part of the API key)",
         ),
         (
-            Key(CONSUMER, "t2", SECRET),
+            MaasApiKey(CONSUMER, "t2", SECRET),
             "401 MAAS does not know the token: the API key was deleted or belongs to another MAAS",
         ),
-        (Key(CONSUMER, TOKEN, "s2"), "401 the secret (the third part of the API key) is wrong"),
+        (
+            MaasApiKey(CONSUMER, TOKEN, "s2"),
+            "401 the secret (the third part of the API key) is wrong",
+        ),
     ],
 )
 def test_a_wrong_key_is_the_reason_and_nothing_else_is_asked_with_it(
-    key: Key, words: str, server: Server, authority: Authority, replay: Replay
+    key: MaasApiKey, words: str, server: Server, authority: Authority, replay: Replay
 ) -> None:
     facts = observe(server, authority, key)
     assert unknown(facts) == set(MaasFacts.model_fields) - NEEDS_NO_KEY
@@ -145,7 +148,7 @@ def test_a_maas_that_is_down_is_unreachable_in_every_fact(
     server: Server, authority: Authority
 ) -> None:
     api = MaasApi("https://127.0.0.1:9/MAAS", key=KEY, ca=authority.ca)
-    facts = Maas(api).observe()
+    facts = MaasDriver(api).observe()
     api.close()
     assert unknown(facts) == set(MaasFacts.model_fields)
     assert reasons(facts) == {"MAAS: Connection refused"}
@@ -250,7 +253,7 @@ class TestVersions:
 def test_api_key_is_absent_from_facts_logs_and_request_paths(
     server: Server, authority: Authority, replay: Replay, caplog: pytest.LogCaptureFixture
 ) -> None:
-    wrong = Key(CONSUMER, TOKEN, "s2ddddddddddddddddd")
+    wrong = MaasApiKey(CONSUMER, TOKEN, "s2ddddddddddddddddd")
     with caplog.at_level(logging.DEBUG):
         outputs = [repr(observe(server, authority)), repr(observe(server, authority, wrong))]
     assert caplog.records
@@ -267,7 +270,7 @@ def test_an_import_is_refused_in_maas_own_words(
     replay.instead["POST boot-resources/?op=import"] = recorded("nonadmin import")
     api = MaasApi(f"https://127.0.0.1:{server.port}/MAAS", key=KEY, ca=authority.ca)
     with pytest.raises(Rejected, match=r"^403 This method is reserved for admin users\.$"):
-        Maas(api).start_import()
-    Maas(api).stop_import()
+        MaasDriver(api).start_import()
+    MaasDriver(api).stop_import()
     api.close()
     assert [method for method, _ in replay.asked] == ["POST", "POST"]

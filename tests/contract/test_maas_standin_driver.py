@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.dhcpd.conf import read_configuration
-from blackstart.drivers.maas.api import Key, MaasApi
-from blackstart.drivers.maas.driver import NO_ADMINISTRATOR, Maas
+from blackstart.drivers.maas.api import MaasApi, MaasApiKey
+from blackstart.drivers.maas.driver import NO_ADMINISTRATOR, MaasDriver
 from blackstart.errors import DriverError, Rejected, TimedOut
 from blackstart.model.network.maas_facts import MaasFacts
 from blackstart.practice.rack.seed import dns
@@ -30,11 +30,11 @@ def site(tmp_path: Path) -> Iterator[StandIn]:
         yield site
 
 
-def observe(site: StandIn, key: Key = ADMINISTRATOR) -> MaasFacts:
+def observe(site: StandIn, key: MaasApiKey = ADMINISTRATOR) -> MaasFacts:
     """All facts by a driver of its own."""
     api = MaasApi(site.url, key=key, ca=site.ca)
     try:
-        return Maas(api).observe()
+        return MaasDriver(api).observe()
     finally:
         api.close()
 
@@ -124,19 +124,19 @@ def test_who_is_no_administrator_proves_nothing_and_starts_nothing(site: StandIn
     assert unknown(facts) == dict.fromkeys(FILTERED, NO_ADMINISTRATOR)
     api = MaasApi(site.url, key=ONLOOKER, ca=site.ca)
     with pytest.raises(Rejected, match=r"^403 This method is reserved for admin users\.$"):
-        Maas(api).start_import()
+        MaasDriver(api).start_import()
     api.close()
 
 
 @pytest.mark.parametrize(
     ("key", "words"),
     [
-        (Key("c9", "t9", "s9"), "401 MAAS does not know the consumer key"),
-        (Key(ADMINISTRATOR.consumer, "t9", "s9"), "401 MAAS does not know the token"),
-        (Key(ADMINISTRATOR.consumer, ADMINISTRATOR.token, "s9"), "401 the secret"),
+        (MaasApiKey("c9", "t9", "s9"), "401 MAAS does not know the consumer key"),
+        (MaasApiKey(ADMINISTRATOR.consumer, "t9", "s9"), "401 MAAS does not know the token"),
+        (MaasApiKey(ADMINISTRATOR.consumer, ADMINISTRATOR.token, "s9"), "401 the secret"),
     ],
 )
-def test_a_wrong_key_is_told_as_such(site: StandIn, key: Key, words: str) -> None:
+def test_a_wrong_key_is_told_as_such(site: StandIn, key: MaasApiKey, words: str) -> None:
     assert {str(why)[: len(words)] for why in unknown(observe(site, key)).values()} == {words}
 
 
@@ -159,7 +159,7 @@ def test_a_maas_that_is_gone_is_unreachable(tmp_path: Path) -> None:
 
 def test_an_import_by_the_driver_replaces_every_image(site: StandIn) -> None:
     api = MaasApi(site.url, key=ADMINISTRATOR, ca=site.ca)
-    maas = Maas(api)
+    maas = MaasDriver(api)
     before = {image.version for image in maas.observe().images.value or ()}
     maas.start_import()
     site.until_imported()

@@ -9,7 +9,7 @@ from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.errors import Rejected
 from blackstart.model.outages.power_history import mains_failure_event, mains_return_event
 from blackstart.practice.rack.redfish import make_bmc_app
-from blackstart.practice.rack.ups import Ups
+from blackstart.practice.rack.ups import EmulatedUps
 from blackstart.practice.rack.ups_ports import routes
 from tests.support.rack.fake_machine import RecordedMachine
 from tests.support.rack.ups_commands import order
@@ -26,7 +26,7 @@ async def no_rearm(name):
 @pytest.fixture
 def served(tmp_path, pve_secrets):
     machine = RecordedMachine()
-    device = Ups({"one": machine}, {"one": tmp_path / "console"}, no_rearm)
+    device = EmulatedUps({"one": machine}, {"one": tmp_path / "console"}, no_rearm)
 
     def app(_):
         made = make_bmc_app(machine, PASSWORD, routes(device))

@@ -13,14 +13,14 @@ from typing import Any
 import pytest
 
 from blackstart.checking.guests import grant_privileges_command
-from blackstart.drivers.proxmox.access import Rights
-from blackstart.drivers.proxmox.backups import ProxmoxArchives
+from blackstart.drivers.proxmox.access import TokenPermissions
+from blackstart.drivers.proxmox.backups import ProxmoxBackupConfigReader
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.driver import examine_token
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.drivers.proxmox.survey import survey
 from blackstart.drivers.time import SystemClock
-from blackstart.model.results.reachability import Reach, State
+from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.rack.standins.pve.accounts import ROLES, hashed_token, parse_accounts
 from tests.programs import needs
@@ -87,7 +87,7 @@ class Owner:
         with (self.etc_pve / "user.cfg").open("a") as file:
             file.writelines(f"{line}\n" for line in lines)
 
-    def doctor(self, **guest: Any) -> Reach:
+    def doctor(self, **guest: Any) -> ConnectivityResult:
         (found,) = examine_token(declared(**guest), self.api)
         return found
 
@@ -142,7 +142,7 @@ STATES = {
 def test_doctor_asks_once(state: str, owner: Owner) -> None:
     owner.has(*STATES[state])
     before = owner.doctor()
-    assert before.state is State.WRONG
+    assert before.state is ConnectivityState.WRONG
     assert "also allows the token to delete" in before.said
     for _ in range(2):
         owner.types(before.fix)
@@ -167,10 +167,11 @@ def test_power_over_guests_is_needed_only_with_consent(owner: Owner) -> None:
     owner.has("role:Less:VM.Backup,VM.Config.Disk,Datastore.AllocateSpace:", AUDITS)
     owner.has(f"acl:1:/:{USER},{TOKEN}:Less:")
     found = owner.doctor()
-    assert found.state is State.REACHED
+    assert found.state is ConnectivityState.REACHED
     assert found.said.startswith(f"{ENOUGH}, except for Datastore.Allocate on /storage")
     assert (
-        owner.doctor(may_break={"guest-reboot": {"until": date(2099, 1, 1)}}).state is State.WRONG
+        owner.doctor(may_break={"guest-reboot": {"until": date(2099, 1, 1)}}).state
+        is ConnectivityState.WRONG
     )
 
 
@@ -212,7 +213,7 @@ def test_the_vendor_allows_every_call_with_it(
     (node.store / "snippets").mkdir(exist_ok=True)
     (node.store / "snippets/hook.sh").write_text("true")
     assert look(api).volumes_by_storage == look(full(client, pve_secrets)).volumes_by_storage
-    assert ProxmoxArchives(api)({"box": ("pve1", backup)})["box"].known
+    assert ProxmoxBackupConfigReader(api)({"box": ("pve1", backup)})["box"].known
     guests = ProxmoxGuests(api, declared().guests, SystemClock())
     guests.observe()
     guests.has_finished_autostart("pve1", 0.0)
@@ -241,7 +242,7 @@ def test_the_vendor_allows_every_call_with_it(
 def test_each_release_gets_only_privileges_that_it_has(
     release: str, own: str, refused: str
 ) -> None:
-    line = Rights(TOKEN, {}, ()).command(release)
+    line = TokenPermissions(TOKEN, {}, ()).command(release)
     assert own in line
     assert refused not in line
 
@@ -250,7 +251,7 @@ def test_each_release_gets_only_privileges_that_it_has(
 def test_recorded_entries_on_guests_get_the_role_too() -> None:
     names = ("200-permissions-noaccess-below", "200-acl-as-auditor")
     granted, entries = (json.loads(replay(name).body)["data"] for name in names)
-    rights = Rights("blackstart@pve!look", granted, tuple(entries))
+    rights = TokenPermissions("blackstart@pve!look", granted, tuple(entries))
     assert [need.privileges for need in rights.missing_permissions("9.2.11")] == [("VM.PowerMgmt",)]
     line = rights.command("9.2.11")
     assert re.findall(r"acl modify (\S+)", line) == ["/", "/vms/100", "/vms/101", "/vms/200"]

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.copies.rehearsal.model import ArchivedGuest
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
-from blackstart.drivers.proxmox.backups import ProxmoxArchives, ProxmoxBackups
+from blackstart.drivers.proxmox.backups import ProxmoxBackupConfigReader, ProxmoxBackups
 from blackstart.drivers.time import SystemClock
 from blackstart.practice.rack.standins.pve.shipping import FULL_TOKEN
 from tests.support.servers.app_server import Served
@@ -45,8 +45,8 @@ def ours(server: Served, pve_secrets: Path) -> Iterator[ProxmoxApi]:
 
 
 @pytest.fixture
-def look(ours: ProxmoxApi) -> ProxmoxArchives:
-    return ProxmoxArchives(ours)
+def look(ours: ProxmoxApi) -> ProxmoxBackupConfigReader:
+    return ProxmoxBackupConfigReader(ours)
 
 
 def test_every_backup_on_a_store_is_listed(
@@ -62,7 +62,7 @@ def test_every_backup_on_a_store_is_listed(
 
 
 def test_each_backup_tells_what_its_copy_takes(
-    look: ProxmoxArchives, archives: dict[str, str]
+    look: ProxmoxBackupConfigReader, archives: dict[str, str]
 ) -> None:
     found = look({guest: ("pve1", volid) for guest, volid in archives.items()})
     web, dns2 = found["web"].value, found["dns2"].value
@@ -78,7 +78,7 @@ def test_each_backup_tells_what_its_copy_takes(
 
 
 def test_a_backup_that_was_cut_off_cannot_be_opened(
-    look: ProxmoxArchives, archives: dict[str, str], site: SiteNode
+    look: ProxmoxBackupConfigReader, archives: dict[str, str], site: SiteNode
 ) -> None:
     for volid, size in ((archives["web"], 0), (archives["dns2"], 60)):
         with (site.store / "dump" / volid.rpartition("/")[2]).open("r+b") as stream:

@@ -17,12 +17,12 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli import discover
-from blackstart.drivers.hypervisor import Wires
+from blackstart.drivers.hypervisor import DriverContext
 from blackstart.drivers.local import LocalRunner
 from blackstart.drivers.proxmox import pvesh as client
 from blackstart.drivers.proxmox.driver import ProxmoxDriver
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
-from blackstart.drivers.proxmox.pvesh import Pvesh
+from blackstart.drivers.proxmox.pvesh import PveshClient
 from blackstart.drivers.time import SystemClock
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import Rejected, TimedOut, Unreachable
@@ -77,7 +77,7 @@ def installed(node, directory, port=0):
     socket = Path(f"/proc/{os.getpid()}/fd/{handle}/pvesh.sock")
     install(directory, script.replace(str(standin.SOCKET), str(socket)))
     try:
-        with standin.serving(standin.Pvesh(node.node, port), socket):
+        with standin.serving(standin.PveshEmulator(node.node, port), socket):
             yield
     finally:
         os.close(handle)
@@ -101,7 +101,7 @@ def runner(tmp_path):
 @pytest.fixture
 def pvesh(node, runner, tmp_path):
     with installed(node, tmp_path):
-        yield Pvesh(runner, ["pve1"])
+        yield PveshClient(runner, ["pve1"])
 
 
 @pytest.mark.parametrize(("words", "stderr"), ERRORS.items())
@@ -170,7 +170,7 @@ def test_another_node_is_reached_through_one_that_answers(node, runner, tmp_path
     other = shown_node(tmp_path / "pve2", "pve2", pve_secrets)
     guest(other, 102, "mail")
     node.put(".members", members_file({"pve1": True, "pve2": True}, "pve1"))
-    pvesh = Pvesh(runner, ["pve1", "pve2"])
+    pvesh = PveshClient(runner, ["pve1", "pve2"])
     with served(other) as server, installed(node, tmp_path, server.port):
         assert pvesh.get("nodes/pve2/qemu/102/config")["name"] == "mail"
         with pytest.raises(Rejected, match=r"^500 Configuration file .* does not exist$"):
@@ -195,29 +195,29 @@ def test_only_json_without_a_failure_is_an_answer(runner, tmp_path, script, expe
     install(tmp_path, f"#!/bin/sh\n{script}\n")
     if isinstance(expected, type):
         with pytest.raises(expected):
-            Pvesh(runner, ["pve1"]).get("version")
+            PveshClient(runner, ["pve1"]).get("version")
     else:
-        assert Pvesh(runner, ["pve1"]).get("version") == expected
+        assert PveshClient(runner, ["pve1"]).get("version") == expected
 
 
 def test_the_error_of_another_node_keeps_its_message(runner, tmp_path):
     error = "proxy handler failed: zfsutils-linux not installed"
     install(tmp_path, f"#!/bin/sh\necho '{error}' >&2; exit 2\n")
     with pytest.raises(Rejected, match="500 zfsutils-linux not installed"):
-        Pvesh(runner, ["pve1"]).get("nodes/pve2/disks/zfs")
+        PveshClient(runner, ["pve1"]).get("nodes/pve2/disks/zfs")
 
 
 def test_arguments_stay_text(runner, tmp_path):
     install(tmp_path, '#!/bin/sh\nprintf %s "$4" >"${0%/*}/given"; echo null\n')
     volume = "a b\t'$(reboot)'%41\nü"
-    Pvesh(runner, ["pve1"]).get("nodes/pve1/vzdump/extractconfig", volume=volume)
+    PveshClient(runner, ["pve1"]).get("nodes/pve1/vzdump/extractconfig", volume=volume)
     assert (tmp_path / "given").read_text("utf-8") == volume
 
 
 def test_a_command_that_hangs_costs_only_its_own_answer(runner, tmp_path, monkeypatch):
     monkeypatch.setattr(client, "READ_S", 3.0)
     install(tmp_path, "#!/bin/sh\n[ $2 = /version ] || sleep 600; echo 1\n")
-    pvesh = Pvesh(runner, ["pve1"])
+    pvesh = PveshClient(runner, ["pve1"])
     calls = {it: partial(pvesh.get, it) for it in ("storage", "version")}
     found = gather(calls, workers=2, timeout_s=60)
     assert (type(found["storage"]), found["version"]) == (TimedOut, 1)
@@ -238,7 +238,7 @@ def test_the_modules_of_the_api_are_loaded_once_for_a_batch(runner, tmp_path, mo
         text = f"package PVE::{name.replace('/', '::')}; {body} 1;\n"
         (tmp_path / f"PVE/{name}.pm").write_text(text)
     install(tmp_path, "#!/usr/bin/perl\nuse PVE::CLI::pvesh;\nPVE::CLI::pvesh->run;\n")
-    pvesh = Pvesh(runner, ["pve1"])
+    pvesh = PveshClient(runner, ["pve1"])
     found = gather(
         {it: partial(pvesh.get, it) for it in ("a", "b", "bad")}, workers=3, timeout_s=60
     )
@@ -289,7 +289,7 @@ def test_discover_with_a_token_tries_ssh(node, tmp_path, pve_secrets, monkeypatc
 def test_the_doctor_asks_pvesh_on_each_node(pvesh, runner):
     nodes = {name: {"address": LOOPBACK[name], "api": "proxmox"} for name in ("pve1", "pve2")}
     inventory = Inventory.model_validate({"site": "lab", "domain": "lab.test", "nodes": nodes})
-    questions = ProxmoxDriver().doctor_tests(Wires(inventory, runner, None, None, None))
+    questions = ProxmoxDriver().doctor_tests(DriverContext(inventory, runner, None, None, None))
     said = {name: str(ask()) for name, ask in questions.items()}
     assert said.keys() == {"api pve1", "api pve2"}
     assert "Proxmox VE 9" in said["api pve1"]

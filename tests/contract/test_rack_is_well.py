@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
-from blackstart.drivers.proxmox.snapshot import ProxmoxLook
+from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Found, Unproven
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
@@ -88,7 +88,7 @@ def given(rack: SiteNode, pve_secrets: Path) -> Iterator[dict[str, Any]]:
     token = parse_token(f"{FULL_TOKEN}={(pve_secrets / 'pve-token').read_text().strip()}")
     port = int(rack.base_url.rsplit(":", 1)[1])
     client = ProxmoxApi({"pve1": "127.0.0.1"}, token=token, ca=pve_secrets / "ca.crt", port=port)
-    proxmox = ProxmoxLook(client, SystemClock())()
+    proxmox = ProxmoxSnapshotReader(client, SystemClock())()
     files = {"pve1": seen(HostFiles(exists={}, arc_least=0), "ssh pve1")}
     ready = HypervisorAndBmcFacts(proxmox=proxmox, host_paths_of_guests=files)
     yield {

@@ -30,7 +30,7 @@ def main() -> None:
     inventory, host, run_agent, reports = (
         load(options.inventory),
         options.host,
-        remote.Agent.run,
+        remote.RemoteAgentRunner.run,
         [],
     )
 
@@ -41,7 +41,7 @@ def main() -> None:
         reports.append(report["behaviour"])
         return report
 
-    with connect(inventory) as site, patch.object(remote.Agent, "run", run_and_record):
+    with connect(inventory) as site, patch.object(remote.RemoteAgentRunner, "run", run_and_record):
         reader = reader_for(inventory, site.runner, host)
         first = reader.read()
         time.sleep(PAUSE_S)

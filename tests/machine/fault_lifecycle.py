@@ -11,12 +11,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from unittest.mock import patch
 
-from blackstart.drills.faults.base import PLAN, Fault, FaultPlan, Proof, poll_until_proven
+from blackstart.drills.faults.base import PLAN, Confirmation, Fault, FaultPlan, poll_until_proven
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.drills.safety import deadman
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import SystemClock
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.practice.simulation.world import World
 from tests.programs import cache
 from tests.support.drills.fault_families import shared_site
@@ -43,7 +43,7 @@ class Bench:
     """One machine that is every host of the site of the cases."""
 
     machine: Machine
-    site: Site
+    site: SiteDrivers
 
     def run(self, line: str) -> str:
         """The output of a line that must succeed."""
@@ -56,7 +56,7 @@ class Bench:
 
     def inject(self, fault: Fault) -> FaultPlan:
         """Plan, arm and inject; returns the plan as another process reads it from the journal."""
-        plan = replace(fault.plan(self.site), deadman=DeadMan("drill", fault.target, 600))
+        plan = replace(fault.plan(self.site), deadman=DeadManTimer("drill", fault.target, 600))
         plan = PLAN.validate_json(PLAN.dump_json(plan))
         self.site.deadmen.arm(plan.deadman, plan.undo)
         fault.inject(self.site, plan)
@@ -73,11 +73,11 @@ class Bench:
         """Let the lease lapse, and wait until the dead-man has undone the fault and is gone."""
         self.run(f"echo 'another-boot 1' >{plan.deadman.run}/lease")
 
-        def gone() -> Proof:
+        def gone() -> Confirmation:
             traces = self.site.deadmen.traces(plan.target)
-            return Proof(not traces, " ".join(traces))
+            return Confirmation(not traces, " ".join(traces))
 
-        assert poll_until_proven(self.site, gone, bound_s=BOUND_S) == Proof(True, "")
+        assert poll_until_proven(self.site, gone, bound_s=BOUND_S) == Confirmation(True, "")
         assert all(self.holds(action.proof()) for action in plan.undo)
 
 
@@ -91,5 +91,5 @@ def bench(directory: Path, *programs: str) -> Iterator[Bench]:
         booted.unit("service.d/often.conf", "[Unit]", "StartLimitBurst=0")
         for name in programs:
             booted.program(name, f'exec {shlex.quote(str(shutil.which(name)))} "$@"')
-        real = {"runner": booted, "clock": QuickClock(), "deadmen": deadman.DeadMen(booted)}
+        real = {"runner": booted, "clock": QuickClock(), "deadmen": deadman.DeadManTimers(booted)}
         yield Bench(booted, replace(site_of(World(shared_site())), lists_services=True, **real))

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.agentless import WithAgentless
+from blackstart.drivers.agentless import AgentlessGuestControl
 from blackstart.drivers.base import CommandResult
 from blackstart.model.network.address_findings import evaluate_address_book
 from blackstart.model.network.address_rows import address_book
@@ -69,7 +69,7 @@ def told(error: str = NO_AGENT, status: str = "running", **config: str) -> Guest
 
 def observed(host: Any, facts: GuestFacts, **guest: Any) -> GuestFacts:
     control = SimpleNamespace(observe=lambda: {"web": facts})
-    return WithAgentless(site(**guest), control, host).observe()["web"]
+    return AgentlessGuestControl(site(**guest), control, host).observe()["web"]
 
 
 def doubts(facts: GuestFacts) -> str:

@@ -16,7 +16,7 @@ from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.incus.guests import IncusGuests
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Found, Rejected
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.faults.undo import StartGuest
 from blackstart.model.hypervisors.incus_guests import NOT_RUNNING
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
@@ -167,7 +167,7 @@ class TestChanged:
         assert succeeds(genuine, stop.command())
         assert fault.prove_active(drivers, plan).holds
         assert not succeeds(genuine, plan.undo[0].proof())
-        deadman, deadmen = DeadMan("drill-1", NODE, 3), safety.DeadMen(genuine)
+        deadman, deadmen = DeadManTimer("drill-1", NODE, 3), safety.DeadManTimers(genuine)
         deadmen.arm(deadman, plan.undo)
         eventually(lambda: "media_db" in running(genuine))
         assert fault.prove_reverted(drivers, plan).holds

@@ -19,7 +19,7 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.changes import StopGuest
 from blackstart.model.faults.undo import StartGuest
 from blackstart.model.hypervisors.libvirt_guests import QEMU
-from blackstart.model.snapshots.readiness import Disk
+from blackstart.model.snapshots.readiness import DomainDisk
 from tests.support.machines.libvirt_guests import IMAGES, ask, domain, mac, set_scene, uuid
 from tests.support.machines.libvirtd import libvirt_host, start, virsh
 from tests.support.machines.machine import Machine
@@ -65,9 +65,9 @@ class TestSeen:
         }
 
     def test_disk_paths_of_all_domains_are_collected(self, host: CommandRunner) -> None:
-        def disk(number: int, path: str, there: bool = True, **more: str) -> Disk:
+        def disk(number: int, path: str, there: bool = True, **more: str) -> DomainDisk:
             whole = {"domain": uuid(number), "kind": "file", "device": "disk", "target": "vda"}
-            return Disk(**{**whole, **more}, path=path, exists=there)
+            return DomainDisk(**{**whole, **more}, path=path, exists=there)
 
         disks = set(collect_domains(host, "kvm1").disks.value or ())
         on_images = {it.model_copy(update={"exists": True}) for it in disks}

@@ -13,11 +13,11 @@ import pytest
 
 from blackstart.drills.engine.log import DrillLog
 from blackstart.drills.engine.monitors import DrillMonitors
-from blackstart.drills.engine.silences import Silences, end_silences
+from blackstart.drills.engine.silences import AlertSilences, end_silences
 from blackstart.drills.safety.journal import Journal
 from blackstart.drivers.time import SystemClock, every
-from blackstart.observe.monitors.alerting import Downtime
-from blackstart.observe.monitors.compare import Outage
+from blackstart.observe.monitors.alerting import OutageScope
+from blackstart.observe.monitors.compare import OutageTimes
 from blackstart.observe.monitors.reader import MonitorReader
 from tests.programs import needs, tree_of
 from tests.support.servers.monitor_servers import (
@@ -125,14 +125,14 @@ def test_outage_is_alerted_and_its_lasting_damage_is_found(tmp_path, monkeypatch
             return {own.name: own.suppressed_by for own in reader.read([router])[0].routings}
 
         until(is_ready)
-        monitors = DrillMonitors(site, reader, log, Downtime(["app"], ["app"]))
+        monitors = DrillMonitors(site, reader, log, OutageScope(["app"], ["app"]))
         monitors.start({}, 60)
         wiki.is_up, wiki.broke_at = False, time.time()
         until(lambda: "HostDown" in routings())
         wiki.is_up, now = True, time.time()
-        monitors.wait(Outage(wiki.broke_at, wiki.broke_at, now, now + 4), {})
+        monitors.wait(OutageTimes(wiki.broke_at, wiki.broke_at, now, now + 4), {})
 
-        Silences(reader, log).create(reader.read(reader.servers()), ["app"], time.time() + 60)
+        AlertSilences(reader, log).create(reader.read(reader.servers()), ["app"], time.time() + 60)
         assert routings() == {"ProbeFailed": "a silence", "Elsewhere": ""}
         assert [has_ended for _, has_ended, _ in end_silences(reader, [router])] == [True]
         assert not routings()["ProbeFailed"]

@@ -12,7 +12,7 @@ import pytest
 from blackstart.connect.wiring import SystemClock
 from blackstart.copies.rehearsal.file_invariants import files_restored
 from blackstart.copies.rehearsal.file_restore import FileRestore, FileRestoreMonitor
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import Rejected
 from blackstart.model.results.verdict import Judgement, Verdict
@@ -38,7 +38,7 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
 
 
 @pytest.fixture
-def site(host: Machine) -> Site:
+def site(host: Machine) -> SiteDrivers:
     return replace(site_of(World(small_site())), runner=host, clock=SystemClock())
 
 
@@ -47,7 +47,7 @@ def restore(command: str, share: float = SHARE, **declared: object) -> FileResto
     return FileRestore("box", "photos", OwnRestore.model_validate(given), share)
 
 
-def judged(site: Site, fault: FileRestore) -> Judgement:
+def judged(site: SiteDrivers, fault: FileRestore) -> Judgement:
     """Restored, asked and removed; nothing is left on the host."""
     (change,) = fault.changes(site)
     assert site.runner.run("box", change.possible(), timeout_s=20).ok
@@ -68,7 +68,7 @@ def judged(site: Site, fault: FileRestore) -> Judgement:
     return judgement
 
 
-def test_custom_restore_passes_for_a_complete_and_recent_backup(site: Site) -> None:
+def test_custom_restore_passes_for_a_complete_and_recent_backup(site: SiteDrivers) -> None:
     proof = 'grep -q kept "$INTO"/var/photos/.sentinel && [ "$(date +%Y)" -gt 2000 ]'
     judgement = judged(site, restore(COPY, written=LOG, proof=proof))
     assert judgement.verdict is Verdict.PASS, judgement
@@ -95,19 +95,19 @@ def test_custom_restore_passes_for_a_complete_and_recent_backup(site: Site) -> N
     ],
 )
 def test_custom_restore_of_a_bad_backup_does_not_pass_and_leaves_live_data_intact(
-    site: Site, command: str, declared: dict[str, object], verdict: str, said: str
+    site: SiteDrivers, command: str, declared: dict[str, object], verdict: str, said: str
 ) -> None:
     judgement = judged(site, restore(command, **declared))
     assert (judgement.verdict, said in judgement.reason) == (verdict, True), judgement
     assert site.runner.run("box", f"cat {SENTINEL}", timeout_s=20).stdout == "kept\n"
 
 
-def test_custom_restore_command_can_write_to_a_declared_writable_path(site: Site) -> None:
+def test_custom_restore_command_can_write_to_a_declared_writable_path(site: SiteDrivers) -> None:
     line = f"{COPY} && echo lock >/var/photos/lock && rm /var/photos/lock"
     assert judged(site, restore(line, writes=("/var/photos",))).verdict is Verdict.PASS
 
 
-def test_custom_restore_is_stopped_or_rejected_when_the_disk_is_too_full(site: Site) -> None:
+def test_custom_restore_is_stopped_or_rejected_when_the_disk_is_too_full(site: SiteDrivers) -> None:
     fault = restore("sleep 60")
     change = fault.step.model_copy(update={"share": 1})
     assert site.runner.run("box", change.command(), timeout_s=20).ok

@@ -8,8 +8,8 @@ import pytest
 
 from blackstart.drills.faults.address_restore import RestoreAddress
 from blackstart.drills.faults.containers_lost import BOOT_JOBS, find_deployers
-from blackstart.drills.faults.oom_victims import StartKilled
-from blackstart.model.faults.undo import Redeploy
+from blackstart.drills.faults.oom_victims import StartKilledServices
+from blackstart.model.faults.undo import RedeployComposeProject
 from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
 from tests.programs import needs
 
@@ -48,7 +48,7 @@ def test_lost_address_and_route_are_restored_except_after_a_reboot(host):
 def test_undo_restarts_a_killed_service_but_not_a_cleanly_stopped_one(host):
     for name in ("killed", "ended"):
         host.machine.unit(f"{name}.service", "[Service]", "ExecStart=/bin/sleep 600")
-    undo = StartKilled(units=("ended.service", "killed.service"))
+    undo = StartKilledServices(units=("ended.service", "killed.service"))
     host.run("systemctl start killed ended && systemctl stop ended")
     assert host.holds(undo.proof())
     host.run("systemctl kill -s KILL killed; until systemctl -q is-failed killed; do :; done")
@@ -63,5 +63,5 @@ def test_unit_that_deploys_a_compose_project_is_found(host):
     service = ("[Service]", "WorkingDirectory=/usr", "ExecStart=/bin/echo compose up -d")
     host.machine.unit("pics.service", *service, "[Install]", "WantedBy=all.target")
     host.run("systemctl enable pics")
-    project = Redeploy(guest="a1", directory="/usr", services=("web",))
+    project = RedeployComposeProject(guest="a1", directory="/usr", services=("web",))
     assert find_deployers(host.run(BOOT_JOBS), project) == ["pics.service"]

@@ -10,10 +10,10 @@ import pytest
 from blackstart.copies.rehearsal.faults import restore_and_start_guests
 from blackstart.copies.rehearsal.steps import RestoreCopy
 from blackstart.drills.faults.registry import changes_of
-from blackstart.drills.safety.deadman import DeadMen
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.deadman import DeadManTimers
+from blackstart.drivers.base import SiteDrivers
 from blackstart.loader.inventory import load
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.site.inventory import Inventory
 from tests.support.machines.hypervisor import cut_off, hypervisor, without
 from tests.support.machines.machine import Machine
@@ -58,14 +58,14 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
 
 
 @pytest.fixture
-def site(host: Machine, inventory: Inventory) -> Iterator[Site]:
+def site(host: Machine, inventory: Inventory) -> Iterator[SiteDrivers]:
     """The site as a rehearsal needs it; whatever a test does, nothing is left there."""
     yield site_on(host, inventory)
     assert said(host, LEFT) == ""
 
 
 def test_restored_guests_boot_with_their_declared_ips_on_an_isolated_network(
-    site: Site, host: Machine
+    site: SiteDrivers, host: Machine
 ) -> None:
     """One gives the other its address, and the host reaches neither while its rules are there."""
     bridge = "$(ls /sys/class/net | grep ^bsr)"
@@ -82,14 +82,14 @@ def test_restored_guests_boot_with_their_declared_ips_on_an_isolated_network(
 
 
 def test_traffic_of_restored_guests_never_leaves_the_hypervisor(
-    site: Site, host: Machine, inventory: Inventory
+    site: SiteDrivers, host: Machine, inventory: Inventory
 ) -> None:
     during = LEAK.format(mac=inventory.guests["k3s1"].mac, other="10.77.0.99")
     judged(site, restore_and_start_guests(turn(host, "k3s1", "maas")), during)
 
 
 def test_restore_test_fails_when_a_foreign_interface_joins_the_isolated_bridge(
-    site: Site, host: Machine
+    site: SiteDrivers, host: Machine
 ) -> None:
     """A card of another network is added to their bridge while a copy boots."""
     bridge = "$(ls /sys/class/net | grep ^bsr)"
@@ -104,7 +104,9 @@ def test_restore_test_fails_when_a_foreign_interface_joins_the_isolated_bridge(
     assert not found["k3s1"].startswith("pass")
 
 
-def test_restored_containers_boot_and_pass_the_restore_test(site: Site, host: Machine) -> None:
+def test_restored_containers_boot_and_pass_the_restore_test(
+    site: SiteDrivers, host: Machine
+) -> None:
     assert judged(site, restore_and_start_guests(turn(host, "maas", "dns2", "app1"))) == {
         "maas": "pass: the copy booted with the declared address and serves dns/maas",
         "dns2": "pass: the copy booted with the declared address and serves dns/dns2",
@@ -113,7 +115,7 @@ def test_restored_containers_boot_and_pass_the_restore_test(site: Site, host: Ma
 
 
 def test_restore_test_fails_for_a_truncated_backup_a_failed_boot_or_a_missing_service(
-    site: Site, host: Machine
+    site: SiteDrivers, host: Machine
 ) -> None:
     """One ends in the middle, one has a guest that never boots, one that does not serve."""
     rehearsal = restore_and_start_guests(turn(host, "maas", "k3s1", "k3s2", "k3s3"))
@@ -130,11 +132,15 @@ def test_restore_test_fails_for_a_truncated_backup_a_failed_boot_or_a_missing_se
 
 
 def test_auto_revert_timer_removes_a_partly_restored_guest_if_blackstart_dies(
-    site: Site, host: Machine
+    site: SiteDrivers, host: Machine
 ) -> None:
     """Proxmox VE has no description of the guest at that moment."""
     rehearsal = restore_and_start_guests(turn(host, "k3s1"))
-    plan, men, guard = rehearsal.plan(site), DeadMen(host), DeadMan("rehearsal", "pve1", 3)
+    plan, men, guard = (
+        rehearsal.plan(site),
+        DeadManTimers(host),
+        DeadManTimer("rehearsal", "pve1", 3),
+    )
     men.arm(guard, plan.undo)
     for change in changes_of(plan)[:2]:
         assert host.run("pve1", change.command(), timeout_s=60).ok

@@ -16,7 +16,7 @@ import pytest
 
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.drivers.sudo import Privilege, Sudo, SudoRefused
+from blackstart.drivers.sudo import Privilege, SudoRefused, SudoSession
 from blackstart.errors import TimedOut
 from tests.support.machines.machine import WRITABLE_ETC, machine
 from tests.support.servers.sshd import SSHD, free_port, make_key
@@ -66,7 +66,7 @@ def login(host):
     runners = []
 
     def connect(user, password=None):
-        runners.append(SshRunner({"nas": replace(host[1], user=user, sudo=Sudo(password))}))
+        runners.append(SshRunner({"nas": replace(host[1], user=user, sudo=SudoSession(password))}))
         return runners[-1]
 
     yield connect

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from blackstart.drills.faults.units import stop_steps_for_unit
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults import undo
 from blackstart.model.faults.changes import undo_of
@@ -33,7 +33,7 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
 
 
 @pytest.fixture
-def site(host: Machine) -> Site:
+def site(host: Machine) -> SiteDrivers:
     return replace(site_of(World(small_site())), runner=host)
 
 
@@ -42,7 +42,7 @@ def run(host: Machine, line: str) -> int:
 
 
 def test_undo_restarts_the_dependent_units_that_stopped_with_a_unit(
-    host: Machine, site: Site
+    host: Machine, site: SiteDrivers
 ) -> None:
     units = ("nfs-server.service", "zfs-share.service", "other.service")
     assert run(host, f"systemctl start {' '.join(units)}") == 0
@@ -56,7 +56,7 @@ def test_undo_restarts_the_dependent_units_that_stopped_with_a_unit(
     assert all(run(host, f"systemctl is-active --quiet {unit}") == 0 for unit in units)
 
 
-def test_stopping_a_transient_unit_is_rejected(host: Machine, site: Site) -> None:
+def test_stopping_a_transient_unit_is_rejected(host: Machine, site: SiteDrivers) -> None:
     assert run(host, "systemd-run --unit=by-hand.service sleep infinity") == 0
     with pytest.raises(Rejected, match=r"by-hand\.service is a transient unit"):
         stop_steps_for_unit(site, "any", "by-hand.service")

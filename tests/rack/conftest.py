@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.connect.wiring import connect
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.loader.inventory import load
 from blackstart.practice.rack import enter
 from tests.support.rack.command import COLD_S, rack, status
@@ -97,7 +97,7 @@ def secrets(up: None) -> Path:
 
 
 @pytest.fixture(scope="module")
-def site(inside: None, secrets: Path) -> Iterator[Site]:
+def site(inside: None, secrets: Path) -> Iterator[SiteDrivers]:
     """The rack as the drivers see it, from within its network."""
     with connect(load(INVENTORY), rack_secrets=secrets) as connected:
         yield connected

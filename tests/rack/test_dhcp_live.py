@@ -7,7 +7,14 @@ from ipaddress import IPv4Address
 
 import pytest
 
-from blackstart.drivers.dhcp.client import MAC, DhcpClient, DhcpLeases, DhcpOffers, Lease, Wire
+from blackstart.drivers.dhcp.client import (
+    MAC,
+    ClientLease,
+    DhcpClient,
+    DhcpEndpoints,
+    DhcpLeaseTester,
+    DhcpOfferScanner,
+)
 from blackstart.practice.rack.network import BRIDGE
 from blackstart.practice.rack.seed import maas
 from blackstart.practice.rack.topology import PVE
@@ -22,7 +29,7 @@ pytestmark = pytest.mark.usefixtures("inside")
 
 
 def test_exactly_one_dhcp_server_makes_an_offer_on_the_rack() -> None:
-    found = DhcpOffers().look(BRIDGE)
+    found = DhcpOfferScanner().look(BRIDGE)
     assert (found.error, found.value) == (None, (str(SERVER),))
 
 
@@ -33,9 +40,9 @@ def recorded(address: IPv4Address) -> str:
 
 
 def test_dhcp_lease_is_acquired_renewed_and_released() -> None:
-    client = DhcpClient(Wire(BRIDGE))
+    client = DhcpClient(DhcpEndpoints(BRIDGE))
 
-    async def through() -> tuple[Lease, Lease, str]:
+    async def through() -> tuple[ClientLease, ClientLease, str]:
         (offered,) = await client.discover_offers(ANSWER_S, until=SERVER)
         taken = await client.accept_offer(offered, ANSWER_S)
         try:
@@ -55,7 +62,7 @@ def test_dhcp_lease_is_acquired_renewed_and_released() -> None:
 
 
 def test_dhcp_lease_test_gets_a_pool_address_and_leaves_no_active_lease() -> None:
-    found = DhcpLeases().test_lease_cycle(BRIDGE, SERVER)
+    found = DhcpLeaseTester().test_lease_cycle(BRIDGE, SERVER)
     assert found.error is None
     assert found.value is not None
     assert found.value.refused is None
@@ -66,7 +73,7 @@ def test_dhcp_lease_test_gets_a_pool_address_and_leaves_no_active_lease() -> Non
 
 
 def test_dhcp_lease_test_reports_no_offer_from_an_address_without_a_server() -> None:
-    found = DhcpLeases(answer_s=3.0).test_lease_cycle(BRIDGE, SERVER + 1)
+    found = DhcpLeaseTester(answer_s=3.0).test_lease_cycle(BRIDGE, SERVER + 1)
     assert found.value is not None
     assert found.value.refused == "made no DHCP offer within 3 s"
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.drivers.ssh.connection import LoginRefused, SshTarget
@@ -43,7 +43,7 @@ def missing(facts: SiteFacts) -> list[str]:
     return found + (list(unknown("cluster", facts.cluster)) if facts.cluster else ["no cluster"])
 
 
-def test_drivers_read_every_fact_of_a_healthy_rack(site: Site) -> None:
+def test_drivers_read_every_fact_of_a_healthy_rack(site: SiteDrivers) -> None:
     began = time.monotonic()
     facts = site.facts()
     print(f"snapshot in {time.monotonic() - began:.1f} s")
@@ -75,7 +75,7 @@ def test_drivers_read_every_fact_of_a_healthy_rack(site: Site) -> None:
     assert (facts.cluster.votes.value, facts.cluster.quorum.value) == (3, 2)
 
 
-def test_second_read_of_the_facts_needs_no_new_ssh_login(site: Site) -> None:
+def test_second_read_of_the_facts_needs_no_new_ssh_login(site: SiteDrivers) -> None:
     site.facts()
     logins = "journalctl -b -q -u ssh --no-pager | grep -c 'Accepted publickey'"
     before = site.runner.run("pve1", logins, timeout_s=COMMAND_S).stdout
@@ -83,14 +83,14 @@ def test_second_read_of_the_facts_needs_no_new_ssh_login(site: Site) -> None:
     assert site.runner.run("pve1", logins, timeout_s=COMMAND_S).stdout == before
 
 
-def test_testinfra_runs_commands_on_a_rack_machine(site: Site) -> None:
+def test_testinfra_runs_commands_on_a_rack_machine(site: SiteDrivers) -> None:
     host = as_testinfra(site.runner, "pve1")
     assert host.service("ssh").is_running
     assert host.file("/srv/local").is_directory
     assert host.mount_point("/srv/local").filesystem == "ext4"
 
 
-def test_hung_remote_command_is_killed_on_the_machine_after_its_timeout(site: Site) -> None:
+def test_hung_remote_command_is_killed_on_the_machine_after_its_timeout(site: SiteDrivers) -> None:
     with pytest.raises(TimedOut):
         site.runner.run("nas1", "sleep 543.21", timeout_s=3)
     gone = site.runner.run("nas1", "pgrep -f '[s]leep 543.21'", timeout_s=COMMAND_S)
@@ -107,7 +107,7 @@ def test_wrong_ssh_host_key_is_rejected(secrets: Path, tmp_path: Path) -> None:
         runner.run("pve1", "true", timeout_s=COMMAND_S)
 
 
-def test_invalid_api_token_leaves_guest_status_unknown(site: Site, secrets: Path) -> None:
+def test_invalid_api_token_leaves_guest_status_unknown(site: SiteDrivers, secrets: Path) -> None:
     token = (secrets / "pve-api-token").read_text()
     wrong = parse_token(token.replace("!drill=", "!nobody="))
     nodes = {name: str(node.address) for name, node in site.inventory.nodes.items() if node.api}
@@ -119,19 +119,19 @@ def test_invalid_api_token_leaves_guest_status_unknown(site: Site, secrets: Path
         assert "401" in str(guest.status.error)
 
 
-def test_bmcs_report_the_power_state_of_the_machines(site: Site) -> None:
+def test_bmcs_report_the_power_state_of_the_machines(site: SiteDrivers) -> None:
     for name in site.inventory.nodes:
         assert site.power.supports(name)
         assert site.power.state(name) == "on"
         assert site.power.restore_policy(name) in ("AlwaysOn", "AlwaysOff", "LastState")
 
 
-def test_dns_query_for_an_unknown_name_returns_nxdomain(site: Site) -> None:
+def test_dns_query_for_an_unknown_name_returns_nxdomain(site: SiteDrivers) -> None:
     seen = site.names.ask("10.77.0.53", "nobody.rack.test")
     assert (seen.value, seen.source[-8:]) == ((), "NXDOMAIN")
 
 
-def test_guest_is_stopped_and_started_through_proxmox_tasks(site: Site) -> None:
+def test_guest_is_stopped_and_started_through_proxmox_tasks(site: SiteDrivers) -> None:
     guests = site.guests
     assert isinstance(guests.control, ProxmoxGuests)
     assert guests.stop("app1", timeout_s=60) == "OK"
@@ -150,7 +150,7 @@ def test_guest_is_stopped_and_started_through_proxmox_tasks(site: Site) -> None:
 
 
 def test_fact_collection_reports_hung_nfs_mounts_without_hanging_when_the_nas_is_unreachable(
-    site: Site,
+    site: SiteDrivers,
 ) -> None:
     """pve1 loses its way to the NAS: its NFS mounts really hang, and the snapshot does not."""
     way = f"ip route {{}} blackhole {NAS}/32"

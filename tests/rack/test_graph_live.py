@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from blackstart.loader.inventory import load
-from blackstart.practice.replay.known_names import Known
+from blackstart.practice.replay.known_names import ValidIncidentNames
 from blackstart.practice.replay.loading import load as load_incident
-from blackstart.practice.replay.model import Drift, Step
+from blackstart.practice.replay.model import ConfigDrift, ScriptStep
 from tests.rack.verify_commands import Typed, as_new, typed
 from tests.support.paths import ROOT
 from tests.support.rack.command import on
@@ -29,20 +29,20 @@ SERVER = "nas1.rack.test"
 pytestmark = pytest.mark.timeout(1800)
 
 
-def run(steps: tuple[Step, ...]) -> None:
+def run(steps: tuple[ScriptStep, ...]) -> None:
     for step in steps:
         on(step.host, step.run, timeout=step.timeout)
 
 
 @pytest.fixture(scope="module")
-def drift() -> Drift:
+def drift() -> ConfigDrift:
     """The incident's own, as it is replayed."""
-    known = Known.collect_names(ROOT / "checks", ROOT / "scenarios", load(INVENTORY))
+    known = ValidIncidentNames.collect_names(ROOT / "checks", ROOT / "scenarios", load(INVENTORY))
     return load_incident(ROOT / "incidents" / INCIDENT, known).drifts[DRIFT]
 
 
 @pytest.fixture(scope="module")
-def drifted(as_new: None, drift: Drift) -> Iterator[None]:
+def drifted(as_new: None, drift: ConfigDrift) -> Iterator[None]:
     """Both hypervisors mount the NAS by its name and wait for it; mended afterwards."""
     try:
         run(drift.apply)

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.faults.reboot import power_cut
-from blackstart.drills.safety.guard import GUARDS, Request, run_guards
-from blackstart.drills.safety.options import Terms
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.guard import GUARDS, GuardContext, run_guards
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drivers.base import SiteDrivers
 from blackstart.practice.rack import enter
 from blackstart.practice.rack.topology import PVE
 from tests.support.rack.command import eventually, on
@@ -27,25 +27,25 @@ HOLD = (
 pytestmark = pytest.mark.usefixtures("pristine_again")
 
 
-def request_for(site: Site, root: Path) -> Request:
+def request_for(site: SiteDrivers, root: Path) -> GuardContext:
     """May we cut the power of pve1?"""
-    terms = Terms("test", 300.0, site.inventory.site, root / "one", root, root / "leases")
-    return Request(site, terms, power_cut("pve1").plan(site), site.facts())
+    terms = DrillOptions("test", 300.0, site.inventory.site, root / "one", root, root / "leases")
+    return GuardContext(site, terms, power_cut("pve1").plan(site), site.facts())
 
 
-def refusal(name: str, request: Request) -> str:
+def refusal(name: str, request: GuardContext) -> str:
     """What one guard objects to."""
     (given,) = run_guards(request, [guard for guard in GUARDS if guard.name == name])
     return given.refusal or ""
 
 
 @pytest.fixture
-def request_(site: Site, tmp_path: Path) -> Request:
+def request_(site: SiteDrivers, tmp_path: Path) -> GuardContext:
     """A request on the rack as it is."""
     return request_for(site, tmp_path)
 
 
-def test_healthy_rack_passes_every_pre_drill_safety_check(request_: Request) -> None:
+def test_healthy_rack_passes_every_pre_drill_safety_check(request_: GuardContext) -> None:
     began = time.monotonic()
     given = run_guards(request_)
     took_s = time.monotonic() - began
@@ -67,20 +67,20 @@ def transient(host: str, unit: str, command: str) -> Iterator[None]:
 
 
 @pytest.mark.parametrize("host", ["pve2", "nas1"])
-def test_drill_guard_detects_a_held_package_manager_lock(request_: Request, host: str) -> None:
+def test_drill_guard_detects_a_held_package_manager_lock(request_: GuardContext, host: str) -> None:
     with transient(host, "test-upgrade", HOLD):
         eventually(lambda: f"{host}: /var/lib/dpkg/lock is locked" in refusal("busy", request_), 20)
     assert refusal("busy", request_) == ""
 
 
-def test_drill_guard_detects_a_running_backup_on_the_nas(request_: Request) -> None:
+def test_drill_guard_detects_a_running_backup_on_the_nas(request_: GuardContext) -> None:
     on("nas1", "install -m 755 /bin/sleep /root/restic")
     with transient("nas1", "test-backup", "/root/restic 300"):
         eventually(lambda: "nas1: restic is running" in refusal("busy", request_), 20)
     on("nas1", "rm /root/restic")
 
 
-def test_drill_guard_detects_a_locked_guest(site: Site, tmp_path: Path) -> None:
+def test_drill_guard_detects_a_locked_guest(site: SiteDrivers, tmp_path: Path) -> None:
     docker1 = next(guest for guest in PVE.guests if guest.name == "docker1")
     conf = f"/etc/pve/qemu-server/{docker1.vmid}.conf"
     on("pve1", f"cp {conf} /root/kept.conf; echo 'lock: backup' >>{conf}")
@@ -92,7 +92,7 @@ def test_drill_guard_detects_a_locked_guest(site: Site, tmp_path: Path) -> None:
     assert f"guest docker1 is locked (backup); to unlock it, run {unlock}" in said
 
 
-def test_drill_guard_detects_missing_storage(request_: Request) -> None:
+def test_drill_guard_detects_missing_storage(request_: GuardContext) -> None:
     on("pve2", "umount -l /mnt/nas/vms")
     try:
         eventually(
@@ -103,7 +103,7 @@ def test_drill_guard_detects_missing_storage(request_: Request) -> None:
     eventually(lambda: refusal("storage", request_) == "", 60)
 
 
-def test_drill_guard_detects_outdated_backups(request_: Request) -> None:
+def test_drill_guard_detects_outdated_backups(request_: GuardContext) -> None:
     on("nas1", "find /export/backups/etc-pve -type f -exec touch -d '9 days ago' {} +")
     try:
         assert "days old (limit: 8.0)" in refusal("etc-pve-backup", request_)
@@ -112,7 +112,9 @@ def test_drill_guard_detects_outdated_backups(request_: Request) -> None:
     assert refusal("etc-pve-backup", request_) == ""
 
 
-def test_rescue_notes_have_guest_network_and_mount_configuration_but_no_secrets(site: Site) -> None:
+def test_rescue_notes_have_guest_network_and_mount_configuration_but_no_secrets(
+    site: SiteDrivers,
+) -> None:
     home = enter.rack_home()
     assert home is not None
     vmids = tuple(str(guest.vmid) for guest in PVE.guests if guest.node == "pve1")

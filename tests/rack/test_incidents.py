@@ -13,12 +13,12 @@ from io import StringIO
 import pytest
 from rich.console import Console
 
-from blackstart.cli.incidents import Replays, combine_scores
+from blackstart.cli.incidents import IncidentReplaySession, combine_scores
 from blackstart.model.results.verdict import Verdict
-from blackstart.practice.replay.loading import Case
+from blackstart.practice.replay.loading import ReplayCase
 from blackstart.practice.replay.rack_control import DRILL_S, VERIFY_S
 from blackstart.practice.replay.report import print_score
-from blackstart.practice.replay.run import Replay
+from blackstart.practice.replay.run import ReplayRunner
 from blackstart.reports.addresses import WIDE
 from tests.support.paths import ROOT
 from tests.support.rack.drills import INVENTORY
@@ -29,8 +29,10 @@ CASE_S = DRILL_S + 2 * VERIFY_S + 1800.0
 pytestmark = [pytest.mark.incident, pytest.mark.timeout(CASE_S)]
 
 
-def replays_of(config: pytest.Config) -> Replays:
-    return Replays.from_inventory_file(str(INVENTORY), ROOT / str(config.getoption("incidents")))
+def replays_of(config: pytest.Config) -> IncidentReplaySession:
+    return IncidentReplaySession.from_inventory_file(
+        str(INVENTORY), ROOT / str(config.getoption("incidents"))
+    )
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
@@ -41,7 +43,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 
 @pytest.fixture(scope="module")
-def replays(pytestconfig: pytest.Config) -> Iterator[Replays]:
+def replays(pytestconfig: pytest.Config) -> Iterator[IncidentReplaySession]:
     """All of them; the table is told at the end."""
     replays = replays_of(pytestconfig)
     yield replays
@@ -56,14 +58,17 @@ def replays(pytestconfig: pytest.Config) -> Iterator[Replays]:
 
 
 @pytest.fixture(scope="module")
-def replay(replays: Replays) -> Iterator[Replay]:
+def replay(replays: IncidentReplaySession) -> Iterator[ReplayRunner]:
     """The rack is as new and verified before, and nobody else replays on it meanwhile."""
     with replays.locked_replay() as replay:
         yield replay
 
 
 def test_replayed_incident_is_predicted_by_checks_fails_its_drill_and_passes_once_fixed(
-    case: Case, replays: Replays, replay: Replay, request: pytest.FixtureRequest
+    case: ReplayCase,
+    replays: IncidentReplaySession,
+    replay: ReplayRunner,
+    request: pytest.FixtureRequest,
 ) -> None:
     """Named checks red before, named promises broken by the drill, all green after the fix."""
     earlier, _ = replays.load_outcomes((case,))

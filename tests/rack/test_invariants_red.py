@@ -15,7 +15,7 @@ import pytest
 from blackstart.drills.safety.open_faults import open_faults
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
-from blackstart.practice.rack.topology import PVE, Guest
+from blackstart.practice.rack.topology import PVE, RackGuest
 from tests.support.rack.command import on, rack
 from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom, Named, Told
 from tests.support.rack.power_failures import swallow_next_power_command
@@ -51,7 +51,7 @@ def inventory() -> Inventory:
     return load(INVENTORY)
 
 
-def guest(name: str) -> Guest:
+def guest(name: str) -> RackGuest:
     return next(item for item in PVE.guests if item.name == name)
 
 

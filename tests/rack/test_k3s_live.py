@@ -10,11 +10,11 @@ from shlex import quote
 import pytest
 
 from blackstart.connect.wiring import K3S_PORT
-from blackstart.drivers.base import Site
-from blackstart.drivers.k3s import K3sServers
+from blackstart.drivers.base import SiteDrivers
+from blackstart.drivers.k3s import K3sClient
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.snapshots.k3s_facts import K3sFacts
-from blackstart.practice.rack.topology import PVE, Guest
+from blackstart.practice.rack.topology import PVE, RackGuest
 from tests.support.rack.command import eventually, on
 
 GUESTS = tuple(guest for guest in PVE.guests if guest.role == "k3s")
@@ -27,20 +27,20 @@ pytestmark = pytest.mark.usefixtures("pristine_again", "inside")
 
 
 @pytest.fixture
-def api(secrets: Path) -> Iterator[K3sServers]:
+def api(secrets: Path) -> Iterator[K3sClient]:
     """All servers, with the token that may list nodes."""
     made = servers(secrets, "k3s-token")
     yield made
     made.close()
 
 
-def servers(secrets: Path, token: str) -> K3sServers:
+def servers(secrets: Path, token: str) -> K3sClient:
     endpoints = {guest.name: (str(guest.address), K3S_PORT) for guest in GUESTS}
     text = (secrets / token).read_text()
-    return K3sServers(endpoints, token=text, ca=secrets / "ca.crt")
+    return K3sClient(endpoints, token=text, ca=secrets / "ca.crt")
 
 
-def seen_ready(api: K3sServers, **nodes: bool) -> bool:
+def seen_ready(api: K3sClient, **nodes: bool) -> bool:
     """Whether all nodes are seen ready, but for those named."""
     wanted = {guest.name: True for guest in GUESTS} | nodes
     with suppress(DriverError):
@@ -48,7 +48,7 @@ def seen_ready(api: K3sServers, **nodes: bool) -> bool:
     return False
 
 
-def in_guest(guest: Guest, script: str) -> str:
+def in_guest(guest: RackGuest, script: str) -> str:
     """Run a script in a guest without its network, as at its console."""
     group = f"/sys/fs/cgroup/qemu.slice/{guest.vmid}.scope/payload/init.scope/cgroup.procs"
     enter_it = f"nsenter --target $(head -n 1 {group}) --mount --uts --ipc --net --pid"
@@ -60,7 +60,9 @@ def known(facts: K3sFacts | None) -> K3sFacts:
     return facts
 
 
-def test_all_k3s_nodes_and_api_servers_are_ready_at_their_declared_addresses(site: Site) -> None:
+def test_all_k3s_nodes_and_api_servers_are_ready_at_their_declared_addresses(
+    site: SiteDrivers,
+) -> None:
     k3s = known(site.facts().k3s)
     assert k3s.version.value == "v1.33.6+k3s1"
     nodes = {node.name: (node.ready, node.addresses) for node in k3s.nodes.value or ()}
@@ -79,7 +81,7 @@ def test_k3s_token_without_permission_cannot_list_nodes(secrets: Path) -> None:
     blind.close()
 
 
-def test_k3s_nodes_cannot_be_read_without_quorum(site: Site, api: K3sServers) -> None:
+def test_k3s_nodes_cannot_be_read_without_quorum(site: SiteDrivers, api: K3sClient) -> None:
     for name in ("k3s2", "k3s3"):
         on(name, "systemctl stop k3s")
     try:
@@ -94,7 +96,7 @@ def test_k3s_nodes_cannot_be_read_without_quorum(site: Site, api: K3sServers) ->
     eventually(lambda: seen_ready(api), CONVERGES_S)
 
 
-def test_k3s_node_with_a_changed_address_is_not_ready_and_cannot_restart(api: K3sServers) -> None:
+def test_k3s_node_with_a_changed_address_is_not_ready_and_cannot_restart(api: K3sClient) -> None:
     """The outage of July 2025: the lease is another one, and its k3s starts again."""
     k3s3 = next(guest for guest in GUESTS if guest.name == "k3s3")
     flush = "ip -4 address flush dev eth0"

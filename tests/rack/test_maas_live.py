@@ -8,13 +8,13 @@ import time
 
 import pytest
 
-from blackstart.drivers.base import Site
-from blackstart.drivers.maas.driver import Maas
+from blackstart.drivers.base import SiteDrivers
+from blackstart.drivers.maas.driver import MaasDriver
 from blackstart.model.network.address_findings import evaluate_address_book
 from blackstart.model.network.address_rows import address_book
 from blackstart.model.network.maas_facts import MaasFacts
 from blackstart.practice.rack.seed import maas as dhcp
-from blackstart.practice.rack.standins.maas.imagesync import Parameters
+from blackstart.practice.rack.standins.maas.imagesync import ImageImportSettings
 from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND
 from blackstart.practice.rack.topology import PVE
 from tests.support.rack.command import eventually, on
@@ -31,9 +31,9 @@ pytestmark = pytest.mark.usefixtures("pristine_again")
 
 
 @pytest.fixture
-def maas(site: Site) -> Maas:
+def maas(site: SiteDrivers) -> MaasDriver:
     """Its driver."""
-    assert isinstance(site.images, Maas)
+    assert isinstance(site.images, MaasDriver)
     return site.images
 
 
@@ -64,7 +64,7 @@ def declared() -> list[str]:
     return re.findall(r"^host (\S+) \{", on("maas", f"cat {CONF}"), re.MULTILINE)
 
 
-def test_maas_driver_reads_all_facts_from_the_rack(maas: Maas) -> None:
+def test_maas_driver_reads_all_facts_from_the_rack(maas: MaasDriver) -> None:
     began = time.monotonic()
     facts = maas.observe()
     print(f"all facts in {time.monotonic() - began:.1f} s")
@@ -78,7 +78,7 @@ def test_maas_driver_reads_all_facts_from_the_rack(maas: Maas) -> None:
 
 
 def test_healthy_rack_has_no_address_finding_except_the_accepted_single_dhcp_server(
-    site: Site,
+    site: SiteDrivers,
 ) -> None:
     judged = evaluate_address_book(address_book(site.inventory, site.facts()))
     assert [str(item) for item in judged.findings] == []
@@ -86,7 +86,7 @@ def test_healthy_rack_has_no_address_finding_except_the_accepted_single_dhcp_ser
     assert {item.kind for item in judged.waived} == {"one server"}
 
 
-def test_restart_of_rackd_restarts_dhcpd_and_keeps_reservations(maas: Maas) -> None:
+def test_restart_of_rackd_restarts_dhcpd_and_keeps_reservations(maas: MaasDriver) -> None:
     before = {unit: invocation(unit) for unit in (RACKD, DHCPD)}
     hosts, reservations = declared(), maas.observe().reservations.value
     restart(RACKD)
@@ -118,7 +118,7 @@ def test_maas_restart_drops_a_dynamic_host_entry_but_keeps_a_reservation(unit: s
 
 
 def test_maas_check_predicts_an_ip_change_for_a_guest_with_only_a_dynamic_dhcp_host_entry(
-    site: Site,
+    site: SiteDrivers,
 ) -> None:
     reservation(f"dynamic {K3S2.mac}")
     try:
@@ -136,8 +136,10 @@ def test_maas_guest_reads_the_configured_memory_limit_from_its_cgroup() -> None:
     assert on("maas", "cat /sys/fs/cgroup/memory.max") == str(guest.memory_mib << 20)
 
 
-def test_maas_image_import_uses_memory_and_completes_without_harming_guests(maas: Maas) -> None:
-    wanted = Parameters()
+def test_maas_image_import_uses_memory_and_completes_without_harming_guests(
+    maas: MaasDriver,
+) -> None:
+    wanted = ImageImportSettings()
     before = {image.version for image in maas.observe().images.value or ()}
     kills = on("pve1", "grep '^oom_kill ' /proc/vmstat")
     began, peak = time.monotonic(), 0
@@ -168,7 +170,7 @@ def assert_imported(facts: MaasFacts, before: set[str | None]) -> None:
     assert all(image.complete and image.version not in before for image in images)
 
 
-def test_image_import_killed_with_maas_is_reported_as_incomplete(maas: Maas) -> None:
+def test_image_import_killed_with_maas_is_reported_as_incomplete(maas: MaasDriver) -> None:
     maas.start_import()
     restart(REGIOND)
     facts = maas.observe()

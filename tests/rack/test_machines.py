@@ -14,7 +14,7 @@ import sushy
 from sushy import auth
 
 from blackstart.practice.rack import ssh
-from blackstart.practice.rack.directories import Home
+from blackstart.practice.rack.directories import RackDirectory
 from blackstart.practice.rack.topology import PVE
 from tests.support.paths import ROOT
 from tests.support.rack.command import boot_id, eventually, on, rack, reachable, status, timed
@@ -91,7 +91,7 @@ def test_ssh_passes_output_and_exit_code_through() -> None:
 
 def test_ssh_refuses_a_host_key_it_does_not_know(tmp_path: Path, inside: None) -> None:
     home = status()["home"]
-    words = ssh.ssh_command_line(Home(Path(home)), NAS.address, ["true"])
+    words = ssh.ssh_command_line(RackDirectory(Path(home)), NAS.address, ["true"])
     other = [word.replace(f"{home}/secrets/known_hosts", os.devnull) for word in words]
     assert os.spawnvp(os.P_WAIT, words[0], words) == 0
     assert os.spawnvp(os.P_WAIT, other[0], other) == 255

@@ -25,7 +25,7 @@ from click.testing import CliRunner
 
 from blackstart.cli.recover import halt, resume
 from blackstart.drills.safety.journal import journals, read
-from blackstart.practice.rack.record import Process
+from blackstart.practice.rack.record import ProcessIdentity
 from tests.support.common.unprivileged_user import as_stranger, shared
 from tests.support.paths import ROOT
 from tests.support.rack.command import eventually, on
@@ -69,7 +69,7 @@ class Terminal:
         self._reader.start()
         eventually(lambda: CHANGED in self.steps or self._ended, within=HARNESS_S)
         assert not self._ended, self.text
-        self._all = [Process.from_pid(number) for number in self.processes()]
+        self._all = [ProcessIdentity.from_pid(number) for number in self.processes()]
 
     def _show(self) -> None:
         with suppress(OSError):  # everything in it has ended

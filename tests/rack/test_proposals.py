@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.loader.inventory import load
-from blackstart.predict.forecast.model import Proposal
-from blackstart.reports.drill.summary import Summary
+from blackstart.predict.forecast.model import SpeedupSuggestion
+from blackstart.reports.drill.summary import DrillSummary
 from tests.rack.verify_commands import BACKUPS_S, RESET_S, VERIFY_S, _idle, typed
 from tests.support.rack.command import eventually, on, rack, slowness
 from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom
@@ -68,7 +68,7 @@ def room(tmp_path: Path) -> Iterator[DrillRoom]:
     rack("reset", timeout=RESET_S)
 
 
-def reboot(room: DrillRoom, node: str) -> Summary:
+def reboot(room: DrillRoom, node: str) -> DrillSummary:
     """A drill with budgets that let the slowed rack be measured to the end."""
     site = load(INVENTORY)
     assert site.dns is not None
@@ -76,12 +76,12 @@ def reboot(room: DrillRoom, node: str) -> Summary:
     budgets = {f"{path}/{name}": "8m" for path, names in declared.items() for name in names}
     for each in ("pve1", "pve2"):
         eventually(partial(_idle, each), BACKUPS_S)
-    summary = Summary.model_validate(room.run("test_node_reboot", node, budgets).summary)
+    summary = DrillSummary.model_validate(room.run("test_node_reboot", node, budgets).summary)
     assert summary.marks.recovered_at is not None, summary.reason
     return summary
 
 
-def back_s(summary: Summary, subject: str) -> float:
+def back_s(summary: DrillSummary, subject: str) -> float:
     """Seconds from the fault until the subject was back for good."""
     back = [it.recovered_at for it in summary.probes if it.subject == subject and it.recovered_at]
     assert back, f"{subject} was not seen to go down"
@@ -89,7 +89,7 @@ def back_s(summary: Summary, subject: str) -> float:
     return max(back) - summary.marks.injected_at
 
 
-def proposed(room: DrillRoom, case: Case) -> tuple[Proposal, list[tuple[str, str]]]:
+def proposed(room: DrillRoom, case: Case) -> tuple[SpeedupSuggestion, list[tuple[str, str]]]:
     """The best proposal of this kind, and every host and command that the terminal shows."""
     file = room.directory / "decision.json"
     words = ["--inventory", str(INVENTORY), "--drills", str(room.drills), "--json", str(file)]
@@ -99,7 +99,7 @@ def proposed(room: DrillRoom, case: Case) -> tuple[Proposal, list[tuple[str, str
     found = [it for it in outage["proposals"] if it["kind"] == case.kind]
     assert found, outage
     printed = re.findall(r"^shorter .*\n +on (\S+): (.+)$", done.said, re.MULTILINE)
-    return Proposal.model_validate(found[0]), printed
+    return SpeedupSuggestion.model_validate(found[0]), printed
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.kind)

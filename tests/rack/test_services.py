@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.practice.rack.seed import dns as zones
 from blackstart.practice.rack.seed import maas
-from blackstart.practice.rack.topology import PVE, Guest
+from blackstart.practice.rack.topology import PVE, RackGuest
 from tests.support.rack.command import eventually, on, rack
 
 GUEST = "/usr/lib/blackstart-rack/guest"
@@ -20,7 +20,7 @@ NODES = tuple(machine for machine in PVE.machines if machine.role == "hypervisor
 pytestmark = pytest.mark.usefixtures("pristine_again")
 
 
-def by_name(name: str) -> Guest:
+def by_name(name: str) -> RackGuest:
     return next(guest for guest in PVE.guests if guest.name == name)
 
 
@@ -28,13 +28,13 @@ def ready(machine: str) -> bool:
     return rack("ssh", machine, "--", "/usr/lib/blackstart-rack/ready", check=False).returncode == 0
 
 
-def booted(guest: Guest) -> bool:
+def booted(guest: RackGuest) -> bool:
     asked = rack("ssh", guest.node, "--", f"{GUEST} agent {guest.vmid}", check=False)
     return asked.returncode == 0
 
 
 @pytest.mark.parametrize("guest", PVE.guests, ids=lambda guest: guest.name)
-def test_rack_guest_has_its_configured_mac_and_ip_and_no_failed_units(guest: Guest) -> None:
+def test_rack_guest_has_its_configured_mac_and_ip_and_no_failed_units(guest: RackGuest) -> None:
     assert on(guest.name, "systemctl is-system-running") == "running"
     links = json.loads(on(guest.node, f"{GUEST} interfaces {guest.vmid}"))
     (card,) = (link for link in links if link["ifname"] == "eth0")
@@ -72,7 +72,7 @@ def test_zone_change_on_the_primary_dns_server_reaches_the_secondary() -> None:
     )
 
 
-def address_of(guest: Guest) -> str | None:
+def address_of(guest: RackGuest) -> str | None:
     """The address of a guest's card, as its node sees it; ``None`` when it has none."""
     links = json.loads(on(guest.node, f"{GUEST} interfaces {guest.vmid}"))
     (card,) = (link for link in links if link["ifname"] == "eth0")

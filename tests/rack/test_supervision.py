@@ -32,7 +32,7 @@ def processes() -> list[int]:
 
 
 def nothing_left(pids: list[int]) -> bool:
-    gone = [record.Process.from_pid(pid) is None for pid in pids]
+    gone = [record.ProcessIdentity.from_pid(pid) is None for pid in pids]
     return all(gone) and not network.exists() and not RUNTIME.exists()
 
 
@@ -50,7 +50,7 @@ def test_rack_down_leaves_no_processes_and_rack_up_from_saved_state_is_fast() ->
 def test_machines_stop_with_a_killed_controller_and_rack_up_starts_them_again() -> None:
     controller, *machines = processes()
     os.kill(controller, signal.SIGKILL)
-    eventually(lambda: all(record.Process.from_pid(pid) is None for pid in machines), 10)
+    eventually(lambda: all(record.ProcessIdentity.from_pid(pid) is None for pid in machines), 10)
     now = status()
     assert not now["healthy"]
     assert "does not answer" in now["problem"]

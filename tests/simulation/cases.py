@@ -1,8 +1,8 @@
 """Cases: stories that a person can read, told by the production code on a simulated site.
 
 A case is a folder of ``tests/cases``: ``commands`` (one a line), ``world.yaml`` (what the
-world does wrong, ``Lies``; may be missing), ``inventory.yaml`` (the shared one, when missing)
-and ``journal.golden``. The commands:
+world does wrong, ``SimulatedFailures``; may be missing), ``inventory.yaml`` (the shared one, when
+missing) and ``journal.golden``. The commands:
 
     drill FAMILY TARGET [hold SECONDS]     FAMILY as in ``families.FAMILIES``
     drill FAMILY TARGET then FAMILY TARGET the second fault follows the first
@@ -31,10 +31,10 @@ from unittest.mock import patch
 from ruamel.yaml import YAML
 
 from blackstart.drills.safety.halt import halt, resume
-from blackstart.drills.safety.journal import Entry, Journal
+from blackstart.drills.safety.journal import Journal, JournalEntry
 from blackstart.errors import Refusal
 from blackstart.loader.inventory import load
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.simulation.journal_text import Telling
 from tests.support.drills.fault_families import CASES, fault_of
 from tests.support.drills.harness import Harness
@@ -61,7 +61,7 @@ class Story:
         own, lies = self.folder / "inventory.yaml", self.folder / "world.yaml"
         inventory = load(own if own.exists() else CASES / "inventory.yaml")
         told = YAML(typ="safe", pure=True).load(lies.read_text()) if lies.exists() else {}
-        self.world = World(inventory, Lies.model_validate(told or {}))
+        self.world = World(inventory, SimulatedFailures.model_validate(told or {}))
         self.harness = Harness(self.root, self.world)
 
     def tell(self) -> str:
@@ -113,7 +113,7 @@ class Story:
     ) -> Iterator[None]:
         original = Journal.write
 
-        def write(journal: Journal, step: str, **data: Any) -> Entry:
+        def write(journal: Journal, step: str, **data: Any) -> JournalEntry:
             entry = original(journal, step, **data)
             for verb, _, at in tuple(during):
                 if at == step and verb == "halt":

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from pathlib import Path
 from unittest.mock import patch
 
-from blackstart.drills.faults.base import FaultPlan, Proof
-from blackstart.drills.faults.planned_undo import PlannedUndo
-from blackstart.drills.safety.open_faults import Survey
-from blackstart.drivers.base import Site
+from blackstart.drills.faults.base import Confirmation, FaultPlan
+from blackstart.drills.faults.planned_undo import PlannedUndoReverter
+from blackstart.drills.safety.open_faults import OpenFaultScan
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.table import kind_of
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.fault_families import fault_of, shared_site, site_for
 from tests.support.drills.harness import Harness, promises
 from tests.support.drills.kill_points import AGAIN, Kill, Reaper, Swept, fingerprint
@@ -28,7 +28,10 @@ TORN: set[str] = set()
 
 
 def sweep(
-    root: Path, family: str, lies: Lies | None = None, then: Sequence[tuple[str, str]] = ()
+    root: Path,
+    family: str,
+    lies: SimulatedFailures | None = None,
+    then: Sequence[tuple[str, str]] = (),
 ) -> Swept:
     """Kill a drill of one family, others following, at every point, and judge each death."""
     admitted: set[str] = set()
@@ -40,7 +43,7 @@ def sweep(
         recovers(kill, family, admitted)
         return None
 
-    def act(root: Path, world: World, site: Site) -> None:
+    def act(root: Path, world: World, site: SiteDrivers) -> None:
         others = [fault_of(*it) for it in then]
         verdict = Harness(root, world, site).run(fault_of(family), then=others, hold_s=2.0)
         assert verdict == "pass"
@@ -102,7 +105,7 @@ def killed_while_recovering(kill: Kill, family: str, admitted: set[str]) -> Swep
     def aftermath(again: Kill) -> None:
         recovers(again, family, admitted)
 
-    def act(root: Path, world: World, site: Site) -> None:
+    def act(root: Path, world: World, site: SiteDrivers) -> None:
         assert all(item.proof.holds for item in Harness(root, world, site).recover())
         assert not world.drill_leftovers(), f"left to the dead-man: {world.drill_leftovers()}"
 
@@ -114,22 +117,22 @@ def killed_while_recovering(kill: Kill, family: str, admitted: set[str]) -> Swep
 def sweep_proving_nothing(root: Path) -> Swept:
     """Where ``recover`` sends nothing, and says that all is well."""
 
-    def trusting(self: PlannedUndo, site: object, plan: FaultPlan) -> Proof:
-        return Proof(True, "trust me")
+    def trusting(self: PlannedUndoReverter, site: object, plan: FaultPlan) -> Confirmation:
+        return Confirmation(True, "trust me")
 
-    def idle(self: PlannedUndo, site: object, plan: FaultPlan) -> None:
+    def idle(self: PlannedUndoReverter, site: object, plan: FaultPlan) -> None:
         """Sends nothing."""
 
     admitted: set[str] = set()
 
     def aftermath(kill: Kill) -> None:
         with (
-            patch.object(PlannedUndo, "revert", idle),
-            patch.object(PlannedUndo, "prove_reverted", trusting),
+            patch.object(PlannedUndoReverter, "revert", idle),
+            patch.object(PlannedUndoReverter, "prove_reverted", trusting),
         ):
             recovers(kill, "nas-block", admitted)
 
-    def act(root: Path, world: World, site: Site) -> None:
+    def act(root: Path, world: World, site: SiteDrivers) -> None:
         Harness(root, world, site).run(fault_of("nas-block"))
 
     return Reaper(World(shared_site()), root, aftermath).sweep(act)
@@ -138,6 +141,6 @@ def sweep_proving_nothing(root: Path) -> Swept:
 def sweep_forgetting(root: Path) -> Swept:
     """Where ``recover`` finds no open fault."""
     with patch(
-        "blackstart.drills.engine.recover.find_open_faults", lambda *_, **__: Survey((), ())
+        "blackstart.drills.engine.recover.find_open_faults", lambda *_, **__: OpenFaultScan((), ())
     ):
         return sweep(root, "nas-block")

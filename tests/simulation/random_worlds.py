@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any
 
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 
 TARGETS: Mapping[str, tuple[str, ...]] = {
     "reboot": ("a1", "a2"),
@@ -86,7 +86,7 @@ class Drawn:
     family: str
     target: str
     hold_s: float
-    lies: Lies
+    lies: SimulatedFailures
     told: tuple[str, ...]
     halted_at: str | None
     sentinel_lost: bool
@@ -106,7 +106,7 @@ def draw(seed: int) -> Drawn:
         family=family,
         target=random.choice(TARGETS[family]),
         hold_s=random.choice((0.0, 5.0, 30.0)),
-        lies=Lies(**{name: LIES[name](random) for name in told}),
+        lies=SimulatedFailures(**{name: LIES[name](random) for name in told}),
         told=told,
         halted_at=random.choice(STEPS) if random.random() < 0.08 else None,
         sentinel_lost=random.random() < 0.05,

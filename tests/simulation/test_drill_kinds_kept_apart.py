@@ -18,7 +18,7 @@ from blackstart.drills.safety.open_faults import open_faults
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.practice.simulation.clock import EPOCH
 from blackstart.practice.simulation.drivers import simulated_site
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.files import write_files
@@ -53,7 +53,9 @@ SITES = {SiteKind.REAL: site_of, SiteKind.TWIN: twins_of, SiteKind.SIMULATED: si
 
 def drill(root: Path, kind: SiteKind, *, left_open: bool) -> Path:
     """One that passed, or one that left its fault open."""
-    world = World(SITE, Lies(undo_swallowed=frozenset({"start-unit"}), deadman_idle=True))
+    world = World(
+        SITE, SimulatedFailures(undo_swallowed=frozenset({"start-unit"}), deadman_idle=True)
+    )
     harness = Harness(root, world, SITES[kind](world))
     harness.run(stop_service("box", "docker.service") if left_open else reboot("a1"))
     return harness.drills / "one"

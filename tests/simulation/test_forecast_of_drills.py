@@ -22,15 +22,15 @@ from blackstart.model.values.observed import Observed
 from blackstart.plugin.drill_forecast import BOOTS, PAST_BOOTS, DrillForecaster, inputs_of_a_drill
 from blackstart.practice.simulation.clock import EPOCH
 from blackstart.practice.simulation.drivers import simulated_site
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import World
 from blackstart.predict.forecast.collect import calculate_expectation, read_boots
-from blackstart.predict.forecast.expectation import NOT_MADE, SCORED, Expectation
-from blackstart.predict.forecast.model import STEP, Occasion
+from blackstart.predict.forecast.expectation import NOT_MADE, SCORED, ExplainedForecast
+from blackstart.predict.forecast.model import STEP, ForecastOperation
 from blackstart.predict.forecast.past_boots import PastBoots
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
-from blackstart.reports.drill.summary import Summary, summarise, write_summary
+from blackstart.reports.drill.summary import DrillSummary, summarise, write_summary
 from blackstart.reports.drill.terminal import brief_result_lines, lines
 from blackstart.reports.evidence.pack import pack, verify_pack
 from blackstart.reports.evidence.page import page
@@ -42,17 +42,19 @@ from tests.support.sites.simulated import site_of
 
 SITE = small_site()
 NOW = datetime.fromtimestamp(EPOCH, UTC)
-REBOOT = Occasion(fault="reboot", target="a1", nodes_down=("a1",))
-SLOW = Lies(slow={"dns1": 50.0, "box": 50.0})
+REBOOT = ForecastOperation(fault="reboot", target="a1", nodes_down=("a1",))
+SLOW = SimulatedFailures(slow={"dns1": 50.0, "box": 50.0})
 
 
-def harness_at(root: Path, lies: Lies | None = None, *, simulated: bool = False) -> Harness:
+def harness_at(
+    root: Path, lies: SimulatedFailures | None = None, *, simulated: bool = False
+) -> Harness:
     world = World(SITE, lies)
     site = simulated_site(world) if simulated else site_of(world)
     return Harness(root, world, site, forecaster=DrillForecaster(site))
 
 
-def drilled(harness: Harness, name: str) -> Summary:
+def drilled(harness: Harness, name: str) -> DrillSummary:
     """A reboot, with its evidence under this name."""
     drill = harness.drill(name)
     drill.options = replace(drill.options, scenario="test_reboot[a1]")
@@ -94,7 +96,7 @@ def test_second_drill_reports_how_many_recovery_times_were_within_the_forecast(m
     summary = summarise(directory)
     assert f"forecast  {result}" in brief_result_lines(summary, directory)
     assert result in page(read_directory(directory), summary)
-    assert Summary.model_validate_json((directory / "summary.json").read_bytes()) == summary
+    assert DrillSummary.model_validate_json((directory / "summary.json").read_bytes()) == summary
 
 
 def test_summary_in_the_exported_evidence_archive_omits_the_downtime_forecast(made: Path) -> None:
@@ -148,7 +150,7 @@ def test_recovery_time_forecast_is_unknown_for_the_first_service_restart_on_a_no
     inventory = small_site(services={"ui": {"http": "http://10.0.0.11/"}})
     given = inputs_of_a_drill(inventory, site_of(World(inventory)).facts())
     expected = calculate_expectation(
-        given, Occasion(fault="service-restart", target="a1"), tuple, {}
+        given, ForecastOperation(fault="service-restart", target="a1"), tuple, {}
     )
     assert expected.forecast is not None
     assert [(it.subject, it.back) for it in expected.forecast.returns] == [("service/ui", None)]
@@ -160,7 +162,7 @@ def defect(*_: object, **__: object) -> Any:
 
 @dataclass
 class Broken:
-    begin: Callable[..., Callable[[], Expectation]]
+    begin: Callable[..., Callable[[], ExplainedForecast]]
     score = DrillForecaster.score
 
 

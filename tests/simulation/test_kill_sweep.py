@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.faults.table import SHIPPED
-from blackstart.practice.simulation.world import Lies
+from blackstart.practice.simulation.world import SimulatedFailures
 from tests.simulation.kill_sweep import sweep, sweep_forgetting, sweep_proving_nothing
 from tests.support.drills.fault_families import FAMILIES, fault_of
 from tests.support.drills.kill_points import scratch
@@ -54,7 +54,7 @@ def test_kill_at_every_step_sweep_covers_every_built_in_fault_that_has_a_drill()
 
 
 def test_kill_at_every_step_test_fails_when_the_deadman_timer_never_fires(root: Path) -> None:
-    swept = sweep(root, "nas-block", Lies(deadman_idle=True))
+    swept = sweep(root, "nas-block", SimulatedFailures(deadman_idle=True))
     red = [failure for failure in swept.failures if failure.startswith("after fault.active")]
     assert "left without the harness" in red[0]
 

@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Refusal
 from blackstart.loader.inventory import parse
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.practice.simulation.drivers import SimulatedProbes
 from blackstart.practice.simulation.snapshot import snapshot
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.fault_families import CASES, fault_of, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.sites.simulated import site_of
@@ -46,18 +46,18 @@ def test_drill_verdicts_on_libvirt_match_those_on_proxmox(tmp_path: Path, family
 
 @pytest.mark.parametrize("family", ["reboot", "guest-reboot"])
 def test_drill_fails_when_a_libvirt_guest_stays_off(tmp_path: Path, family: str) -> None:
-    world = World(libvirt_site(), Lies(never_returns=frozenset({"box"})))
+    world = World(libvirt_site(), SimulatedFailures(never_returns=frozenset({"box"})))
     assert Harness(tmp_path, world).run(fault_of(family)) == "fail"
 
 
 def test_drill_is_refused_when_another_libvirt_domain_has_the_guest_name(tmp_path: Path) -> None:
-    world = World(libvirt_site(), Lies(replaced={"box": 0.0}))
+    world = World(libvirt_site(), SimulatedFailures(replaced={"box": 0.0}))
     with pytest.raises(Refusal, match=r"qemu box is not box"):
         Harness(tmp_path, world).run(fault_of("guest-stop"))
     assert world.bitten == []
 
 
-def without_k1(world: World) -> Site:
+def without_k1(world: World) -> SiteDrivers:
     """Its owner has not written down one of the domains."""
     whole = libvirt_site()
     assert whole.dns is not None
@@ -80,7 +80,9 @@ def without_k1(world: World) -> Site:
 def test_drill_fails_when_an_undeclared_libvirt_domain_does_not_restart(
     tmp_path: Path, *, returns: bool
 ) -> None:
-    world = World(libvirt_site(), Lies(never_returns=frozenset() if returns else {"k1"}))
+    world = World(
+        libvirt_site(), SimulatedFailures(never_returns=frozenset() if returns else {"k1"})
+    )
     harness = Harness(tmp_path, world, without_k1(world))
     assert harness.run(fault_of("reboot", "a2")) == ("pass" if returns else "fail")
     (planned,) = harness.journal().of("fault.planned")

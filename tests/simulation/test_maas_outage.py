@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import DriverError, Refusal
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import CASES, fault_of, shared_site
 from tests.support.drills.harness import Harness
@@ -55,7 +55,9 @@ def test_drill_fails_and_reverts_its_fault_when_maas_stops_responding(
 
 @pytest.mark.parametrize("reason", REASONS.values(), ids=REASONS)
 def test_drill_is_refused_while_maas_does_not_answer(reason: str, tmp_path: Path) -> None:
-    harness = Harness(tmp_path, World(shared_site(), Lies(maas_refuses={reason: (0.0, FOR_EVER)})))
+    harness = Harness(
+        tmp_path, World(shared_site(), SimulatedFailures(maas_refuses={reason: (0.0, FOR_EVER)}))
+    )
     with pytest.raises(Refusal, match=re.escape(reason)):
         harness.run(fault_of("service-restart"))
     assert not harness.world.bitten
@@ -96,7 +98,9 @@ def test_image_import_fault_is_reverted_even_when_maas_stops_answering(
 
 @pytest.mark.parametrize("reason", REASONS.values(), ids=REASONS)
 def test_image_import_is_not_started_when_maas_does_not_answer(reason: str, tmp_path: Path) -> None:
-    harness = Harness(tmp_path, World(shared_site(), Lies(maas_refuses={reason: (0.0, FOR_EVER)})))
+    harness = Harness(
+        tmp_path, World(shared_site(), SimulatedFailures(maas_refuses={reason: (0.0, FOR_EVER)}))
+    )
     with pytest.raises(DriverError, match=re.escape(reason)):
         harness.run(fault_of("image-sync"))
     assert "import" not in harness.world.bitten

@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.drills.engine import DrillFailed, DrillUnproven
 from blackstart.plugin.targets import SERVING
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import World
 from tests.support.drills.harness import Harness
 from tests.support.drills.maas_scenarios import (
@@ -34,7 +34,7 @@ TARGETS = {
 
 def run(root: Path, name: str, target: str, **lies: Any) -> Harness:
     """One scenario on one target; what it says is in the harness's journal."""
-    harness = Harness(root, World(site(), Lies(**lies)))
+    harness = Harness(root, World(site(), SimulatedFailures(**lies)))
     with suppress(DrillFailed, DrillUnproven):
         SCENARIOS[name](harness.drill(budget_s=900.0), target)
     return harness

@@ -6,12 +6,12 @@ from dataclasses import replace
 from xml.etree.ElementTree import fromstring
 
 from blackstart import fill_memory
-from blackstart.drills.engine.memory_watch import PERIOD_S, MemoryWatch
+from blackstart.drills.engine.memory_watch import PERIOD_S, MemorySampler
 from blackstart.drills.faults.base import FaultPlan, Reversibility
-from blackstart.drills.faults.memory_fill import Unmount
+from blackstart.drills.faults.memory_fill import UnmountMemoryFiller
 from blackstart.errors import TimedOut
 from blackstart.model.outages.memory_samples import MemorySample, MemorySeries
-from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.outages.samples import ProbeSample, ProbeSeries
 from blackstart.reports.drill import memory_curve
 from blackstart.reports.drill.allure_steps import html_description, list_attachments
 from blackstart.reports.drill.files import write_files
@@ -44,11 +44,13 @@ def stalled_host():
         )
     ]
     requests = [
-        Sample(at=at, ok=not 20 <= at < 30, latency_s=1.5 if 10 < at < 40 else 0.002)
+        ProbeSample(at=at, ok=not 20 <= at < 30, latency_s=1.5 if 10 < at < 40 else 0.002)
         for at in range(-3, 45)
     ]
     memory = MemorySeries(host="home", period_s=2, ended_at=45, samples=samples)
-    probe = Series(probe="http web", kind="http", subject="node/home", period_s=1, samples=requests)
+    probe = ProbeSeries(
+        probe="http web", kind="http", subject="node/home", period_s=1, samples=requests
+    )
     return memory_curve.MemoryCurve(memory, (probe,), injected_at=0.5, reverted_at=43)
 
 
@@ -84,7 +86,9 @@ def test_pressure_is_the_stalled_share_of_the_time_since_the_last_answer():
     answers = iter([reading(900, 7), TimedOut("a1: no answer"), reading(40, 7 + PERIOD_S)])
     site, _ = scripted({"pressure": lambda: next(answers)})
     entries = Entries()
-    watch = MemoryWatch(site, replace(PLAN, undo=(Unmount(path="/run/blackstart/a"),)), entries)
+    watch = MemorySampler(
+        site, replace(PLAN, undo=(UnmountMemoryFiller(path="/run/blackstart/a"),)), entries
+    )
     watch.start()
     site.clock.sleep(2.2 * PERIOD_S)
     watch.stop()
@@ -99,7 +103,7 @@ def test_pressure_is_the_stalled_share_of_the_time_since_the_last_answer():
 def test_drill_that_fills_no_memory_takes_no_samples():
     site, shell = scripted({})
     entries = Entries()
-    watch = MemoryWatch(site, PLAN, entries)
+    watch = MemorySampler(site, PLAN, entries)
     watch.start()
     watch.stop()
     assert (entries, shell.asked) == ([], [])

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.engine import DrillUnproven
-from blackstart.drills.engine.strength import BlockHolds, TunedFault, tune
+from blackstart.drills.engine.strength import FaultBlockDuration, TunedFault, tune
 from blackstart.drills.faults.base import Fault
 from blackstart.drills.faults.nas import (
     block_ports_on_nas,
@@ -24,7 +24,7 @@ from blackstart.model.site.consent_entry import Consent
 from blackstart.model.site.inventory import Inventory
 from blackstart.plugin.targets import SERVING
 from blackstart.practice.simulation import world as simulation
-from blackstart.practice.simulation.host import Unit
+from blackstart.practice.simulation.host import SimulatedUnit
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.summary import write_summary
 from tests.support.drills.fault_families import CASES, promises
@@ -49,7 +49,7 @@ def site_with(*protocols: str, **keys: object) -> Inventory:
 
 def tuned(harness: Harness, fault: Fault, **settings: Value) -> TunedFault:
     terms = replace(harness.drill().options, duration="auto", settings=settings)
-    return tune(harness.site, terms, fault, BlockHolds(open_ended=False))
+    return tune(harness.site, terms, fault, FaultBlockDuration(open_ended=False))
 
 
 def run(harness: Harness, fault: Fault, **settings: Value) -> str:
@@ -130,7 +130,7 @@ def test_nas_stop_is_unproven_if_smb_sessions_survive(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world = World(site_with("nfs", "smb", **BOTH))
-    world.hosts["nas1"].units["survivor.service"] = Unit()
+    world.hosts["nas1"].units["survivor.service"] = SimulatedUnit()
     monkeypatch.setitem(simulation.SERVING, "smb", ("survivor.service",))
     with pytest.raises(DrillUnproven, match="mount/smb on a2 still answers"):
         run(Harness(tmp_path, world), stop_nas_file_server("nas1"))

@@ -11,7 +11,7 @@ from blackstart.drills.engine import DrillFailed
 from blackstart.errors import ScenarioError
 from blackstart.loader.inventory import load
 from blackstart.model.faults.service_target import ServiceTarget
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import lines
 from tests.support.drills.harness import Harness
@@ -44,7 +44,7 @@ def test_oom_kill_passes_and_names_its_victim_when_the_service_returns(tmp_path)
 
 def test_oom_kill_fails_and_starts_the_service_when_it_stays_down(tmp_path):
     harness, made, block = drill(
-        tmp_path, oom_kill(SERVICE, within_s=5), Lies(stays_down=STAYS_DOWN)
+        tmp_path, oom_kill(SERVICE, within_s=5), SimulatedFailures(stays_down=STAYS_DOWN)
     )
     with pytest.raises(DrillFailed, match=r"killed and not running: named\.service \(set Restart"):
         run_to_end(made, block)
@@ -53,7 +53,7 @@ def test_oom_kill_fails_and_starts_the_service_when_it_stays_down(tmp_path):
 
 @pytest.mark.parametrize("by_dead_man", [True, False], ids=["dead-man", "recover"])
 def test_killed_service_is_started_when_blackstart_dies(tmp_path, by_dead_man):
-    lies = Lies(stays_down=STAYS_DOWN, deadman_idle=not by_dead_man)
+    lies = SimulatedFailures(stays_down=STAYS_DOWN, deadman_idle=not by_dead_man)
     harness = Harness(tmp_path, World(load(FILE), lies))
     plan = run_to_open_fault(harness, oom_kill(SERVICE))
     assert harness.world.differences_from_initial_state()

@@ -16,7 +16,7 @@ from blackstart.drills.engine import DrillFailed
 from blackstart.errors import InventoryError, Refusal
 from blackstart.loader.inventory import load, parse
 from blackstart.model.outages.subjects import subjects_of
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.command_line import run
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
@@ -90,7 +90,9 @@ def test_container_deletion_fault_on_a_node_restarts_docker_instead_of_rebooting
 
 
 def test_drill_fails_and_restores_deleted_containers_when_the_node_does_not_redeploy_them(tmp_path):
-    harness, made, block = drill(tmp_path, remove_compose_containers("box"), Lies(no_redeploy=True))
+    harness, made, block = drill(
+        tmp_path, remove_compose_containers("box"), SimulatedFailures(no_redeploy=True)
+    )
     with pytest.raises(DrillFailed, match=r"photos was not redeployed.*/srv/photos .*up --det"):
         run_to_end(made, block)
     assert harness.world.differences_from_initial_state() == ()
@@ -112,7 +114,7 @@ def test_oom_drill_passes_when_the_killed_service_restarts_by_itself(tmp_path):
 
 
 def test_oom_drill_fails_and_restarts_the_killed_service_when_it_stays_down(tmp_path):
-    lies = Lies(stays_down=frozenset({"docker.service"}))
+    lies = SimulatedFailures(stays_down=frozenset({"docker.service"}))
     harness, made, block = drill(tmp_path, fill_memory_until_oom("box"), lies)
     with pytest.raises(DrillFailed, match=r"killed and not running: docker\.service \(set Restart"):
         run_to_end(made, block)
@@ -142,7 +144,7 @@ def test_oom_drill_on_a_host_without_guests_is_refused_unless_selected_by_name(t
 
 
 def test_drill_fails_and_restarts_docker_when_a_maas_image_import_gets_it_oom_killed(tmp_path):
-    lies = Lies(import_kills=True, stays_down=frozenset({"docker.service"}))
+    lies = SimulatedFailures(import_kills=True, stays_down=frozenset({"docker.service"}))
     harness, made, block = drill(tmp_path, sync_maas_images("box"), lies)
 
     def scenario():
@@ -167,7 +169,7 @@ def test_dhcp_renewal_drill_is_refused_on_a_node_without_a_bmc(tmp_path):
 def test_deadman_timer_or_recover_restores_a_node_when_blackstart_dies_after_injection(
     tmp_path, make, by_dead_man
 ):
-    lies = Lies(
+    lies = SimulatedFailures(
         no_redeploy=True,
         stays_down=frozenset({"docker.service"} if make is fill_memory_until_oom else ()),
         deadman_idle=not by_dead_man,

@@ -14,9 +14,9 @@ import pytest
 
 from blackstart.drills.engine import Drill
 from blackstart.drills.safety.halt import halt, resume
-from blackstart.drills.safety.journal import Entry, Journal
+from blackstart.drills.safety.journal import Journal, JournalEntry
 from blackstart.errors import BlackstartError
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
@@ -42,7 +42,7 @@ def halting(harness: Harness, step: str | None) -> Iterator[None]:
     """Somebody halts once a step has been written."""
     original = Journal.write
 
-    def write(journal: Journal, written: str, **data: Any) -> Entry:
+    def write(journal: Journal, written: str, **data: Any) -> JournalEntry:
         entry = original(journal, written, **data)
         if written == step:
             halt(harness.leases, "lab", "drawn")
@@ -88,7 +88,7 @@ def no_loose_end(world: World, harness: Harness) -> None:
         return
     reported = [item for item in harness.recover() if not item.proof.holds]
     assert bool(harness.open()) == bool(reported)
-    honest = Lies()
+    honest = SimulatedFailures()
     for name in CURABLE:
         setattr(world.lies, name, getattr(honest, name))
     for node in world.nodes.values():

@@ -17,8 +17,8 @@ from blackstart.drills.faults.registry import changes_of
 from blackstart.drills.safety.journal import FILE_NAME
 from blackstart.errors import JournalError
 from blackstart.loader.inventory import load
-from blackstart.model.faults.undo import Redeploy
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.model.faults.undo import RedeployComposeProject
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.fault_families import fault_of, site_for
 from tests.support.drills.harness import Harness
 from tests.support.drills.released_faults import leave_open
@@ -36,7 +36,7 @@ def released_plans(version):
 def accept_redeploy_without_project_name(world, plan):
     """5f579ac named only the directory. Simulated Docker knows the project by its name."""
     for old in plan.undo:
-        if isinstance(old, Redeploy) and old.project is None:
+        if isinstance(old, RedeployComposeProject) and old.project is None:
             assert old.command() in plan.manual_undo_commands[-1], (
                 "not the command that this release printed"
             )
@@ -60,7 +60,9 @@ def test_fixtures_hold_a_stored_fault_plan_for_every_fault_type_of_every_release
 )
 def test_recover_reverts_a_fault_from_a_plan_stored_by_an_earlier_release(family, stored, tmp_path):
     # Only recover may undo the fault, and no release held a unit down.
-    world = World(site_for(family), Lies(deadman_idle=True, swallowed=frozenset({"hold-unit"})))
+    world = World(
+        site_for(family), SimulatedFailures(deadman_idle=True, swallowed=frozenset({"hold-unit"}))
+    )
     harness, plan = Harness(tmp_path, world), PLAN.validate_python(stored)
     if "changes" in plan.parameters:
         assert len(changes_of(plan)) == len(stored["parameters"]["changes"]) > 0

@@ -20,7 +20,7 @@ from blackstart.drills.engine import DrillFailed, DrillUnproven
 from blackstart.drills.engine.clock import DrillAborted
 from blackstart.drills.faults.base import Fault
 from blackstart.drills.safety.journal import Journal
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.fault_families import fault_of, promises, shared_site
 from tests.support.drills.harness import Harness, Watcher
 from tests.support.drills.kill_points import scratch
@@ -104,7 +104,9 @@ class Run:
     disk: Disk = field(default_factory=Disk)
 
     def __post_init__(self) -> None:
-        world = World(shared_site(), Lies(deadman_idle=True, back_on_by=dict(BY_COMMAND)))
+        world = World(
+            shared_site(), SimulatedFailures(deadman_idle=True, back_on_by=dict(BY_COMMAND))
+        )
         self.harness = Harness(self.root, world, watcher=self.terminal)
 
     def passes(self) -> bool:

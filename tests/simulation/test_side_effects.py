@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from blackstart.drills.faults.base import Proof, Reversibility
+from blackstart.drills.faults.base import Confirmation, Reversibility
 from blackstart.drills.faults.service_base import ServiceFault
 from blackstart.model.faults.changes import StopUnit
 from blackstart.practice.simulation.world import World
@@ -38,7 +38,7 @@ class EngineStop(ServiceFault):
         self.engine.stop(*self.stops)
 
     def prove_active(self, site, plan):
-        return Proof(True, "stopped")
+        return Confirmation(True, "stopped")
 
 
 @dataclass(frozen=True)
@@ -47,7 +47,7 @@ class EngineRestart(EngineStop):
     reversibility: Reversibility = Reversibility.SELF_HEALING
 
     def prove_healed(self, site, plan):
-        return Proof(True, "the engine runs")
+        return Confirmation(True, "the engine runs")
 
 
 @pytest.fixture

@@ -13,9 +13,9 @@ from blackstart.errors import Unproven, UsageError
 from blackstart.practice.simulation.drivers import simulated_site
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.allure_results import environment, write_result
-from blackstart.reports.drill.directory import Recorded, read_directory
+from blackstart.reports.drill.directory import RecordedDrill, read_directory
 from blackstart.reports.drill.files import write_files
-from blackstart.reports.drill.summary import Summary, summary_of
+from blackstart.reports.drill.summary import DrillSummary, summary_of
 from blackstart.reports.evidence import pack as packing
 from blackstart.reports.evidence.pack import pack, verify_pack
 from blackstart.verify.automation.message import compose_drill_message
@@ -26,7 +26,7 @@ from tests.support.paths import ROOT
 from tests.support.sites.simulated import site_of
 
 
-def drill(root: Path, *, simulated: bool) -> Recorded:
+def drill(root: Path, *, simulated: bool) -> RecordedDrill:
     world = World(shared_site())
     harness = Harness(root, world, simulated_site(world) if simulated else site_of(world))
     assert harness.run(reboot("a1")) == "pass"
@@ -35,12 +35,12 @@ def drill(root: Path, *, simulated: bool) -> Recorded:
 
 
 @pytest.fixture(scope="module")
-def simulated(tmp_path_factory: pytest.TempPathFactory) -> Recorded:
+def simulated(tmp_path_factory: pytest.TempPathFactory) -> RecordedDrill:
     return drill(tmp_path_factory.mktemp("simulated"), simulated=True)
 
 
 def test_summary_json_has_the_simulated_flag_only_for_a_simulated_drill(
-    simulated: Recorded, tmp_path: Path
+    simulated: RecordedDrill, tmp_path: Path
 ) -> None:
     told, real = (
         json.loads((it.directory / "summary.json").read_text())
@@ -51,7 +51,7 @@ def test_summary_json_has_the_simulated_flag_only_for_a_simulated_drill(
 
 
 def test_notification_of_a_simulated_drill_says_simulated_in_title_and_body(
-    simulated: Recorded,
+    simulated: RecordedDrill,
 ) -> None:
     said = compose_drill_message("lab", [simulated])
     assert "SIMULATED, proves nothing about the site" in said.title
@@ -59,16 +59,16 @@ def test_notification_of_a_simulated_drill_says_simulated_in_title_and_body(
 
 
 def test_exporting_a_simulated_drill_as_an_evidence_archive_is_a_usage_error(
-    simulated: Recorded,
+    simulated: RecordedDrill,
 ) -> None:
     with pytest.raises(UsageError, match="one is a simulated drill, so it is not evidence"):
         pack(simulated.directory, made_at="", made_by="")
 
 
 def test_verifying_an_evidence_archive_of_a_simulated_drill_is_unproven(
-    simulated: Recorded, monkeypatch: pytest.MonkeyPatch
+    simulated: RecordedDrill, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def taken_for_real(recorded: Recorded) -> Summary:
+    def taken_for_real(recorded: RecordedDrill) -> DrillSummary:
         return summary_of(recorded).model_copy(update={"simulated": False})
 
     with monkeypatch.context() as patched:

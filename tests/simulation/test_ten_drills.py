@@ -24,7 +24,7 @@ from blackstart.errors import BlackstartError
 from blackstart.reports.evidence.pack import PAGE, unzip, verify_pack
 from blackstart.runtime import location
 from blackstart.verify.automation import systemd
-from blackstart.verify.automation.schedule import Schedule, format_service
+from blackstart.verify.automation.schedule import DrillSchedule, format_service
 from tests import preloaded
 from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
@@ -39,7 +39,7 @@ sys.path.insert(0, {str(ROOT)!r})
 from blackstart.reports.drill import files
 from blackstart.drills.safety.journal import Journal
 from tests.support.sites.simulated import site_of
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 
 told = json.loads(Path("world.json").read_text())
 write = Journal.write
@@ -55,7 +55,7 @@ files._draw = lambda *_: None
 
 @pytest.fixture(scope="session")
 def site(inventory):
-    world = World(inventory, Lies(slow=told["slow"]))
+    world = World(inventory, SimulatedFailures(slow=told["slow"]))
     world.clock.epoch += told["day"] * 86400
     return site_of(world)
 """
@@ -126,7 +126,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Home]:
         (tmp_path / "service").write_text(receiver.url("json"))
         (tmp_path / "service").chmod(0o600)
         site = json.loads(inventory_text()) | {"notify": {"to": [f"file:{tmp_path}/service"]}}
-        weekly = Schedule(
+        weekly = DrillSchedule(
             name="weekly",
             site="lab",
             inventory=str(tmp_path / "lab.yaml"),

@@ -18,7 +18,7 @@ from blackstart.drills.safety.halt import halt
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.errors import Refusal
 from blackstart.model.site.inventory import Inventory
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.key_points import key_points_of
@@ -31,14 +31,14 @@ from tests.support.sites.simulated import site_of, twins_of
 
 SITE = shared_site()
 STOP = stop_service("box", "docker.service")
-NO_UNDO = Lies(undo_swallowed=frozenset({"start-unit"}), deadman_idle=True)
+NO_UNDO = SimulatedFailures(undo_swallowed=frozenset({"start-unit"}), deadman_idle=True)
 KEPT_GUARDS = {
     *("guest-identity", "healthy", "quorum", "redundancy", "survivor-memory"),
     *("guest-locks", "leftovers", "drift", "never-down"),
 }
 
 
-def on_twins(root: Path, lies: Lies | None = None) -> Harness:
+def on_twins(root: Path, lies: SimulatedFailures | None = None) -> Harness:
     world = World(SITE, lies)
     return Harness(root, world, twins_of(world))
 

@@ -20,7 +20,7 @@ from blackstart.drills.faults.reboot import reboot
 from blackstart.errors import Unproven
 from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.practice.simulation.clock import EPOCH
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.allure_results import environment, write_result
@@ -33,9 +33,9 @@ from blackstart.reports.evidence import pack as packing
 from blackstart.reports.evidence.page import page
 from blackstart.reports.findings.store import load_current_findings
 from blackstart.reports.findings.update import save_findings
-from blackstart.reports.history.hosts import Method
+from blackstart.reports.history.hosts import VerificationMethod
 from blackstart.reports.history.record import history
-from blackstart.reports.history.status import Status
+from blackstart.reports.history.status import StoredSiteStatus
 from blackstart.reports.history.table import history_as_json
 from blackstart.verify.automation import notify
 from blackstart.verify.automation.home_assistant import messages
@@ -49,8 +49,8 @@ from tests.support.sites.simulated import site_of, twins_of
 SITE = shared_site()
 NOW = datetime.fromtimestamp(EPOCH, UTC)
 SCENARIO = "test_node_reboot[a1]"
-BROKEN = Lies(never_returns=frozenset({"box"}))
-SLOW = Lies(slow={"box": SITE.guests["box"].budget + 60})
+BROKEN = SimulatedFailures(never_returns=frozenset({"box"}))
+SLOW = SimulatedFailures(slow={"box": SITE.guests["box"].budget + 60})
 REAL, TWINS = Path("reports/drills"), Path("reports/twin/drills")
 
 
@@ -61,7 +61,7 @@ def in_empty_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def drill(
     day: int,
-    lies: Lies | None = None,
+    lies: SimulatedFailures | None = None,
     *,
     twin: bool = True,
     into: Path = TWINS,
@@ -83,7 +83,7 @@ def drill(
     return made.options.directory
 
 
-def status() -> Status:
+def status() -> StoredSiteStatus:
     return read_status(SITE, history(SITE, REAL, NOW.date()), REAL)
 
 
@@ -114,7 +114,7 @@ def test_guest_over_its_recovery_budget_fails_a_real_drill_but_not_a_twin_drill(
 def test_html_reports_of_a_twin_drill_are_labelled_twin_and_show_no_recovery_objective() -> None:
     directory = drill(1, SLOW)
     own = page(read_directory(directory), summarise(directory))
-    report = overview.page(load_report_contents(Path("none"), TWINS), overview.Allure(), NOW)
+    report = overview.page(load_report_contents(Path("none"), TWINS), overview.AllureLinks(), NOW)
     for html in (own, report):
         assert '<span class="mark">TWIN</span>' in html
         assert TWIN_LIMITS in html
@@ -167,8 +167,8 @@ def test_status_counts_a_passed_twin_drill_as_twin_evidence_and_not_as_a_real_dr
     drill(0, into=into)
     found = status()
     (a1,) = (host for host in found.hosts if host.name == "a1")
-    assert (a1.deciding_test_method, a1.verdict, Method.DRILL in a1.results) == (
-        Method.TWIN,
+    assert (a1.deciding_test_method, a1.verdict, VerificationMethod.DRILL in a1.results) == (
+        VerificationMethod.TWIN,
         "pass",
         False,
     )
@@ -204,7 +204,10 @@ def test_status_shows_a_failed_twin_drill_until_the_scenario_passes_on_twins_or_
     save_findings(SITE, REAL)
     failed = status()
     assert failed.headline.text == "Reboot of a1 failed on twins"
-    assert (failed.hosts[0].name, failed.hosts[0].deciding_test_method) == ("a1", Method.TWIN)
+    assert (failed.hosts[0].name, failed.hosts[0].deciding_test_method) == (
+        "a1",
+        VerificationMethod.TWIN,
+    )
     assert {it.source for it in failed.book.open_findings} == {f"{SCENARIO} on twins"}
     html = render_page([SITE], REAL)
     assert html.count(">TWIN</span>") == len(failed.book.open_findings)
@@ -224,7 +227,7 @@ def test_status_shows_a_failed_first_boot_of_twins_until_a_cold_start_drill_pass
     assert failed.headline.text == "Cold start of lab failed on twins"
     assert [it.name for it in failed.hosts if it.verdict == "fail"] == [node]
     assert [(it.claim, it.target) for it in failed.book.open_findings] == [("first-boot", node)]
-    report = overview.page(load_report_contents(Path("none"), TWINS), overview.Allure(), NOW)
+    report = overview.page(load_report_contents(Path("none"), TWINS), overview.AllureLinks(), NOW)
     for html in (render_page([SITE], REAL), report):
         assert "box: it has no address" in html
     write_files(directory)
@@ -247,7 +250,7 @@ def test_status_shows_a_failed_first_boot_of_twins_until_a_cold_start_drill_pass
 def test_failed_scenario_assertion_stays_an_open_finding_until_the_scenario_passes(
     twin: bool,
 ) -> None:
-    drill(1, Lies(), twin=twin, asserted=False)
+    drill(1, SimulatedFailures(), twin=twin, asserted=False)
     assert [it.claim for it in status().book.open_findings] == ["scenario"]
     drill(2, twin=twin)
     assert not status().book.open_findings
@@ -260,7 +263,7 @@ def test_passed_twin_drill_does_not_clear_the_findings_of_a_failed_real_drill() 
     assert load_current_findings(REAL, "lab").open_findings == findings != ()
     assert status().headline.text == "Reboot of a1 failed"
     assert (status().hosts[0].deciding_test_method, status().hosts[0].verdict) == (
-        Method.DRILL,
+        VerificationMethod.DRILL,
         "fail",
     )
 

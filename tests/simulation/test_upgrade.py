@@ -13,11 +13,11 @@ import pytest
 from blackstart.copies.rehearsal import upgrade as copy_upgrade
 from blackstart.copies.rehearsal import upgrade_transfer
 from blackstart.copies.rehearsal.copy_shell import NOT_SHUT_DOWN, NotOurs
-from blackstart.copies.rehearsal.report import Outcome
+from blackstart.copies.rehearsal.report import GuestUpgradeOutcome
 from blackstart.copies.rehearsal.steps import NOT_STARTED
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected, Unproven
-from blackstart.predict.upgrades.model import Image, Package
+from blackstart.predict.upgrades.model import ContainerImage, Package
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.evidence.page import page
@@ -33,7 +33,7 @@ from tests.support.copies.upgrade_scenario import (
 __all__ = ["tried"]  # fixtures
 
 
-WEB = Image(
+WEB = ContainerImage(
     project="web",
     services=("web",),
     reference="web:1",
@@ -45,7 +45,7 @@ WEB = Image(
 )
 
 
-def said(outcome: Outcome) -> str:
+def said(outcome: GuestUpgradeOutcome) -> str:
     return f"{outcome.verdict}: {outcome.reason}"
 
 

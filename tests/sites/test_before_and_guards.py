@@ -15,7 +15,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.connect import wiring
 from blackstart.drills.faults.base import FaultPlan, Reversibility
-from blackstart.drills.safety.guard import GUARDS, Request, run_guards
+from blackstart.drills.safety.guard import GUARDS, GuardContext, run_guards
 from blackstart.drivers.sections import SectionOutput
 from blackstart.verify.verification import checks
 from tests.support.sites.ceph_site import ceph
@@ -96,7 +96,7 @@ def refusals():
     """Return what the guards have against a reboot of pve1, on the site of ``before_reboot``."""
     with wiring.connect() as site:
         plan = FaultPlan("reboot", "pve1", Reversibility.SELF_HEALING, (), (), nodes_down=("pve1",))
-        request = Request(site, SimpleNamespace(waive={}), plan, site.facts())
+        request = GuardContext(site, SimpleNamespace(waive={}), plan, site.facts())
         answers = run_guards(request, [guard for guard in GUARDS if guard.name in SHARED])
     return {answer.guard: answer.refusal for answer in answers if answer.blocks_drill}
 

@@ -27,7 +27,7 @@ from blackstart.drills.engine.undeclared import (
 from blackstart.drills.faults.base import FaultPlan, Reversibility
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.nothing_else_changed import nothing_else_changed
-from blackstart.drills.safety.guard import Request, run_guards
+from blackstart.drills.safety.guard import GuardContext, run_guards
 from blackstart.drivers.proxmox import pvesh
 from blackstart.drivers.sections import SectionOutput
 from blackstart.drivers.ssh.runner import SshRunner
@@ -112,7 +112,7 @@ def drill(document, node, meanwhile=lambda: None):
         plan = FaultPlan("reboot", node, Reversibility.SELF_HEALING, radius, (), nodes_down=(node,))
         plan = add_running_guests_to_plan(site, plan)
         before = with_undeclared_guests_before(site.inventory, site.facts(), [plan])
-        request = Request(site, SimpleNamespace(waive={}), plan, before)
+        request = GuardContext(site, SimpleNamespace(waive={}), plan, before)
         if refusals := [it.refusal for it in run_guards(request, ASKED_GUARDS) if it.blocks_drill]:
             return "refused", "; ".join(refusals)
         meanwhile()

@@ -9,11 +9,11 @@ from blackstart.drills.engine.preflight import with_present_placement
 from blackstart.drills.engine.undeclared import add_running_guests_to_plan
 from blackstart.drills.faults.base import FaultPlan, Reversibility
 from blackstart.drills.faults.guest_stop import stop_guest
-from blackstart.drills.safety.guard import Request, run_guards
+from blackstart.drills.safety.guard import GuardContext, run_guards
 from blackstart.model.outages.impact import impact
 from blackstart.model.outages.operation import parse_act
 from blackstart.predict.forecast.collect import calculate_expectation
-from blackstart.predict.forecast.model import Occasion
+from blackstart.predict.forecast.model import ForecastOperation
 from blackstart.predict.graph.builder import boot_inputs
 from tests.support.sites.editable_site import ASKED_GUARDS, Lab, inventory_of, verify
 
@@ -52,7 +52,9 @@ def test_verify_plan_and_forecast_list_the_same_guests(lab, node, guests):
         act = parse_act(f"reboot:{node}", inventory)
         assert {*impact(act, site.inventory).guests} == guests
         given = boot_inputs(site.inventory, site.facts(), {}, None)
-    forecast = calculate_expectation(given, Occasion.from_operation(act), tuple, {}).forecast
+    forecast = calculate_expectation(
+        given, ForecastOperation.from_operation(act), tuple, {}
+    ).forecast
     assert {item.subject.partition("/")[2] for item in forecast.returns} == {node, *guests}
     with wiring.connect(inventory, purpose="drills") as site:
         assert {*plan_reboot(site, node).blast_radius} == {node, *guests}
@@ -66,7 +68,9 @@ def test_locked_guest_blocks_the_reboot_of_its_present_node(lab, pytester):
     }
     assert "guest_is_not_locked" in blockers["pve1"] - blockers["pve2"]
     with wiring.connect(inventory_of(lab.declared), purpose="drills") as site:
-        request = Request(site, SimpleNamespace(waive={}), plan_reboot(site, "pve1"), site.facts())
+        request = GuardContext(
+            site, SimpleNamespace(waive={}), plan_reboot(site, "pve1"), site.facts()
+        )
         (refusal,) = (
             answer.refusal for answer in run_guards(request, ASKED_GUARDS) if answer.refusal
         )

@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from blackstart.model.results.finding import Origin
+from blackstart.model.results.finding import FindingOrigin
 from blackstart.model.snapshots.facts import ProxmoxClusterFacts
 from blackstart.model.values.observed import Observed
 from tests.support.checks.check_runner import CHECKS
@@ -43,7 +43,7 @@ def results(decision):
     """Return the items of the preconditions' findings, by their part in the decision."""
     parts = {name: getattr(decision, name) for name in ("blockers", "unseen", "warnings", "unread")}
     own = {
-        name: [item for it in found if it.origin is Origin.PRECONDITION for item in it.items]
+        name: [item for it in found if it.origin is FindingOrigin.PRECONDITION for item in it.items]
         for name, found in parts.items()
     }
     return {name: items for name, items in own.items() if items}

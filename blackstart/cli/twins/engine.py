@@ -21,9 +21,9 @@ from distributed import CancelledError, Client, Future, KilledWorker, Reschedule
 
 from blackstart.cli.twins import worker
 from blackstart.cli.twins.options import TwinOptions
-from blackstart.cli.twins.progress import Progress, Status
+from blackstart.cli.twins.progress import TwinProgressDisplay, TwinStatus
 from blackstart.cli.twins.trials import merge, no_twin
-from blackstart.cli.twins.worker import Booted, Job, Report
+from blackstart.cli.twins.worker import Report, TwinJob, TwinJobResult
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
@@ -31,7 +31,7 @@ from blackstart.pace import paced
 from blackstart.plugin.engine import CONNECT_S, connect_scheduler
 from blackstart.runtime.invocation import module_command
 from blackstart.runtime.permissions import private_directory, write_private
-from blackstart.verify.verification.request import Twins
+from blackstart.verify.verification.request import TwinResults
 
 MEMORY = "MEMORY"
 """Dask's conventional name for the resource of a worker's memory, in bytes."""
@@ -52,20 +52,22 @@ def boot_on_workers(  # noqa: PLR0913
     *,
     command: str,
     records: Path,
-) -> Twins:
+) -> TwinResults:
     """Boot the twins of these hosts, and store their screenshots in ``records``."""
-    jobs = {it: Job(it, inventory, options, command, records) for it in names}
+    jobs = {it: TwinJob(it, inventory, options, command, records) for it in names}
     try:
         with connect_scheduler(engine, inventory) as (client, label, _):
-            tasks = _Tasks(client, label, names)
-            with Progress().showing(lambda: [*tasks.statuses.values()]):
+            tasks = _TwinJobTracker(client, label, names)
+            with TwinProgressDisplay().showing(lambda: [*tasks.statuses.values()]):
                 results = dict(_boot(tasks, jobs))
     except (Unproven, UsageError) as error:  # the cluster was there for the checks
         return merge(no_twin(name, str(error)) for name in names)
     return merge(_accept(jobs[name], results[name], tasks) for name in names)
 
 
-def _boot(tasks: _Tasks, jobs: Mapping[str, Job]) -> Iterator[tuple[str, Booted | str]]:
+def _boot(
+    tasks: _TwinJobTracker, jobs: Mapping[str, TwinJob]
+) -> Iterator[tuple[str, TwinJobResult | str]]:
     ready = [*jobs.values()]
     if tasks.largest_mib():
         ready = []
@@ -81,7 +83,7 @@ def _boot(tasks: _Tasks, jobs: Mapping[str, Job]) -> Iterator[tuple[str, Booted 
         yield name, result
 
 
-def _accept(job: Job, result: Booted | str, tasks: _Tasks) -> Twins:
+def _accept(job: TwinJob, result: TwinJobResult | str, tasks: _TwinJobTracker) -> TwinResults:
     """Store a result's screenshot, and add what the attempts on lost workers have shown."""
     lost, workers = tasks.statuses[job.name].lost, [*tasks.attempts[job.name].values()]
     earlier = f"an interrupted twin had confirmed that {'; '.join(lost)}"
@@ -103,7 +105,7 @@ def _accept(job: Job, result: Booted | str, tasks: _Tasks) -> Twins:
     return twins
 
 
-class _Tasks:
+class _TwinJobTracker:
     """Submits jobs and follows them.
 
     Attributes:
@@ -114,7 +116,7 @@ class _Tasks:
     def __init__(self, client: Client, label: str, names: Sequence[str]) -> None:
         assert client.scheduler is not None  # the client resets it when the connection is lost
         self._client, self._scheduler, self._label = client, client.scheduler, label
-        self.statuses = {name: Status(name) for name in names}
+        self.statuses = {name: TwinStatus(name) for name in names}
         self.attempts: dict[str, dict[str, str]] = {name: {} for name in names}
         self._running: set[str] = set()
         self._heard_at = time.monotonic()
@@ -123,17 +125,17 @@ class _Tasks:
     def _receive(self, event: tuple[float, Mapping[str, Any]]) -> None:
         message = event[1]
         if message["task"] in self._running:
-            status, self._heard_at = Status(**message["status"]), time.monotonic()
+            status, self._heard_at = TwinStatus(**message["status"]), time.monotonic()
             attempts = self.attempts[status.name]
             attempts[message["attempt"]] = message["worker"]
             retry = f", attempt {len(attempts)}" * (len(attempts) > 1)
             self._update(replace(status, stage=f"{status.stage} (on {message['worker']}{retry})"))
 
-    def _update(self, status: Status) -> None:
+    def _update(self, status: TwinStatus) -> None:
         lost = dict.fromkeys([*self.statuses[status.name].lost, *status.lost])
         self.statuses[status.name] = replace(status, lost=[*lost])
 
-    def finish(self, name: str, status: Status | None) -> None:
+    def finish(self, name: str, status: TwinStatus | None) -> None:
         """Show that a twin has ended, with its last status if it has one."""
         self._update(replace(status or self.statuses[name], stage="done"))
 
@@ -153,7 +155,7 @@ class _Tasks:
         return int(max((it.get(MEMORY, 0) for it in self._workers()), default=0)) >> 20
 
     def run(
-        self, function: Callable[[Job, Report], T], jobs: Sequence[Job]
+        self, function: Callable[[TwinJob, Report], T], jobs: Sequence[TwinJob]
     ) -> Iterator[tuple[str, T | str]]:
         """Yield each host's result as it arrives, or the reason why there is none."""
         futures: dict[str, Future[T | str]] = {}
@@ -177,7 +179,7 @@ class _Tasks:
                     futures.pop(name).release()
                     yield name, result
 
-    def _needs(self, job: Job) -> dict[str, int]:
+    def _needs(self, job: TwinJob) -> dict[str, int]:
         return {self._label: 1, **({MEMORY: job.memory_mib << 20} if job.memory_mib else {})}
 
     def _reason_to_give_up(
@@ -213,7 +215,7 @@ def _result_of(future: Future[T | str]) -> T | str | None:
         return f"a Dask worker failed ({error}); it needs this version of blackstart"
 
 
-def _run_in_child(function: Callable[[Job, Report], T], job: Job) -> T | str:
+def _run_in_child(function: Callable[[TwinJob, Report], T], job: TwinJob) -> T | str:
     """Run a job in a process of its own, and relay its status; runs on a worker."""
     here, (ours, theirs) = get_worker(), Pipe()
     key = here.get_current_task()
@@ -231,8 +233,8 @@ def _run_in_child(function: Callable[[Job, Report], T], job: Job) -> T | str:
                 ours.send((function, job))
                 while _is_wanted(here, key):
                     if ours.poll(POLL_S):
-                        message: T | str | Status = ours.recv()
-                        if not isinstance(message, Status):
+                        message: T | str | TwinStatus = ours.recv()
+                        if not isinstance(message, TwinStatus):
                             return message
                         here.log_event(TOPIC, source | {"status": asdict(message)})
                 raise Reschedule

@@ -8,12 +8,12 @@ from dataclasses import replace
 from pathlib import Path
 
 from blackstart.cli.twins.options import TwinOptions
-from blackstart.cli.twins.progress import Progress, Status
+from blackstart.cli.twins.progress import TwinProgressDisplay, TwinStatus
 from blackstart.cli.twins.trials import TrialThreads, new_settings, trial_factory
 from blackstart.connect.access import ssh_runner, ssh_targets
 from blackstart.copies.twin import shell
-from blackstart.copies.twin.loss import Loss
-from blackstart.copies.twin.trial import READING, Settings, Trial
+from blackstart.copies.twin.loss import TwinRegression
+from blackstart.copies.twin.trial import READING, TwinRunSettings, TwinTrial
 from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.suites.model import Suite
@@ -34,7 +34,7 @@ def run_trials(  # noqa: PLR0913
 
     The checks stay in the calling thread, which gets Ctrl-C. Their exception is raised at once.
     """
-    display = Progress()
+    display = TwinProgressDisplay()
     if options.engine is not None:
         display.echo(f"twin      on this computer, not on Dask workers: {options.local_reason}")
     targets = ssh_targets(inventory, None, here)
@@ -46,7 +46,7 @@ def run_trials(  # noqa: PLR0913
         trials = [new(name, targets[name], runner, settings) for name in names]
         for trial in trials:
             trial.suites = [Suite((path,)) for path in options.suites]
-        with display.showing(lambda: [*map(Status.of, trials)]):
+        with display.showing(lambda: [*map(TwinStatus.of, trials)]):
             threads = TrialThreads(trials)
             # On a small host, the checks would time out while its state is read.
             time.sleep(POLL_S)
@@ -61,13 +61,15 @@ def run_trials(  # noqa: PLR0913
     return trials
 
 
-def _with_terminal(settings: Settings, display: Progress, opens_shell: bool) -> Settings:
-    def open_shell(trial: Trial) -> None:
+def _with_terminal(
+    settings: TwinRunSettings, display: TwinProgressDisplay, opens_shell: bool
+) -> TwinRunSettings:
+    def open_shell(trial: TwinTrial) -> None:
         with display.suspended():
-            display.take_new_losses(Status.of(trial))  # the shell begins with a list of them
+            display.take_new_losses(TwinStatus.of(trial))  # the shell begins with a list of them
             shell.visit(trial, display.echo)
 
-    def boot_guests(trial: Trial) -> Iterable[Loss]:
+    def boot_guests(trial: TwinTrial) -> Iterable[TwinRegression]:
         display.checks_ended.wait()  # they find the addresses of undeclared guests
         return settings.boot_guests(trial) if settings.boot_guests else ()
 

@@ -17,18 +17,18 @@ from rich.live import Live
 from rich.text import Text
 
 from blackstart.runtime.redaction import redact
-from blackstart.ui.console import Console
+from blackstart.ui.console import EscapingConsole
 from blackstart.ui.progress import REDRAW_S, can_redraw, redirecting_progress
 
 if TYPE_CHECKING:
-    from blackstart.copies.twin.trial import Trial
+    from blackstart.copies.twin.trial import TwinTrial
 
 LOG_INTERVAL_S = 60.0
 """Between two lines of progress about the same stage, where there is no terminal."""
 
 
 @dataclass(frozen=True, slots=True)
-class Status:
+class TwinStatus:
     """The progress of one twin. ``lost`` describes the failures that are confirmed so far."""
 
     name: str
@@ -38,7 +38,7 @@ class Status:
     lost: Sequence[str] = ()
 
     @classmethod
-    def of(cls, trial: Trial) -> Self:
+    def of(cls, trial: TwinTrial) -> Self:
         """Read a trial that runs in another thread."""
         lost = [redact(it.explanation) for it in (*trial.losses,) if it.lack is None]
         lost += (entry.race.describe() for entry in (trial.races.confirmed if trial.races else ()))
@@ -51,7 +51,7 @@ class Status:
         return f"twin      {self.name}: {minutes}:{seconds:02}, {read}, {self.stage}"
 
 
-class Progress:
+class TwinProgressDisplay:
     """Shares the terminal among the twins, their prompts and shells, and the checks.
 
     Attributes:
@@ -59,7 +59,7 @@ class Progress:
     """
 
     def __init__(self) -> None:
-        self._console = Console(stderr=True, highlight=False)
+        self._console = EscapingConsole(stderr=True, highlight=False)
         self._live = Live(
             console=self._console,
             auto_refresh=False,
@@ -81,7 +81,7 @@ class Progress:
                 self._console.print(Text(text), soft_wrap=True)
 
     @contextmanager
-    def showing(self, read: Callable[[], Sequence[Status]]) -> Iterator[None]:
+    def showing(self, read: Callable[[], Sequence[TwinStatus]]) -> Iterator[None]:
         """Keep showing what ``read`` returns during the block, and the progress of the checks."""
 
         def redraw_until_ended() -> None:
@@ -104,7 +104,7 @@ class Progress:
             if modes is not None and modes != termios.tcgetattr(0):  # interrupted at a prompt
                 termios.tcsetattr(0, termios.TCSANOW, modes)
 
-    def _show(self, twins: Sequence[Status]) -> None:
+    def _show(self, twins: Sequence[TwinStatus]) -> None:
         if not self._terminal.acquire(blocking=False):
             return
         try:
@@ -116,7 +116,7 @@ class Progress:
         finally:
             self._terminal.release()
 
-    def _show_stages(self, twins: Sequence[Status]) -> None:
+    def _show_stages(self, twins: Sequence[TwinStatus]) -> None:
         if can_redraw(self._console):
             checks = [f"checks    {step}"] if (step := self._checks) else []
             self._live.start()
@@ -129,7 +129,7 @@ class Progress:
                 self._logged[twin.name] = (twin.stage, time.monotonic())
                 self.echo(str(twin))
 
-    def take_new_losses(self, twin: Status) -> list[str]:
+    def take_new_losses(self, twin: TwinStatus) -> list[str]:
         """Return the losses that have not been printed; the caller prints them."""
         new = [it for it in dict.fromkeys(twin.lost) if (twin.name, it) not in self._reported]
         self._reported.update((twin.name, it) for it in new)

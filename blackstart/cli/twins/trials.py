@@ -19,31 +19,33 @@ from blackstart.copies.twin.guests.trials import boot_guests
 from blackstart.copies.twin.loss import BOOTS, CLAIMS
 from blackstart.copies.twin.races.report import summary_lines
 from blackstart.copies.twin.races.trial import find_races
-from blackstart.copies.twin.trial import Settings, Trial
+from blackstart.copies.twin.trial import TwinRunSettings, TwinTrial
 from blackstart.copies.twin.upgrade import findings as upgrade_findings
 from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
 from blackstart.copies.twin.upgrade.trial import UpgradeTrial
 from blackstart.model.outages.operation import UPGRADE
-from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.secrets import resolve_path
-from blackstart.verify.verification.request import Twins
+from blackstart.verify.verification.request import TwinResults
 
 Echo = Callable[[str], None]
 
 
-def new_settings(options: TwinOptions, inventory: Inventory, records: Path, echo: Echo) -> Settings:
+def new_settings(
+    options: TwinOptions, inventory: Inventory, records: Path, echo: Echo
+) -> TwinRunSettings:
     """Return the settings of twins that have no terminal. Raises ``UsageError``."""
 
     @cache
-    def find_emulator(architecture: str) -> emulator.Emulator:
+    def find_emulator(architecture: str) -> emulator.QemuBuild:
         qemu = emulator.find(echo, architecture)
         echo(f"twin      {qemu}; the host's disks are only read")
         return qemu
 
     is_of_change = options.upgrade or options.change is not None
-    return Settings(
+    return TwinRunSettings(
         inventory=inventory,
         find_emulator=find_emulator,
         records=records,
@@ -69,7 +71,7 @@ def trial_factory(options: TwinOptions, echo: Echo) -> Callable[..., ModifyingTr
 class TrialThreads:
     """Starts a thread for each trial. Their QEMUs die with this process."""
 
-    def __init__(self, trials: Sequence[Trial]) -> None:
+    def __init__(self, trials: Sequence[TwinTrial]) -> None:
         self._errors: list[BaseException] = []
         self._threads = [
             threading.Thread(target=self._run, args=(it,), daemon=True) for it in trials
@@ -77,7 +79,7 @@ class TrialThreads:
         for thread in self._threads:
             thread.start()
 
-    def _run(self, trial: Trial) -> None:
+    def _run(self, trial: TwinTrial) -> None:
         try:
             trial.run()
         except BaseException as error:  # a defect must not become a verdict
@@ -93,7 +95,7 @@ class TrialThreads:
         return True
 
 
-def result_of(trials: Sequence[ModifyingTrial], options: TwinOptions, command: str) -> Twins:
+def result_of(trials: Sequence[ModifyingTrial], options: TwinOptions, command: str) -> TwinResults:
     """Return the result of finished trials; ``command`` verifies their hosts without ``--twin``."""
     upgraded = [trial for trial in trials if isinstance(trial, UpgradeTrial)]
     before = ("--before", UPGRADE) * options.upgrade
@@ -107,7 +109,7 @@ def result_of(trials: Sequence[ModifyingTrial], options: TwinOptions, command: s
     races = tuple(trial.races for trial in trials if trial.races is not None)
     for test in races:
         documents[test.host]["races"] = test.model_dump(mode="json", exclude={"host"})
-    return Twins(
+    return TwinResults(
         findings=(
             *(item for trial in trials for item in findings.findings(trial, f"{command} --twin")),
             *(item for trial in upgraded for item in upgrade_findings.findings(trial, again)),
@@ -127,7 +129,7 @@ def result_of(trials: Sequence[ModifyingTrial], options: TwinOptions, command: s
     )
 
 
-def no_twin(name: str, reason: str, *, started: bool = False) -> Twins:
+def no_twin(name: str, reason: str, *, started: bool = False) -> TwinResults:
     """Return the result for a host whose twin was not booted, or was ``started`` and then lost."""
     problem = "the twin's test did not finish" if started else "no twin was booted"
     line = (
@@ -138,18 +140,18 @@ def no_twin(name: str, reason: str, *, started: bool = False) -> Twins:
         target=name,
         verdict=Verdict.UNPROVEN,
         severity=Severity.CRITICAL,
-        breaks=Breaks.BOOT,
+        breaks=FindingImpact.BOOT,
         claim=CLAIMS[BOOTS],
-        origin=Origin.TWIN,
+        origin=FindingOrigin.TWIN,
         problem=f"{problem}: {reason}",
     )
-    return Twins((finding,), (line,), {"twins": {name: {"boots": []}}})
+    return TwinResults((finding,), (line,), {"twins": {name: {"boots": []}}})
 
 
-def merge(results: Iterable[Twins]) -> Twins:
+def merge(results: Iterable[TwinResults]) -> TwinResults:
     """Combine the results of different hosts."""
     parts = [*results]
-    return Twins(
+    return TwinResults(
         findings=tuple(it for part in parts for it in part.findings),
         lines=tuple(it for part in parts for it in part.lines),
         document={"twins": {k: it for part in parts for k, it in part.document["twins"].items()}},
@@ -159,7 +161,7 @@ def merge(results: Iterable[Twins]) -> Twins:
     )
 
 
-def _document(trial: Trial) -> dict[str, Any]:
+def _document(trial: TwinTrial) -> dict[str, Any]:
     return {
         "boots": trial.boots,
         "emulator": str(trial.emulator or ""),

@@ -16,24 +16,24 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 
 from blackstart.cli.twins.options import TwinOptions
-from blackstart.cli.twins.progress import Status
+from blackstart.cli.twins.progress import TwinStatus
 from blackstart.cli.twins.trials import TrialThreads, new_settings, result_of, trial_factory
 from blackstart.connect.access import ssh_targets
 from blackstart.copies.twin.host import describe
-from blackstart.copies.twin.resources import OVERHEAD_MIB, Resources, available_mib
-from blackstart.copies.twin.trial import Trial
+from blackstart.copies.twin.resources import OVERHEAD_MIB, TwinResourceLimiter, available_mib
+from blackstart.copies.twin.trial import TwinTrial
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import BlackstartError
 from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.directories import user_state_directory
-from blackstart.verify.verification.request import Twins
+from blackstart.verify.verification.request import TwinResults
 
 REPORT_S = 2.0
-Report = Callable[[Status], None]
+Report = Callable[[TwinStatus], None]
 
 
 @dataclass(frozen=True, slots=True)
-class Job:
+class TwinJob:
     """The twin of one host.
 
     Attributes:
@@ -51,38 +51,42 @@ class Job:
 
 
 @dataclass(frozen=True, slots=True)
-class Booted:
+class TwinJobResult:
     """The result of a job, its last status, and its screenshots by the client's path."""
 
-    twins: Twins
-    status: Status
+    twins: TwinResults
+    status: TwinStatus
     screenshots: Mapping[Path, bytes]
 
 
-def measure(job: Job, _report: Report) -> int:
+def measure(job: TwinJob, _report: Report) -> int:
     """Return the MiB that the twin should have, including QEMU's own."""
     with closing(SshRunner(ssh_targets(job.inventory))) as runner:
-        return Resources(sys.maxsize).memory_for(describe(runner, job.name)) + OVERHEAD_MIB
+        return (
+            TwinResourceLimiter(sys.maxsize).memory_for(describe(runner, job.name)) + OVERHEAD_MIB
+        )
 
 
-def boot(job: Job, report: Report) -> Booted:
+def boot(job: TwinJob, report: Report) -> TwinJobResult:
     """Run the trial, and report its status regularly."""
     targets = ssh_targets(job.inventory)
     records = user_state_directory() / "twin" / job.inventory.site
     settings = replace(
         new_settings(job.options, job.inventory, records, print),
-        resources=Resources(min(job.memory_mib or sys.maxsize, available_mib())),
+        resources=TwinResourceLimiter(min(job.memory_mib or sys.maxsize, available_mib())),
     )
     with closing(SshRunner(targets)) as runner:
         trial = trial_factory(job.options, print)(job.name, targets[job.name], runner, settings)
         threads = TrialThreads([trial])
         while not threads.wait(REPORT_S):
-            report(Status.of(trial))
+            report(TwinStatus.of(trial))
     screenshots = _take_screenshots(trial, job.records)
-    return Booted(result_of([trial], job.options, job.command), Status.of(trial), screenshots)
+    return TwinJobResult(
+        result_of([trial], job.options, job.command), TwinStatus.of(trial), screenshots
+    )
 
 
-def _take_screenshots(trial: Trial, destination: Path) -> dict[Path, bytes]:
+def _take_screenshots(trial: TwinTrial, destination: Path) -> dict[Path, bytes]:
     """Remove a trial's screenshots from this computer, and make it name the client's files."""
     prefix, taken = f"screenshot: {trial.settings.records}/", {}
 

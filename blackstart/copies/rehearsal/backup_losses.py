@@ -15,14 +15,18 @@ from blackstart.model.results.host_comparison import HostComparison
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.compare_options import Comparing
 from blackstart.observe.hoststate.agent.web import SETUP_PATH
-from blackstart.observe.hoststate.assessment import Assessment, ItemResult, Loss
+from blackstart.observe.hoststate.assessment import (
+    ItemResult,
+    RecoveryAssessment,
+    RootCauseProblems,
+)
 from blackstart.observe.hoststate.behaviour import connections
 from blackstart.observe.hoststate.behaviour.blame import blame
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.changes import Problem, join_first_names
+from blackstart.observe.hoststate.changes import StateRegression, join_first_names
 from blackstart.observe.hoststate.logs import best_line
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.recovery import Status
+from blackstart.observe.hoststate.recovery import PendingReason
 from blackstart.observe.hoststate.subjects.ports import lasting_listeners
 from blackstart.predict.upgrades.job_log import NO_NETWORK
 
@@ -43,7 +47,7 @@ _PERHAPS_ISOLATED = (
 
 
 @dataclass(frozen=True, slots=True)
-class BackupJudge:
+class RestoredStateEvaluator:
     """Judges the state of a restored ``copy`` against that of its ``original``.
 
     Attributes:
@@ -58,7 +62,7 @@ class BackupJudge:
     missing_disks: tuple[str, ...] = ()
     limitation: str = ""
 
-    def judge(self, result: Assessment, options: Comparing) -> CopyComparison:
+    def judge(self, result: RecoveryAssessment, options: Comparing) -> CopyComparison:
         """Sort the losses into failures, doubts, and differences that have another explanation."""
         texts: dict[Verdict, list[str]] = {verdict: [] for verdict in Verdict}
         excused: dict[ItemResult, str] = {}
@@ -89,21 +93,21 @@ class BackupJudge:
                 *(f"{'warning' if it.fix else 'changed'}: {it.text}" for it in result.warnings),
                 *result.coverage.describe_gaps(everything=True),
             ),
-            is_final={*self.awaited(result).values()} <= {Status.FINAL},
+            is_final={*self.awaited(result).values()} <= {PendingReason.FINAL},
         )
 
-    def awaited(self, result: Assessment) -> dict[str, Status]:
+    def awaited(self, result: RecoveryAssessment) -> dict[str, PendingReason]:
         """Return the problems that have no excuse. Data that a backup lacks cannot return."""
-        problems = {it.key: Status.UNREAD for it in result.unread if not it.final}
+        problems = {it.key: PendingReason.UNREAD for it in result.unread if not it.final}
         if self._describe_unread_directories(result):
-            problems["directories"] = Status.FINAL
+            problems["directories"] = PendingReason.FINAL
         for loss in result.losses:
             if self._classify(loss)[0] is not Verdict.PASS:
                 is_gone = _is_data(loss.problem) and not loss.is_pending
-                problems[loss.problem.key] = Status.FINAL if is_gone else loss.status
+                problems[loss.problem.key] = PendingReason.FINAL if is_gone else loss.status
         return problems
 
-    def _describe_unread_directories(self, result: Assessment) -> list[str]:
+    def _describe_unread_directories(self, result: RecoveryAssessment) -> list[str]:
         """Name the services whose files were not read in the copy, although no loss explains it.
 
         A guest agent that is confined may see the units, but not their processes.
@@ -115,7 +119,7 @@ class BackupJudge:
         names = join_first_names(sorted({it.owner for it in old.values() if it.files} - lost))
         return [f"the files of {names} could not be read in the copy"] if names else []
 
-    def _classify(self, loss: Loss) -> tuple[Verdict, str]:
+    def _classify(self, loss: RootCauseProblems) -> tuple[Verdict, str]:
         """Return what a loss means for the backup, and the reason unless it is obvious."""
         cause, problems = loss.problem, (loss.problem, *loss.consequences)
         mounts = [it for it in problems if it.part == "mounts" and not it.after]
@@ -139,14 +143,14 @@ class BackupJudge:
         is_doubtful = is_offline and verdict is Verdict.FAIL
         return (Verdict.UNPROVEN, _PERHAPS_ISOLATED) if is_doubtful else (verdict, why)
 
-    def _has_remote_peer(self, problem: Problem) -> bool:
+    def _has_remote_peer(self, problem: StateRegression) -> bool:
         """Return whether a problem's service was connected to another machine in the original."""
         behaviour = self.original.behaviour.value
         service = behaviour.services.get(owner_of(problem)) if behaviour else None
         return service is not None and any(map(connections.is_remote, service.connections.values()))
 
     def _classify_damage(
-        self, problems: tuple[Problem, ...], disks: str, *, is_unmounted: bool
+        self, problems: tuple[StateRegression, ...], disks: str, *, is_unmounted: bool
     ) -> tuple[Verdict, str]:
         may_be_unmounted = is_unmounted and (disks or problems[0].after != "failed")
         damage = [
@@ -164,7 +168,7 @@ class BackupJudge:
         limitation = disks if is_unmounted and disks else self.limitation
         return Verdict.UNPROVEN if limitation else Verdict.FAIL, limitation
 
-    def _has_no_container_at_all(self, problem: Problem) -> bool:
+    def _has_no_container_at_all(self, problem: StateRegression) -> bool:
         """Return whether a missing container may be new, or its engine's data may be missing."""
         is_container = problem.part in ("containers", "podman")
         return (
@@ -173,7 +177,7 @@ class BackupJudge:
             and self._is_newer_than_backup(problem)
         )
 
-    def _is_newer_than_backup(self, problem: Problem) -> bool:
+    def _is_newer_than_backup(self, problem: StateRegression) -> bool:
         """Return whether the copy lacks something that the original started after the backup."""
         name = problem.subject
         if problem.part == "containers":
@@ -194,7 +198,7 @@ class BackupJudge:
         is_off = unit is None or (unit.active == "inactive" and unit.file in ("disabled", "masked"))
         return is_off and (old.units[name].age_s or 0) < self.age_s
 
-    def _is_damage(self, problem: Problem) -> bool:
+    def _is_damage(self, problem: StateRegression) -> bool:
         """Return whether a problem is more than a configuration that has changed since."""
         if problem.part == "units" and problem.subject and self.original.units.value:
             was = self.original.units.value.units.get(problem.subject)
@@ -212,13 +216,13 @@ class BackupJudge:
             )
         return problem.part in _MUST_WORK or problem.after == "read-only"
 
-    def _has_stopped_listening(self, problem: Problem) -> bool:
+    def _has_stopped_listening(self, problem: StateRegression) -> bool:
         """Return whether a lost port's service has no port at all, rather than one fewer."""
         unit = problem.owner
         listening = {it.unit for it in lasting_listeners(self.copy).values()}
         return unit.endswith(".service") and unit not in (*listening, *_CRON)
 
-    def _is_broken_answer(self, problem: Problem) -> bool:
+    def _is_broken_answer(self, problem: StateRegression) -> bool:
         """Return whether a server fails, rather than lacks a newer site, record or certificate."""
         key, _, aspect = problem.subject.partition("#")
         now = (self.copy.answers.value or {}).get(key)
@@ -233,26 +237,26 @@ class BackupJudge:
         return listens and not question.name and bool(answer.error or answer.final == 404)
 
 
-def _is_data(problem: Problem) -> bool:
+def _is_data(problem: StateRegression) -> bool:
     return problem.part == "directories" or _is_emptied_database(problem)
 
 
-def _is_emptied_database(problem: Problem) -> bool:
+def _is_emptied_database(problem: StateRegression) -> bool:
     return bool(problem.before) and (problem.part == "databases" or problem.kind == "database")
 
 
-def _table(result: Assessment, excused: Mapping[ItemResult, str]) -> HostComparison:
+def _table(result: RecoveryAssessment, excused: Mapping[ItemResult, str]) -> HostComparison:
     """Return a copy's differences for the reports, with the excused losses as tolerated."""
     reasons = {item.problem: why for item, why in excused.items()}
     losses = tuple(loss for loss in result.losses if loss.problem not in reasons)
     return replace(result, losses=losses, tolerated=(*result.tolerated, *reasons.items())).table
 
 
-def _waits_for_network(problem: Problem) -> bool:
+def _waits_for_network(problem: StateRegression) -> bool:
     return problem.part == "units" and _WAITS_FOR_NETWORK.fullmatch(problem.subject) is not None
 
 
-def logs_network_error(loss: Loss, before: HostState, after: HostState) -> bool:
+def logs_network_error(loss: RootCauseProblems, before: HostState, after: HostState) -> bool:
     """Return whether the log line that explains a loss reports an unreachable network."""
     line = blame(loss.problem, before, after).line or best_line(loss.log) or "".join(loss.log[-1:])
     return NO_NETWORK.search(line) is not None

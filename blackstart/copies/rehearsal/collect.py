@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from blackstart.checking.guests import find_proxmox_guest, guest_backups
-from blackstart.copies.rehearsal.model import ArchivedGuest, Point, Refused
-from blackstart.drivers.base import ArchiveLook
+from blackstart.copies.rehearsal.model import ArchivedGuest, RefusedGuest, RestorePoint
+from blackstart.drivers.base import BackupConfigReader
 from blackstart.errors import Unproven
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, ProxmoxGuest, Volume
 from blackstart.model.hypervisors.restore_points import ArchivedConfig, restorable_backups
@@ -20,26 +20,26 @@ def _doctor_hint() -> str:
 
 
 def points_to_restore(
-    inventory: Inventory, proxmox: ProxmoxFacts, read: ArchiveLook, guests: Iterable[str]
-) -> tuple[list[Point], list[Refused]]:
+    inventory: Inventory, proxmox: ProxmoxFacts, read: BackupConfigReader, guests: Iterable[str]
+) -> tuple[list[RestorePoint], list[RefusedGuest]]:
     """Return each guest's newest restorable backup, in order, and a refusal for those with none.
 
     Each backup is opened, and its stored configuration is used rather than the guest's current one.
     """
     newest: dict[str, tuple[ProxmoxGuest, Volume]] = {}
-    refused: list[Refused] = []
+    refused: list[RefusedGuest] = []
     for name in guests:
         found = _newest_backup(inventory, proxmox, name)
-        if isinstance(found, Refused):
+        if isinstance(found, RefusedGuest):
             refused.append(found)
         else:
             newest[name] = found
     readers = {name: _nodes_with_backup(proxmox, *found) for name, found in newest.items()}
     opened = read({name: (readers[name][0], it.volid) for name, (_, it) in newest.items()})
-    points: list[Point] = []
+    points: list[RestorePoint] = []
     for name, (row, volume) in newest.items():
         point = _build_restore_point(name, row, volume, readers[name], opened)
-        if isinstance(point, Refused):
+        if isinstance(point, RefusedGuest):
             refused.append(point)
         else:
             points.append(point)
@@ -48,21 +48,23 @@ def points_to_restore(
 
 def _newest_backup(
     inventory: Inventory, proxmox: ProxmoxFacts, guest: str
-) -> tuple[ProxmoxGuest, Volume] | Refused:
+) -> tuple[ProxmoxGuest, Volume] | RefusedGuest:
     if inventory.guests[guest].vmid is None:
         why = "only Proxmox VE guests can be restored, and this guest is not on Proxmox VE"
-        return Refused(guest=guest, why=why, remedy="leave this guest out of the rehearsal")
+        return RefusedGuest(guest=guest, why=why, remedy="leave this guest out of the rehearsal")
     try:
         row = find_proxmox_guest(proxmox, inventory, guest)
         found, sources = guest_backups(proxmox, row)
     except Unproven as error:
         remedy = error.because.fix if error.because is not None else ""
-        return Refused(guest=guest, why=str(error), remedy=remedy or _doctor_hint(), known=False)
+        return RefusedGuest(
+            guest=guest, why=str(error), remedy=remedy or _doctor_hint(), known=False
+        )
     usable = restorable_backups(found)
     if usable:
         return row, usable[0]
     what = "none of the guest's backups can be restored" if found else "the guest has no backup"
-    return Refused(
+    return RefusedGuest(
         guest=guest,
         why=f"{what} ({'; '.join(sources)})",
         remedy=f"vzdump {row.vmid} --storage STORE --mode snapshot --remove 0",
@@ -85,11 +87,11 @@ def _build_restore_point(
     volume: Volume,
     readers: tuple[str, ...],
     opened: Mapping[str, Observed[ArchivedConfig]],
-) -> Point | Refused:
+) -> RestorePoint | RefusedGuest:
     seen = opened[guest]
     if seen.value is None:
         why = f"{volume.volid} could not be opened: {seen.source}: {seen.error}"
-        return Refused(guest=guest, why=why, remedy=_doctor_hint(), known=False)
+        return RefusedGuest(guest=guest, why=why, remedy=_doctor_hint(), known=False)
     archived = ArchivedGuest(config=seen.value.config, drives=seen.value.drives)
     # A backup server reports the size of the disks; a backup file only reports its own size.
     size = volume.size if ":backup/vm/" in volume.volid or ":backup/ct/" in volume.volid else None
@@ -98,8 +100,8 @@ def _build_restore_point(
         why = f"{volume.volid} does not record the disk sizes of {guest}"
         tool = "qm" if row.kind == "qemu" else "pct"
         remedy = f"{tool} rescan --vmid {row.vmid}, then make a new backup"
-        return Refused(guest=guest, why=why, remedy=remedy, known=False)
-    return Point(
+        return RefusedGuest(guest=guest, why=why, remedy=remedy, known=False)
+    return RestorePoint(
         guest=guest,
         kind=row.kind,
         vmid=row.vmid,

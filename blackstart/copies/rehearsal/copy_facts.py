@@ -86,7 +86,7 @@ def _extract_cause(log: list[str]) -> str:
     return log[-1] if log else "no output"
 
 
-class Listening(Record):
+class CopyListener(Record):
     """A listening socket. ``address`` is the address that it is bound to, or ``None`` for all."""
 
     port: int
@@ -94,14 +94,14 @@ class Listening(Record):
     address: str | None = None
 
 
-class Running(Record):
+class CopyRuntimeState(Record):
     """A copy's externally reachable ``sockets``, and whether its root is unexpectedly read-only."""
 
-    sockets: tuple[Listening, ...]
+    sockets: tuple[CopyListener, ...]
     read_only: bool = False
 
 
-class Capture(Record):
+class LeakCounters(Record):
     """Frame counters that show whether traffic from the restored copies tried to leave the host.
 
     - ``sent``: frames that the copies sent on their own network.
@@ -116,7 +116,7 @@ class Capture(Record):
     frames: tuple[str, ...] = ()
 
 
-class Isolation(Record):
+class NetworkIsolation(Record):
     """The observed isolation of the network that the restored copies are on.
 
     - ``strangers``: bridge ports that belong to no copy.
@@ -126,7 +126,7 @@ class Isolation(Record):
 
     strangers: tuple[str, ...]
     refused: int | None
-    capture: Capture | None
+    capture: LeakCounters | None
 
     @property
     def is_intact(self) -> bool:
@@ -164,7 +164,7 @@ class CopyFacts(Record):
     """
 
     interfaces: Observed[dict[str, tuple[str, ...]]]
-    running: Observed[Running]
+    running: Observed[CopyRuntimeState]
     sentinels: Mapping[str, Observed[str]] = {}
     well_at: float | None = None
     stayed: bool = False
@@ -190,7 +190,7 @@ class DeclaredEndpoint(Record):
     port: int
     tcp: bool = True
 
-    def is_served_by(self, sockets: Iterable[Listening], own: Iterable[str]) -> bool:
+    def is_served_by(self, sockets: Iterable[CopyListener], own: Iterable[str]) -> bool:
         """Return whether one of a copy's listening sockets serves this endpoint.
 
         ``own`` are the guest's addresses. A socket that is bound to another of them does not count:

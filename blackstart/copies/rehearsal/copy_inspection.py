@@ -14,23 +14,23 @@ from typing import Any, TypeVar
 from blackstart.copies.rehearsal.copy_facts import (
     AGENT_SILENT,
     NO_AGENT,
-    Capture,
     CopyFacts,
-    Isolation,
-    Listening,
-    Running,
+    CopyListener,
+    CopyRuntimeState,
+    LeakCounters,
+    NetworkIsolation,
     explain_by_isolation,
     explain_by_rehearsal,
     explain_restore_failure,
     find_copy_problems,
 )
-from blackstart.copies.rehearsal.copy_shell import InsideCopy
+from blackstart.copies.rehearsal.copy_shell import RestoredGuestShell
 from blackstart.copies.rehearsal.copy_state import OriginalComparison
-from blackstart.copies.rehearsal.faults import Rehearsal
+from blackstart.copies.rehearsal.faults import RestoreRehearsal
 from blackstart.copies.rehearsal.model import Copy
 from blackstart.copies.rehearsal.steps import failure_log_command, isolation_status_command
 from blackstart.copies.rehearsal.undo import has_mark_test
-from blackstart.drivers.base import CommandResult, CommandRunner, Site
+from blackstart.drivers.base import CommandResult, CommandRunner, SiteDrivers
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.errors import DriverError, Rejected
 from blackstart.linux.mounts import option_values, parse_mountinfo
@@ -128,7 +128,7 @@ def parse_sha256(answer: Any) -> str:
     raise Rejected(output)
 
 
-def parse_sockets_and_root(answer: Any) -> Running:
+def parse_sockets_and_root(answer: Any) -> CopyRuntimeState:
     """Parse a guest's sockets and mounts. Raises ``Rejected`` if there is no socket table."""
     text = str(answer.get("out-data", ""))
     if "local_address" not in text:
@@ -139,9 +139,9 @@ def parse_sockets_and_root(answer: Any) -> Running:
         for match in map(_OPEN.match, text.splitlines())
         if match is not None
     ]
-    return Running(
+    return CopyRuntimeState(
         sockets=tuple(
-            Listening(port=port, tcp=tcp, address=None if at.is_unspecified else str(at))
+            CopyListener(port=port, tcp=tcp, address=None if at.is_unspecified else str(at))
             for at, port, tcp in found
             if not at.is_loopback  # unreachable from other machines
         ),
@@ -149,7 +149,7 @@ def parse_sockets_and_root(answer: Any) -> Running:
     )
 
 
-def parse_isolation(text: str, copies: Iterable[int]) -> Isolation:
+def parse_isolation(text: str, copies: Iterable[int]) -> NetworkIsolation:
     """Parse the ports and nftables counters of the copies' bridge.
 
     A port's name contains the id of its guest (``tap9000i0``, ``veth9000i0``).
@@ -160,10 +160,10 @@ def parse_isolation(text: str, copies: Iterable[int]) -> Isolation:
     counted = {name: int(number) for name, number in _COUNTED.findall(rules)}
     frames = (f"{kind} from {by} to {to} by {way}" for way, by, to, kind in _FRAME.findall(rules))
     whole = counted.keys() == {"sent", "left", "kept"}
-    return Isolation(
+    return NetworkIsolation(
         strangers=tuple(it for it in ports.split() if not own & {*re.findall(r"\d+", it)}),
         refused=sum(refused) if len(refused) == HOOKS else None,
-        capture=Capture(**counted, frames=tuple(frames)) if whole else None,
+        capture=LeakCounters(**counted, frames=tuple(frames)) if whole else None,
     )
 
 
@@ -189,10 +189,10 @@ class RestoredGuestMonitor:
     - ``runner``: ``drill.runner``, so that a slow read of a copy's state counts as progress.
     """
 
-    site: Site
-    rehearsal: Rehearsal
+    site: SiteDrivers
+    rehearsal: RestoreRehearsal
     facts: dict[str, CopyFacts] = field(default_factory=dict)
-    network: dict[str, Observed[Isolation]] = field(default_factory=dict)
+    network: dict[str, Observed[NetworkIsolation]] = field(default_factory=dict)
     guarded: bool = False
     runner: CommandRunner | None = None
     _comparisons: dict[str, OriginalComparison] = field(default_factory=dict)
@@ -260,7 +260,7 @@ class RestoredGuestMonitor:
         guest, rehearsal = copy.point.guest, self.rehearsal
         if guest not in self._comparisons:
             runner = self.runner or self.site.runner
-            shell = InsideCopy(runner, rehearsal.target, copy, rehearsal.mark_of(copy))
+            shell = RestoredGuestShell(runner, rehearsal.target, copy, rehearsal.mark_of(copy))
             self._comparisons[guest] = OriginalComparison(self.site, shell)
         comparison, facts = self._comparisons[guest], self.facts[guest]
         comparison.poll(

@@ -20,7 +20,7 @@ def _names_pattern(names: str) -> str:
 
 
 @dataclass(frozen=True)
-class Allowed:
+class AllowedOptions:
     """An allowlist entry: the options in ``names``, and the values that a copy may have for them.
 
     The value must match the pattern ``value``. If ``parts`` is set, the value is a comma-separated
@@ -57,74 +57,76 @@ DISKS: Mapping[CopyTool, str] = {"qm": _names_pattern(_DRIVES), "pct": _names_pa
 READ_ONLY_MEDIUM = "(file=|volume=)?(none|[^,:]+:iso/[^,]+),(.*,)?media=cdrom(,.*)?"
 """The value of a CD drive that is empty or holds an ISO image."""
 
-CARDS: Mapping[CopyTool, Allowed] = {
-    "qm": Allowed(
+CARDS: Mapping[CopyTool, AllowedOptions] = {
+    "qm": AllowedOptions(
         "net[n]",
         "bridge link_down macaddr model e1000 e1000-82540em e1000-82544gc e1000-82545em e1000e "
         "i82551 i82557b i82559er ne2k_isa ne2k_pci pcnet rtl8139 virtio vmxnet3",
     ),
-    "pct": Allowed("net[n]", "bridge gw gw6 host-managed hwaddr ip ip6 link_down mtu name type"),
+    "pct": AllowedOptions(
+        "net[n]", "bridge gw gw6 host-managed hwaddr ip ip6 link_down mtu name type"
+    ),
 }
 _BOTH = (
     # Overridden by the restore.
-    Allowed("description", value=_TEXT),
-    Allowed("onboot protection", value="0"),
+    AllowedOptions("description", value=_TEXT),
+    AllowedOptions("onboot protection", value="0"),
     # Starting a guest does not open unused disks, and only a copy's own are destroyed with it.
-    Allowed("unused[n]", "file volume"),
-    Allowed("arch cores cpulimit cpuunits ostype"),
-    Allowed("nameserver searchdomain tags", value=_TEXT),
-    Allowed("startup", "order up down"),
+    AllowedOptions("unused[n]", "file volume"),
+    AllowedOptions("arch cores cpulimit cpuunits ostype"),
+    AllowedOptions("nameserver searchdomain tags", value=_TEXT),
+    AllowedOptions("startup", "order up down"),
 )
-ALLOWED: Mapping[CopyTool, tuple[Allowed, ...]] = {
+ALLOWED: Mapping[CopyTool, tuple[AllowedOptions, ...]] = {
     "qm": (
         *_BOTH,
         CARDS["qm"],
-        Allowed(
+        AllowedOptions(
             _DRIVES,
             "aio backup cache detect_zeroes discard efitype format iothread media model ms-cert "
             "pre-enrolled-keys product queues replicate rerror ro serial shared size ssd vendor "
             f"version werror wwn (m?bps|iops)(_rd|_wr)?(_max)?(_length)? (file|volume)={_VOLUME}",
             f"(file=|volume=)?none|{_VOLUME}",
         ),
-        Allowed(
+        AllowedOptions(
             "acpi allow-ksm autostart balloon bios bootdisk citype ciupgrade keyboard kvm "
             "localtime migrate_downtime migrate_speed name numa reboot scsihw shares smp sockets "
             "startdate tablet tdf vcpus vmgenid vmstatestorage"
         ),
-        Allowed("cipassword ciuser hotplug meta smbios1 sshkeys", value=_TEXT),
-        Allowed(
+        AllowedOptions("cipassword ciuser hotplug meta smbios1 sshkeys", value=_TEXT),
+        AllowedOptions(
             "agent", "enabled freeze-fs freeze-fs-on-backup fstrim_cloned_disks guest-fsfreeze type"
         ),
-        Allowed("audio[n]", "device driver=(spice|none)"),
-        Allowed("boot", "legacy order"),
-        Allowed("cicustom", "meta network user vendor"),  # snippets, which are only read
-        Allowed(
+        AllowedOptions("audio[n]", "device driver=(spice|none)"),
+        AllowedOptions("boot", "legacy order"),
+        AllowedOptions("cicustom", "meta network user vendor"),  # snippets, which are only read
+        AllowedOptions(
             "cpu", "cputype flags guest-phys-bits hidden hv-vendor-id phys-bits reported-model"
         ),
-        Allowed("ipconfig[n]", "gw gw6 ip ip6"),
-        Allowed("machine", "aw-bits enable-s3 enable-s4 type viommu"),
-        Allowed("memory", "current"),
-        Allowed("numa[n]", "cpus memory"),
-        Allowed("rng[n]", f"max_bytes period source={_RANDOM}", _RANDOM),
-        Allowed("serial[n]", value="socket"),
-        Allowed("spice_enhancements", "foldersharing videostreaming"),  # the viewer's folder
-        Allowed("usb[n]", value="(usb3=[^,]*,)?(host=)?spice(,usb3=[^,]*)?"),
-        Allowed("vga", "clipboard memory type"),
-        Allowed("watchdog", "action model"),
+        AllowedOptions("ipconfig[n]", "gw gw6 ip ip6"),
+        AllowedOptions("machine", "aw-bits enable-s3 enable-s4 type viommu"),
+        AllowedOptions("memory", "current"),
+        AllowedOptions("numa[n]", "cpus memory"),
+        AllowedOptions("rng[n]", f"max_bytes period source={_RANDOM}", _RANDOM),
+        AllowedOptions("serial[n]", value="socket"),
+        AllowedOptions("spice_enhancements", "foldersharing videostreaming"),  # the viewer's folder
+        AllowedOptions("usb[n]", value="(usb3=[^,]*,)?(host=)?spice(,usb3=[^,]*)?"),
+        AllowedOptions("vga", "clipboard memory type"),
+        AllowedOptions("watchdog", "action model"),
     ),
     "pct": (
         *_BOTH,
         CARDS["pct"],
-        Allowed(
+        AllowedOptions(
             _MOUNTS,
             "acl backup idmap keepattrs mountoptions mp quota replicate ro shared size "
             f"volume={_VOLUME}",
             _VOLUME,
         ),
-        Allowed("cmode console debug hostname memory swap timezone tty unprivileged"),
-        Allowed("features", "fuse keyctl nesting"),
+        AllowedOptions("cmode console debug hostname memory swap timezone tty unprivileged"),
+        AllowedOptions("features", "fuse keyctl nesting"),
         # The restored files have the owners of lxc.idmap; containers of OCI images need the rest.
-        Allowed(
+        AllowedOptions(
             "entrypoint env lxc.idmap lxc.environment.runtime lxc.init.(cmd|cwd|gid|groups|uid) "
             "lxc.signal.(halt|reboot|stop) lxc.prlimit.nofile",
             value=_TEXT,

@@ -13,7 +13,7 @@ from blackstart.copies.rehearsal.model import MIB, Copy
 from blackstart.copies.rehearsal.steps import NOT_STARTED
 from blackstart.copies.rehearsal.undo import DestroyCopy, claim_file_path, has_mark_test
 from blackstart.drivers.base import CommandResult, CommandRunner
-from blackstart.drivers.guest_shell import GuestRunner
+from blackstart.drivers.guest_shell import GuestCommandRunner
 from blackstart.errors import Rejected
 from blackstart.pace import paced_seconds
 
@@ -29,7 +29,7 @@ class NotOurs(Rejected):
 
 
 @dataclass(frozen=True)
-class _Guarded:
+class _GuardedRunner:
     """A ``CommandRunner`` that runs each command only if the shell test ``proof`` succeeds."""
 
     inner: CommandRunner
@@ -52,7 +52,7 @@ class _Guarded:
 
 
 @dataclass(frozen=True)
-class InsideCopy:
+class RestoredGuestShell:
     """Access to one restored copy, through ``qm`` or ``pct`` on its host."""
 
     runner: CommandRunner
@@ -61,9 +61,11 @@ class InsideCopy:
     mark: str
 
     @property
-    def guest_runner(self) -> GuestRunner:
+    def guest_runner(self) -> GuestCommandRunner:
         """Return a ``CommandRunner`` for the inside of the copy."""
-        return GuestRunner(self._guarded_runner, self.host, self.copy.vmid, self.copy.point.kind)
+        return GuestCommandRunner(
+            self._guarded_runner, self.host, self.copy.vmid, self.copy.point.kind
+        )
 
     def run(
         self, script: str, *arguments: str, data: bytes | None = None, timeout_s: float = ANSWER_S
@@ -116,7 +118,7 @@ class InsideCopy:
 
     @property
     def _guarded_runner(self) -> CommandRunner:
-        return _Guarded(self.runner, self._mark_test, self.copy.vmid)
+        return _GuardedRunner(self.runner, self._mark_test, self.copy.vmid)
 
     def _run_on_host(self, line: str) -> CommandResult:
         return self._guarded_runner.run(self.host, line, timeout_s=ANSWER_S)

@@ -8,28 +8,35 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from blackstart.copies.rehearsal.backup_losses import BackupJudge
+from blackstart.copies.rehearsal.backup_losses import RestoredStateEvaluator
 from blackstart.copies.rehearsal.copy_facts import CopyComparison
 from blackstart.copies.rehearsal.copy_options import DISKS
-from blackstart.copies.rehearsal.copy_shell import InsideCopy
-from blackstart.drivers.base import Site
+from blackstart.copies.rehearsal.copy_shell import RestoredGuestShell
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.linux import resolvers
-from blackstart.observe.hoststate.assessment import Assessment, assess
+from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.comparison import rules_for
 from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import NEEDS_NETWORK, RUNNING, StateReader
-from blackstart.observe.hoststate.recovery import Done, Policy, Read, Sample, Status, next_step
+from blackstart.observe.hoststate.recovery import (
+    PendingReason,
+    PollAgain,
+    RecoverySample,
+    RecoveryWaitPolicy,
+    WaitFinished,
+    next_step,
+)
 from blackstart.observe.hoststate.waiting import LOGIN
 
 _NEIGHBOURS = " ".join(["cat /proc/net/arp", *resolvers.FILES])
 
 
 def assess_copy(
-    site: Site, guest: str, before: HostState, after: HostState, *, older: bool
-) -> Assessment:
+    site: SiteDrivers, guest: str, before: HostState, after: HostState, *, older: bool
+) -> RecoveryAssessment:
     """Compare the state of a guest's copy with another; ``older`` if that is the original's."""
     rules = rules_for(site.inventory, guest)
     # The copy's journal has no shutdown of the original.
@@ -53,35 +60,38 @@ def unanswered_neighbours(text: str, original: HostState) -> list[str]:
 class OriginalComparison:
     """Compares one copy with its original, until it has lost nothing or its time is up."""
 
-    def __init__(self, site: Site, shell: InsideCopy) -> None:
+    def __init__(self, site: SiteDrivers, shell: RestoredGuestShell) -> None:
         self._site, self._shell, self._guest = site, shell, shell.copy.point.guest
         self._reader = StateReader(
             shell.guest_runner, self._guest, site.inventory.compare, RUNNING - NEEDS_NETWORK
         )
         inventory = site.inventory
         deadline = site.clock.monotonic() + inventory.guests[self._guest].budget
-        self._policy = Policy(deadline, inventory.hold, inventory.settle)
-        self._samples: list[Sample] = []
-        self._step: Read | Done = Read(-math.inf, deadline)
+        self._policy = RecoveryWaitPolicy(deadline, inventory.hold, inventory.settle)
+        self._samples: list[RecoverySample] = []
+        self._step: PollAgain | WaitFinished = PollAgain(-math.inf, deadline)
         self._original: HostState | None = None
         self.result = CopyComparison(unproven=("the copy was not compared with the original",))
 
     @property
     def is_done(self) -> bool:
         """Return whether ``result`` is the last one."""
-        return isinstance(self._step, Done)
+        return isinstance(self._step, WaitFinished)
 
     def poll(self, limitation: str) -> None:
-        """Read the copy if that is due, and update ``result``. See ``BackupJudge.limitation``."""
+        """Read the copy if that is due, and update ``result``.
+
+        See ``RestoredStateEvaluator.limitation``.
+        """
         clock = self._site.clock
-        if isinstance(self._step, Done) or clock.monotonic() < self._step.at:
+        if isinstance(self._step, WaitFinished) or clock.monotonic() < self._step.at:
             return
         try:
             self._original = self._original or self._read_original()
         except DriverError as error:
             why = str(error).removeprefix(f"{self._guest}: ")
             self.result = CopyComparison(summary=f"its answers and data were not compared: {why}")
-            self._step = Done()
+            self._step = WaitFinished()
             return
         began, retries = clock.monotonic(), self._step.retries
         try:
@@ -90,12 +100,12 @@ class OriginalComparison:
         except DriverError as error:
             unproven = (f"could not read the copy's state: {error}",)
             self.result = CopyComparison(failed=self.result.failed, unproven=unproven)
-            state, sample = None, Sample(began, began, {LOGIN: Status.UNREAD})
+            state, sample = None, RecoverySample(began, began, {LOGIN: PendingReason.UNREAD})
         self._samples.append(
             replace(sample, began=began, at=clock.monotonic(), has_retried=retries)
         )
         self._step = step = next_step(self._samples, self._policy)
-        if isinstance(step, Done) and step.restarting and state is not None:
+        if isinstance(step, WaitFinished) and step.restarting and state is not None:
             self._compare(self._original, state.with_restarting(step.restarting), limitation)
 
     def _read_original(self) -> HostState:
@@ -107,7 +117,7 @@ class OriginalComparison:
         # The files that were edited since the original booted do not explain an older backup.
         return state.model_copy(update={"edited": HostState().edited})
 
-    def _compare(self, original: HostState, state: HostState, limitation: str) -> Sample:
+    def _compare(self, original: HostState, state: HostState, limitation: str) -> RecoverySample:
         """Update ``result``, and return what is still awaited, without the times of the read."""
         copy = self._shell.copy
         result = assess_copy(self._site, self._guest, original, state, older=True)
@@ -115,7 +125,7 @@ class OriginalComparison:
             logs = read_logs(self._reader.runner, self._guest, result.owners, original)
             result = result.with_logs(logs)
             limitation = limitation or self._describe_missing_neighbours(original)
-        judge = BackupJudge(
+        judge = RestoredStateEvaluator(
             original,
             state,
             age_s=(original.taken_at or self._site.clock.wall()) - copy.point.made_at,

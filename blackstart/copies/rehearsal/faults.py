@@ -20,13 +20,13 @@ from blackstart.copies.rehearsal.steps import (
     StartCopy,
     failure_log_command,
 )
-from blackstart.drills.faults.base import FaultPlan, Proof
+from blackstart.drills.faults.base import Confirmation, FaultPlan
 from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, LOOK_TIMEOUT_S, HostFault
 from blackstart.drills.faults.registry import changes_of
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import TimedOut
-from blackstart.model.faults.steps import Change
+from blackstart.model.faults.steps import FaultStep
 
 RESTORE_POLL_S = 2.0
 START_S = round(CHANGE_TIMEOUT_S) - 10
@@ -34,7 +34,7 @@ START_S = round(CHANGE_TIMEOUT_S) - 10
 
 
 @dataclass(frozen=True)
-class Rehearsal(HostFault):
+class RestoreRehearsal(HostFault):
     """The fault that restores and starts one batch of copies.
 
     ``run`` is a random id that makes the name of their bridge and their ownership marks unique.
@@ -59,12 +59,12 @@ class Rehearsal(HostFault):
         """Return the marker that identifies a copy in its configuration."""
         return f"blackstart-copy-{self.run}-{copy.vmid}"
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the steps: create the network, restore every copy, then start every copy."""
         bridge = self.bridge
         ids = tuple(copy.vmid for copy in self.batch.copies)
-        restored: list[Change] = [IsolateNetwork(bridge=bridge, copies=ids, mtu=self.batch.mtu)]
-        started: list[Change] = []
+        restored: list[FaultStep] = [IsolateNetwork(bridge=bridge, copies=ids, mtu=self.batch.mtu)]
+        started: list[FaultStep] = []
         for copy in self.batch.copies:
             point, mark, tool = copy.point, self.mark_of(copy), copy.tool
             restored.append(
@@ -90,15 +90,15 @@ class Rehearsal(HostFault):
             )
         return (*restored, *started)
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return nothing, because a rehearsal must not affect the running site."""
         return ()
 
-    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Return no prior state, because each copy is identified by its own mark."""
         return {}
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Restore all copies in parallel, wait for the restores, and start the copies in order.
 
         Each step runs only while the dead-man timer is armed. If one backup cannot be restored, the
@@ -112,12 +112,12 @@ class Rehearsal(HostFault):
                     continue
             self.apply(site, plan, change)
 
-    def _has_failed(self, site: Site, copy: StartCopy) -> bool:
+    def _has_failed(self, site: SiteDrivers, copy: StartCopy) -> bool:
         """Return whether a copy's restore or start has failed with a logged reason."""
         line = failure_log_command(copy.mark)
         return site.runner.run(self.target, line, timeout_s=LOOK_TIMEOUT_S).ok
 
-    def _wait_for_restores(self, site: Site, steps: tuple[Change, ...]) -> None:
+    def _wait_for_restores(self, site: SiteDrivers, steps: tuple[FaultStep, ...]) -> None:
         """Wait until all restores have ended. Raises ``TimedOut`` after 12 hours."""
         waiting = [step for step in steps if isinstance(step, RestoreCopy)]
 
@@ -136,7 +136,7 @@ class Rehearsal(HostFault):
         ):
             raise TimedOut(f"{self.target}: timed out while restoring the copy {waiting[0].vmid}")
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Check that copies are running or have failed for a logged reason."""
         steps = changes_of(plan)
         started = [step for step in steps if isinstance(step, StartCopy)]
@@ -149,12 +149,14 @@ class Rehearsal(HostFault):
         running = len(started) - len(off)
         if not started or (lost and not running):
             problem = f"copies not running: {', '.join(lost)}" if lost else "no copy was started"
-            return Proof(False, f"{self.target}: {problem}")
+            return Confirmation(False, f"{self.target}: {problem}")
         others = f"; not running: {', '.join(str(step.vmid) for step in off)}" if off else ""
         copies = "1 copy is" if running == 1 else f"{running} copies are"
-        return Proof(True, f"{self.target}: {copies} running, isolated from the site{others}")
+        return Confirmation(
+            True, f"{self.target}: {copies} running, isolated from the site{others}"
+        )
 
 
-def restore_and_start_guests(batch: RestoreBatch) -> Rehearsal:
+def restore_and_start_guests(batch: RestoreBatch) -> RestoreRehearsal:
     """Restore and start one batch of a rehearsal plan on its host."""
-    return Rehearsal(batch.host, batch)
+    return RestoreRehearsal(batch.host, batch)

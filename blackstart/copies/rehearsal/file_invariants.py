@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from blackstart.copies.rehearsal.file_steps import FULL, RestoredFiles
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import Findings
+from blackstart.drills.invariants.findings import TargetFindings
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.custom_restores import OwnRestore
 from blackstart.model.values.durations import format_duration
@@ -26,7 +26,7 @@ class FilesRestored:
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
         """Return the judgement of this restore."""
-        findings = Findings(self.name, self.restore)
+        findings = TargetFindings(self.name, self.restore)
         declared, found = evidence.inventory.restores[self.restore], self.seen.get(self.restore)
         if found is None:
             findings.unproven("the restored files were not inspected")
@@ -48,7 +48,9 @@ class FilesRestored:
         return (findings.judgement(f"restored on {declared.host} within {took}, and verified"),)
 
 
-def _check_restored_files(findings: Findings, declared: OwnRestore, found: RestoredFiles) -> None:
+def _check_restored_files(
+    findings: TargetFindings, declared: OwnRestore, found: RestoredFiles
+) -> None:
     """Check the restored files against the declared ``sentinel``, ``written`` and ``proof``."""
     if declared.sentinel is not None:
         now = findings.after(found.running, f"{declared.sentinel} on {declared.host}")

@@ -10,12 +10,12 @@ import shlex
 from dataclasses import dataclass, field
 
 from blackstart.copies.rehearsal.file_steps import RestoredFiles, RestoreFiles
-from blackstart.drills.faults.base import FaultPlan, Proof
+from blackstart.drills.faults.base import Confirmation, FaultPlan
 from blackstart.drills.faults.disk import df_command
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S, HostFault
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, scenario_error
-from blackstart.model.faults.steps import Change
+from blackstart.model.faults.steps import FaultStep
 from blackstart.model.site.custom_restores import OwnRestore
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed, unknown_fact
@@ -51,7 +51,7 @@ class FileRestore(HostFault):
             within_s=round(self.declared.budget + LONGER_S),
         )
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the restore step. Raises ``Rejected`` if the file system is already too full."""
         into = self.declared.into
         result = site.runner.run(self.target, df_command(into), timeout_s=LOOK_TIMEOUT_S)
@@ -66,18 +66,18 @@ class FileRestore(HostFault):
             )
         return (self.step,)
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return nothing, because a restore must not affect the running site."""
         return ()
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Check that the restore command is running or has finished."""
         seen = site.runner.run(
             self.target, self.step.exit_status_command(), timeout_s=LOOK_TIMEOUT_S
         )
         state = seen.stdout.strip()
         detail = f"{self.target}: status of the restore command: {state or 'not found'}"
-        return Proof(state not in ("", "lost"), detail)
+        return Confirmation(state not in ("", "lost"), detail)
 
 
 def restore_files(inventory: Inventory, name: str) -> FileRestore:
@@ -98,7 +98,7 @@ def restore_files(inventory: Inventory, name: str) -> FileRestore:
 class FileRestoreMonitor:
     """Waits for a restore command to finish, and puts what it finds in ``results``."""
 
-    site: Site
+    site: SiteDrivers
     restore: FileRestore
     results: dict[str, RestoredFiles] = field(default_factory=dict)
     _began: float | None = None

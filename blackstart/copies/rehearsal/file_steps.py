@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from blackstart.model.faults.network_changes import changes_network
-from blackstart.model.faults.steps import PATIENCE_S, Change, Undo
+from blackstart.model.faults.steps import PATIENCE_S, FaultStep, UndoStep
 from blackstart.model.site.sections import Path, ShellLine
 from blackstart.model.values.observed import Observed, Record
 
@@ -24,7 +24,7 @@ REMOVAL_BOUND_S = 3600
 SAID_LINES = 5
 
 
-class RemoveFiles(Undo):
+class RemoveFiles(UndoStep):
     """Stop a file restore and delete its directory, whose name shows that blackstart created it."""
 
     kind: Literal["remove-files"] = "remove-files"
@@ -66,7 +66,7 @@ class RemoveFiles(Undo):
         return f"systemctl is-active --quiet {self._removal_unit}"
 
 
-class RestoreFiles(Change):
+class RestoreFiles(FaultStep):
     """Run the user's restore command in a new directory.
 
     The command is stopped when the file system is ``share`` percent full, or after ``within_s``

@@ -7,18 +7,18 @@ from dataclasses import dataclass
 
 from blackstart.copies.rehearsal.copy_facts import (
     SAYS_NOTHING,
-    Capture,
     CopyComparison,
     CopyFacts,
-    Isolation,
+    LeakCounters,
+    NetworkIsolation,
     declared_ports,
     explain_by_rehearsal,
     find_copy_problems,
 )
 from blackstart.copies.rehearsal.model import Copy, RestoreBatch
-from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, Trial
+from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, CopyUpgradeResult
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import Findings, nothing_to_judge
+from blackstart.drills.invariants.findings import TargetFindings, nothing_to_judge
 from blackstart.model.hosts.stopped_boot import find_boot_stop_line, waits_for_login
 from blackstart.model.results.host_comparison import COPY_OF, HostComparison
 from blackstart.model.results.verdict import Judgement
@@ -34,7 +34,7 @@ SILENT = "not running"
 
 
 @dataclass(frozen=True, slots=True)
-class CopiesWell:
+class RestoredGuestsHealthy:
     """The invariant that every copy in a batch is healthy; ``facts`` has the latest results by
     guest.
     """
@@ -60,7 +60,7 @@ class CopiesWell:
 
     def _judge_copy(self, evidence: DrillEvidence, copy: Copy) -> Judgement:
         guest, inventory = copy.point.guest, evidence.inventory
-        findings = Findings(self.name, guest)
+        findings = TargetFindings(self.name, guest)
         findings.seen(f"restored from {copy.point.archive} as {copy.vmid} on {self.batch.host}")
         age_s, allowed_s = evidence.before.taken_at - copy.point.made_at, inventory.rpo_of(guest)
         if age_s > allowed_s:
@@ -112,7 +112,7 @@ class CopiesWell:
         )
 
 
-def _add_comparison(findings: Findings, comparison: CopyComparison | None) -> str:
+def _add_comparison(findings: TargetFindings, comparison: CopyComparison | None) -> str:
     """Add the differences from the original, and return what to append to a passing verdict."""
     if comparison is None:
         return ""
@@ -126,7 +126,7 @@ def _add_comparison(findings: Findings, comparison: CopyComparison | None) -> st
 
 
 def _check_restore_time(
-    findings: Findings, evidence: DrillEvidence, guest: str, facts: CopyFacts
+    findings: TargetFindings, evidence: DrillEvidence, guest: str, facts: CopyFacts
 ) -> None:
     """Record the time from the start of the restore until the copy served, and check its budget."""
     if facts.well_at is None:
@@ -150,7 +150,7 @@ def _is_original_agent_down(evidence: DrillEvidence, guest: str) -> bool:
     )
 
 
-def _judge_by_console(findings: Findings, console: str, promised: list[str]) -> Judgement:
+def _judge_by_console(findings: TargetFindings, console: str, promised: list[str]) -> Judgement:
     """Judge a copy without a guest agent by its console, which shows the boot but no services."""
     if stopped := find_boot_stop_line(console):
         findings.failed(f"the copy's boot is stuck; its console shows: {stopped}")
@@ -164,7 +164,7 @@ def _judge_by_console(findings: Findings, console: str, promised: list[str]) -> 
     )
 
 
-def _compare_sentinels(findings: Findings, evidence: DrillEvidence, facts: CopyFacts) -> None:
+def _compare_sentinels(findings: TargetFindings, evidence: DrillEvidence, facts: CopyFacts) -> None:
     """Check that each sentinel file in the copy has the same content as in the running guest."""
     for name, seen in facts.sentinels.items():
         what, running = evidence.inventory.compose[name].sentinel, evidence.before.compose.get(name)
@@ -177,16 +177,16 @@ def _compare_sentinels(findings: Findings, evidence: DrillEvidence, facts: CopyF
 
 
 @dataclass(frozen=True, slots=True)
-class CopiesCutOff:
+class RestoredGuestsIsolated:
     """The invariant that a batch's copies stay isolated; ``network`` is keyed by host."""
 
     batch: RestoreBatch
-    network: Mapping[str, Observed[Isolation]]
+    network: Mapping[str, Observed[NetworkIsolation]]
     name: str = "copies-cut-off"
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
         """Return one judgement, for the host."""
-        findings = Findings(self.name, self.batch.host)
+        findings = TargetFindings(self.name, self.batch.host)
         seen = findings.after(self.network.get(self.batch.host), "the network of the copies")
         if seen is not None:
             if seen.strangers:
@@ -207,7 +207,7 @@ class CopiesCutOff:
             findings.judgement("only copies were on the isolated network, and no frame left it"),
         )
 
-    def _judge_capture(self, findings: Findings, capture: Capture | None) -> None:
+    def _judge_capture(self, findings: TargetFindings, capture: LeakCounters | None) -> None:
         """Judge the host's outgoing frames; a capture that saw no traffic proves nothing."""
         if capture is None:
             findings.unproven("outgoing frames were not recorded: the nftables table was gone")
@@ -230,11 +230,11 @@ class CopiesCutOff:
 
 
 @dataclass(frozen=True, slots=True)
-class CopiesCameBack:
+class RestoredGuestsSurviveUpgrade:
     """The invariant that each upgraded copy in a batch recovers; ``trials`` is keyed by guest."""
 
     batch: RestoreBatch
-    trials: Mapping[str, Trial]
+    trials: Mapping[str, CopyUpgradeResult]
     name: str = JUDGEMENT
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
@@ -247,8 +247,10 @@ class CopiesCameBack:
         return judged or nothing_to_judge(self.name, self.batch.host, "no copy was upgraded")
 
     def _judge_copy(self, guest: str, due: str) -> Judgement:
-        findings = Findings(self.name, guest)
-        trial = self.trials.get(guest, Trial(unproven=("the upgrade did not finish in time",)))
+        findings = TargetFindings(self.name, guest)
+        trial = self.trials.get(
+            guest, CopyUpgradeResult(unproven=("the upgrade did not finish in time",))
+        )
         for reason in trial.failed:
             findings.failed(reason)
         for reason in trial.unproven:
@@ -261,19 +263,21 @@ class CopiesCameBack:
 
 
 def restored_guests_survive_upgrade(
-    batch: RestoreBatch, trials: Mapping[str, Trial]
-) -> CopiesCameBack:
+    batch: RestoreBatch, trials: Mapping[str, CopyUpgradeResult]
+) -> RestoredGuestsSurviveUpgrade:
     """Require that every upgraded copy is healthy after a reboot, with nothing broken."""
-    return CopiesCameBack(batch, trials)
+    return RestoredGuestsSurviveUpgrade(batch, trials)
 
 
 def restored_guests_isolated(
-    batch: RestoreBatch, network: Mapping[str, Observed[Isolation]]
-) -> CopiesCutOff:
+    batch: RestoreBatch, network: Mapping[str, Observed[NetworkIsolation]]
+) -> RestoredGuestsIsolated:
     """Require that no copy in a batch could reach any other network, including the running site."""
-    return CopiesCutOff(batch, network)
+    return RestoredGuestsIsolated(batch, network)
 
 
-def restored_guests_healthy(batch: RestoreBatch, facts: Mapping[str, CopyFacts]) -> CopiesWell:
+def restored_guests_healthy(
+    batch: RestoreBatch, facts: Mapping[str, CopyFacts]
+) -> RestoredGuestsHealthy:
     """Require that every copy in a batch boots, serves what is declared, and has its data."""
-    return CopiesWell(batch, facts)
+    return RestoredGuestsHealthy(batch, facts)

@@ -19,7 +19,7 @@ from blackstart.model.hypervisors.guest_volumes import memory_range_mib, parse_p
 from blackstart.model.hypervisors.restore_points import ArchivedConfig
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
-from blackstart.predict.upgrades.model import Upgrade
+from blackstart.predict.upgrades.model import GuestUpgrade
 
 MIB = 1 << 20
 BRIDGE_MTU = 1500
@@ -119,7 +119,7 @@ def _parse_disk_size(text: str) -> int | None:
     return None if found is None else int(float(found[1]) * _UNIT[found[2]])
 
 
-class Point(Record):
+class RestorePoint(Record):
     """A guest's newest restorable backup, and the resources that a restored copy needs.
 
     - ``vmid``, ``node``: those of the running guest.
@@ -144,8 +144,12 @@ class Point(Record):
     left_out: tuple[str, ...] = ()
     agent: bool = True
 
+    def __repr_name__(self) -> str:
+        """Return the released name, because this repr is part of that of ``RestoreBatch``."""
+        return "Point"
 
-class Room(Record):
+
+class Capacity(Record):
     """A host's free capacity for restored copies, in bytes.
 
     ``stores`` has the free space of each storage, by content type. A ``willing`` host has consented
@@ -168,12 +172,12 @@ class Copy(Record):
       upgraded.
     """
 
-    point: Point
+    point: RestorePoint
     vmid: int
     store: str
     without: tuple[str, ...] = ()
     needed_by: tuple[str, ...] = ()
-    upgrade: Upgrade | None = Field(default=None, repr=False)
+    upgrade: GuestUpgrade | None = Field(default=None, repr=False)
     needs: tuple[str, ...] = ()
 
     @property
@@ -221,7 +225,7 @@ class RestoreBatch(Record):
         return found
 
 
-class Refused(Record):
+class RefusedGuest(Record):
     """A guest that cannot be rehearsed, with the reason and the remedy.
 
     ``known`` is false if the reason is that something could not be read.
@@ -237,7 +241,7 @@ class RehearsalPlan(Record):
     """The batches of a rehearsal in the order in which they run, and the refused guests."""
 
     turns: tuple[RestoreBatch, ...]
-    refused: tuple[Refused, ...] = ()
+    refused: tuple[RefusedGuest, ...] = ()
 
     @property
     def verdict(self) -> Verdict:

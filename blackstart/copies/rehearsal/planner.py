@@ -13,12 +13,12 @@ from itertools import count
 from types import MappingProxyType
 
 from blackstart.copies.rehearsal.model import (
+    Capacity,
     Copy,
-    Point,
-    Refused,
+    RefusedGuest,
     RehearsalPlan,
     RestoreBatch,
-    Room,
+    RestorePoint,
 )
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind
@@ -41,7 +41,7 @@ def boot_order(graph: BootGraph, inventory: Inventory) -> tuple[str, ...]:
     return tuple(dict.fromkeys([*started, *inventory.guests]))
 
 
-def host_capacities(proxmox: ProxmoxFacts, allowed: Rehearse) -> tuple[Room, ...]:
+def host_capacities(proxmox: ProxmoxFacts, allowed: Rehearse) -> tuple[Capacity, ...]:
     """Return the capacity for copies on each host whose memory and storage could be read."""
     found = []
     for host, facts in proxmox.hypervisors.items():
@@ -56,7 +56,7 @@ def host_capacities(proxmox: ProxmoxFacts, allowed: Rehearse) -> tuple[Room, ...
             and (not allowed.stores or store.name in allowed.stores)
         ]
         found.append(
-            Room(
+            Capacity(
                 host=host,
                 memory=int(memory.total * allowed.share) - memory.used,
                 stores={
@@ -94,19 +94,19 @@ def free_ids(proxmox: ProxmoxFacts, start: int) -> Iterator[int]:
 
 def possible_dependencies(graph: BootGraph, guests: Collection[str]) -> frozenset[str]:
     """Return all other guests that these guests depend on, including every alternative."""
-    needs = _Dependencies(graph)
+    needs = _GuestDependencies(graph)
     return frozenset(
         other for guest in guests for other in needs.transitive_dependencies(guest)
     ) - {*guests}
 
 
 def points_surviving_host_loss(
-    points: Sequence[Point], host: str
-) -> tuple[list[Point], list[Refused]]:
+    points: Sequence[RestorePoint], host: str
+) -> tuple[list[RestorePoint], list[RefusedGuest]]:
     """Split restore points into those that survive the loss of ``host``, and refusals."""
     left = {point.guest: tuple(it for it in point.readers if it != host) for point in points}
     refused = [
-        Refused(
+        RefusedGuest(
             guest=point.guest,
             why=f"the newest backup, {point.archive}, can only be read by the lost host {host}",
             remedy="back the guest up to a storage that all hosts can read",
@@ -123,9 +123,9 @@ def points_surviving_host_loss(
 
 
 def plan(  # noqa: PLR0913 - the last two are optional
-    points: Sequence[Point],
+    points: Sequence[RestorePoint],
     graph: BootGraph,
-    rooms: Sequence[Room],
+    rooms: Sequence[Capacity],
     ids: Iterator[int],
     silent: Mapping[str, str] = MappingProxyType({}),
     *,
@@ -137,7 +137,7 @@ def plan(  # noqa: PLR0913 - the last two are optional
     and are restored only if another guest needs them. ``silent`` has the error of each host whose
     capacity is unknown.
     """
-    needs = _Dependencies(graph)
+    needs = _GuestDependencies(graph)
     left = {point.guest: point for point in points if point.guest not in spare}
     usable = [it.guest for it in points if it.guest in spare and _fits_alone(it, rooms)]
     along = needs.minimal_dependencies(left, usable) if usable else frozenset()
@@ -160,12 +160,12 @@ def _no_dependencies(_: str) -> frozenset[str]:
     return frozenset()
 
 
-def _fits_alone(point: Point, rooms: Sequence[Room]) -> bool:
+def _fits_alone(point: RestorePoint, rooms: Sequence[Capacity]) -> bool:
     only = {point.guest: point}
     return any(_fill_host(room, only, only, _no_dependencies).stores for room in rooms)
 
 
-class _Dependencies:
+class _GuestDependencies:
     """Answers which guests a guest depends on, according to the boot graph."""
 
     def __init__(self, graph: BootGraph) -> None:
@@ -237,18 +237,18 @@ class _Dependencies:
 class _CandidateBatch:
     """A candidate batch: a host's remaining capacity, and the storage chosen for each guest."""
 
-    room: Room
+    room: Capacity
     memory: int
     free: dict[str, int]
     stores: dict[str, str] = field(default_factory=dict)
 
-    def sort_key(self, left: Mapping[str, Point]) -> tuple[bool, int, int]:
+    def sort_key(self, left: Mapping[str, RestorePoint]) -> tuple[bool, int, int]:
         """Rank this batch by the host's consent, its guests, and those on their own node."""
         done = [left[name] for name in self.stores if name in left]
         own = sum(point.node == self.room.host for point in done)
         return bool(done) and self.room.willing, len(done), own
 
-    def add_group_if_it_fits(self, group: Sequence[Point]) -> None:
+    def add_group_if_it_fits(self, group: Sequence[RestorePoint]) -> None:
         """Add all guests of the group, or none if they do not all fit."""
         memory, free, stores = self.memory, dict(self.free), dict(self.stores)
         for point in group:
@@ -262,7 +262,7 @@ class _CandidateBatch:
 
 
 def _choose_storage(
-    room: Room, point: Point, free: Mapping[str, int], used: Collection[str]
+    room: Capacity, point: RestorePoint, free: Mapping[str, int], used: Collection[str]
 ) -> str | None:
     """Choose a copy's storage: one that is already in use, or else the one with most free space.
 
@@ -275,9 +275,9 @@ def _choose_storage(
 
 
 def _fill_host(
-    room: Room,
-    left: Mapping[str, Point],
-    whole: Mapping[str, Point],
+    room: Capacity,
+    left: Mapping[str, RestorePoint],
+    whole: Mapping[str, RestorePoint],
     group_of: Callable[[str], frozenset[str]],
 ) -> _CandidateBatch:
     """Fill a host with as many guests as fit, each with its dependencies, in start order."""
@@ -291,8 +291,8 @@ def _fill_host(
 
 def _build_batch(
     filling: _CandidateBatch,
-    whole: Mapping[str, Point],
-    needs: _Dependencies,
+    whole: Mapping[str, RestorePoint],
+    needs: _GuestDependencies,
     ids: Iterator[int],
     along: Collection[str],
 ) -> RestoreBatch:
@@ -313,13 +313,15 @@ def _build_batch(
     return RestoreBatch(host=filling.room.host, copies=tuple(copies))
 
 
-def _explain_no_capacity(point: Point, rooms: Sequence[Room], silent: Mapping[str, str]) -> Refused:
+def _explain_no_capacity(
+    point: RestorePoint, rooms: Sequence[Capacity], silent: Mapping[str, str]
+) -> RefusedGuest:
     """Explain why a guest fits on no host, even alone."""
     reading = [room for room in rooms if room.host in point.readers]
     if not reading:
         hosts = ", ".join(point.readers)
         errors = [f" ({silent[host]})" for host in point.readers if host in silent]
-        return Refused(
+        return RefusedGuest(
             guest=point.guest,
             why=f"only {hosts} can read {point.archive}, and its free capacity could not be read"
             + "".join(errors[:1]),
@@ -329,7 +331,7 @@ def _explain_no_capacity(point: Point, rooms: Sequence[Room], silent: Mapping[st
     kind = CONTENT[point.kind]
     most = max(reading, key=lambda room: room.memory)
     if most.memory < point.memory:
-        return Refused(
+        return RefusedGuest(
             guest=point.guest,
             why=f"the guest needs {format_gib(point.memory)} of memory, but only "
             f"{format_gib(max(most.memory, 0))} is available for copies on {most.host}",
@@ -338,7 +340,7 @@ def _explain_no_capacity(point: Point, rooms: Sequence[Room], silent: Mapping[st
     stores = [item for room in reading for item in room.stores.get(kind, {}).items()]
     store, free = max(stores, key=lambda item: item[1], default=(None, 0))
     if store is None:
-        return Refused(
+        return RefusedGuest(
             guest=point.guest,
             why=f"no active storage on {', '.join(it.host for it in reading)} accepts {kind}",
             remedy=(
@@ -347,13 +349,13 @@ def _explain_no_capacity(point: Point, rooms: Sequence[Room], silent: Mapping[st
             ),
         )
     if free >= point.disk:
-        return Refused(
+        return RefusedGuest(
             guest=point.guest,
             why=f"no single host has {format_gib(point.memory)} of memory and "
             f"{format_gib(point.disk)} of disk",
             remedy="shut down unneeded guests, or raise `rehearse: {share: ...}`",
         )
-    return Refused(
+    return RefusedGuest(
         guest=point.guest,
         why=f"the guest's disks need {format_gib(point.disk)}, but only "
         f"{format_gib(max(free, 0))} is "

@@ -10,16 +10,16 @@ from typing import Any
 from rich.console import Console
 
 from blackstart.copies.rehearsal.model import MIB, Copy, RehearsalPlan, RestoreBatch
-from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, Trial
+from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, CopyUpgradeResult
 from blackstart.model.results.host_comparison import COPY_OF, STEP
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count, format_gib
 from blackstart.predict.forecast import report as forecast
-from blackstart.predict.forecast.expectation import Expectation
-from blackstart.predict.upgrades.model import Upgrade, summarise_upgrade_size
-from blackstart.reports.drill.directory import Recorded
+from blackstart.predict.forecast.expectation import ExplainedForecast
+from blackstart.predict.upgrades.model import GuestUpgrade, summarise_upgrade_size
+from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.ui.terminal import print_line, print_lines
 
 LONGEST_LINE = 400
@@ -28,7 +28,10 @@ _STYLES = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVE
 
 
 def plan_as_json(
-    plan: RehearsalPlan, inventory: Inventory, now: float, expected: Sequence[Expectation] = ()
+    plan: RehearsalPlan,
+    inventory: Inventory,
+    now: float,
+    expected: Sequence[ExplainedForecast] = (),
 ) -> Mapping[str, Any]:
     """Return the plan as JSON-compatible data, with sizes in bytes and Unix times."""
     return {
@@ -59,13 +62,13 @@ def print_plan(
     plan: RehearsalPlan,
     inventory: Inventory,
     now: float,
-    expected: Sequence[Expectation] = (),
+    expected: Sequence[ExplainedForecast] = (),
 ) -> None:
     """Print the plan: each batch, then each refused guest with its remedy."""
     print_lines(console, plan_lines(plan, inventory, now, expected))
 
 
-def coverage_document(drills: Iterable[Recorded]) -> Mapping[str, Any]:
+def coverage_document(drills: Iterable[RecordedDrill]) -> Mapping[str, Any]:
     """Return what came back in each guest's copy, and what was not compared, as JSON data."""
     tables = (table for drill in drills for table in drill.first_entry_data(STEP).get("hosts", ()))
     copies = (table for table in tables if table["host"].startswith(COPY_OF))
@@ -94,7 +97,10 @@ def show_restores(console: Console, inventory: Inventory, names: Iterable[str]) 
 
 
 def plan_lines(
-    plan: RehearsalPlan, inventory: Inventory, now: float, expected: Sequence[Expectation] = ()
+    plan: RehearsalPlan,
+    inventory: Inventory,
+    now: float,
+    expected: Sequence[ExplainedForecast] = (),
 ) -> Iterator[tuple[str, str, str]]:
     """Yield the plan as (label, text, style). ``expected`` has the forecast of each batch."""
     guests = {copy.point.guest for turn in plan.turns for copy in turn.copies}
@@ -121,7 +127,7 @@ def plan_lines(
         yield "", f"  fix: {item.remedy}", ""
 
 
-def _forecast_lines(expectation: Expectation) -> Iterator[tuple[str, str, str]]:
+def _forecast_lines(expectation: ExplainedForecast) -> Iterator[tuple[str, str, str]]:
     """Yield the forecast of when a batch's copies will serve, counted from the restore's start."""
     yield "forecast", forecast.headline(expectation), ""
     if forecast.has_interval(expectation):
@@ -160,7 +166,7 @@ def _copy_remarks(copy: Copy) -> Iterator[str]:
         yield from _pending_upgrade_lines(copy.upgrade)
 
 
-def _pending_upgrade_lines(upgrade: Upgrade) -> Iterator[str]:
+def _pending_upgrade_lines(upgrade: GuestUpgrade) -> Iterator[str]:
     yield f"pending upgrade: {summarise_upgrade_size(upgrade)} ({upgrade.size / MIB:.1f} MiB)"
     for package in upgrade.packages:
         yield f"  {package.name} {package.replaces or '(new)'} -> {package.version}"
@@ -179,41 +185,43 @@ def _format_age(seconds: float) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class GuestUpgradeOutcome:
     """The result of testing one guest's upgrade on a copy."""
 
     verdict: Verdict
     reason: str
-    trial: Trial
+    trial: CopyUpgradeResult
 
 
 def upgrade_outcomes(
-    upgrades: Mapping[str, Upgrade], drills: Iterable[Recorded]
-) -> dict[str, Outcome]:
+    upgrades: Mapping[str, GuestUpgrade], drills: Iterable[RecordedDrill]
+) -> dict[str, GuestUpgradeOutcome]:
     """Return the result for each guest with a pending upgrade, from the drills' journals."""
-    untried = Outcome(Verdict.UNPROVEN, "the rehearsal ended before the upgrade finished", Trial())
+    untried = GuestUpgradeOutcome(
+        Verdict.UNPROVEN, "the rehearsal ended before the upgrade finished", CopyUpgradeResult()
+    )
     found = {guest: untried for guest, it in upgrades.items() if not it.is_empty}
     for drill in drills:
         began, ended = drill.time_of_step("fault.injecting"), drill.time_of_step("fault.injected")
         restore = {} if began is None or ended is None else {"restore": round(ended - began, 1)}
         notes = (entry.data for entry in drill.drill_entries if "trial" in entry.data)
-        trials = {it["guest"]: Trial.model_validate(it["trial"]) for it in notes}
+        trials = {it["guest"]: CopyUpgradeResult.model_validate(it["trial"]) for it in notes}
         for judged in drill.judgements:
             if judged.name == JUDGEMENT and judged.target in found:
-                trial = trials.get(judged.target, Trial())
+                trial = trials.get(judged.target, CopyUpgradeResult())
                 trial = trial.model_copy(update={"took": trial.took | restore})
-                found[judged.target] = Outcome(judged.verdict, judged.reason, trial)
+                found[judged.target] = GuestUpgradeOutcome(judged.verdict, judged.reason, trial)
     return found
 
 
-def show_up_to_date_guests(console: Console, upgrades: Mapping[str, Upgrade]) -> None:
+def show_up_to_date_guests(console: Console, upgrades: Mapping[str, GuestUpgrade]) -> None:
     """Print the guests that have no pending upgrade, with the notes on how that is known."""
     current = (it for it in upgrades.values() if it.is_empty)
     texts = ("; ".join([f"{it.guest}: no pending upgrades", *it.notes]) for it in current)
     print_lines(console, (("current", text, "bold") for text in texts))
 
 
-def show_outcomes(console: Console, ended: Mapping[str, Outcome]) -> None:
+def show_outcomes(console: Console, ended: Mapping[str, GuestUpgradeOutcome]) -> None:
     """Print each upgrade's verdict, followed by further reasons, timings, changes and prompts."""
     for guest, outcome in ended.items():
         headline = f"upgrade of {guest}: {outcome.reason}"
@@ -227,7 +235,7 @@ def show_outcomes(console: Console, ended: Mapping[str, Outcome]) -> None:
 
 
 def upgrades_document(
-    upgrades: Mapping[str, Upgrade], ended: Mapping[str, Outcome]
+    upgrades: Mapping[str, GuestUpgrade], ended: Mapping[str, GuestUpgradeOutcome]
 ) -> Mapping[str, Any]:
     """Return each guest's pending upgrade, and its result if tested, as JSON-compatible data."""
     guests = {}

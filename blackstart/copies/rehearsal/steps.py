@@ -25,7 +25,7 @@ from blackstart.copies.rehearsal.undo import (
     has_mark_test,
     is_our_copy_test,
 )
-from blackstart.model.faults.steps import Change
+from blackstart.model.faults.steps import FaultStep
 from blackstart.model.hypervisors.guest_tools import Vmid
 
 RESTORE_BOUND_S = 12 * 3600
@@ -53,7 +53,7 @@ _WAYS_OUT = (
 """A script that prints an nftables egress chain for each host interface that is not a guest's."""
 
 
-class IsolateNetwork(Change):
+class IsolateNetwork(FaultStep):
     """Create a bridge without an uplink, with which the host itself cannot exchange frames.
 
     ``copies`` are the guest ids that may use it. pct(1) refuses a NIC whose MTU is above the
@@ -121,7 +121,7 @@ def isolation_status_command(bridge: OwnBridge) -> str:
     return f"ls /sys/class/net/{bridge}/brif && {{ {tables}; nft list tables >/dev/null; }}"
 
 
-class RestoreCopy(Change):
+class RestoreCopy(FaultStep):
     """Restore a guest under a new id, with its NICs on the isolated bridge."""
 
     kind: Literal["restore-copy"] = "restore-copy"
@@ -184,7 +184,7 @@ def failure_log_command(mark: Mark) -> str:
     return f"tail -n 1 {log} | {failed} && tail -n {SAID_LINES} {log}"
 
 
-class StartCopy(Change):
+class StartCopy(FaultStep):
     """Start a copy after checking that it is complete and shares nothing with the running site.
 
     The options in ``left_out`` are removed first. The start times out after ``within_s``, so that

@@ -14,7 +14,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.faults.steps import PATIENCE_S, Undo
+from blackstart.model.faults.steps import PATIENCE_S, UndoStep
 from blackstart.model.hypervisors.guest_tools import Vmid
 
 Mark = Annotated[str, Field(pattern=r"^blackstart-copy-[a-z0-9-]{1,60}$")]
@@ -50,7 +50,7 @@ def is_our_copy_test(vmid: Vmid, mark: Mark, tool: CopyTool) -> str:
     return f"{{ {has_mark_test(vmid, mark, tool)} || {{ {claimed} && {empty}; }}; }}"
 
 
-class DestroyCopy(Undo):
+class DestroyCopy(UndoStep):
     """Undo step: destroy a restored copy and its disks, even if the restore is incomplete.
 
     Disks that are not yet in its configuration are recognised by its vmid, which no volume had
@@ -124,7 +124,7 @@ class DestroyCopy(Undo):
         )
 
 
-class RemoveNetwork(Undo):
+class RemoveNetwork(UndoStep):
     """Remove the copies' bridge, and the nftables tables that isolated it from the host."""
 
     kind: Literal["remove-network"] = "remove-network"

@@ -13,29 +13,29 @@ from dataclasses import dataclass, replace
 from typing import Protocol, Self
 
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
-from blackstart.copies.rehearsal.faults import Rehearsal
+from blackstart.copies.rehearsal.faults import RestoreRehearsal
 from blackstart.copies.rehearsal.model import Copy, RestoreBatch
 from blackstart.copies.rehearsal.upgrade_install import CopyUpgrade
 from blackstart.copies.rehearsal.upgrade_model import (
-    Trial,
+    CopyUpgradeResult,
 )
 from blackstart.copies.rehearsal.upgrade_session import (
     SILENCE_S,
     Waiting,
 )
-from blackstart.drills.faults.base import FaultPlan, Proof
-from blackstart.drivers.base import CommandRunner, Site
+from blackstart.drills.faults.base import Confirmation, FaultPlan
+from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.errors import BlackstartError, Unproven
 from blackstart.pace import paced
 
 SLOWEST_BYTES_PER_S = 50_000 / paced(1.0)
 
 
-class Drilling(Protocol):
+class DrillProtocol(Protocol):
     """The part of ``Drill`` that an upgrade rehearsal uses."""
 
     @property
-    def site(self) -> Site:
+    def site(self) -> SiteDrivers:
         """Return the site's drivers."""
 
     @property
@@ -47,12 +47,14 @@ class Drilling(Protocol):
 
 
 @dataclass(frozen=True)
-class UpgradeRehearsal(Rehearsal):
+class UpgradeRehearsal(RestoreRehearsal):
     """A rehearsal in which the copies are rebooted, and so may be off at times."""
 
-    def prove_lasting(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Always succeed: a copy that stays off is reported as a failure of its upgrade instead."""
-        return Proof(True, f"{self.target}: copies may be off here; each gets its own verdict")
+        return Confirmation(
+            True, f"{self.target}: copies may be off here; each gets its own verdict"
+        )
 
 
 class RestoredGuestUpgrader:
@@ -62,18 +64,18 @@ class RestoredGuestUpgrader:
     has the copies' state before the upgrade, and ``trials`` the result of each upgrade, by guest.
     """
 
-    def __init__(self, drill: Drilling, batch: RestoreBatch) -> None:
+    def __init__(self, drill: DrillProtocol, batch: RestoreBatch) -> None:
         self._drill, self.site = drill, drill.site
         self.note: Callable[..., None] = drill.note
-        self.rehearsal: Rehearsal = UpgradeRehearsal(batch.host, batch)
+        self.rehearsal: RestoreRehearsal = UpgradeRehearsal(batch.host, batch)
         self.before = RestoredGuestMonitor(drill.site, self.rehearsal, guarded=True)
-        self.trials: dict[str, Trial] = {}
+        self.trials: dict[str, CopyUpgradeResult] = {}
         self._upgrades = {
             copy.point.guest: CopyUpgrade(self, copy, copy.upgrade)
             for copy in batch.copies
             if copy.upgrade is not None
         }
-        self._running: dict[str, Waiting[Trial]] = {}
+        self._running: dict[str, Waiting[CopyUpgradeResult]] = {}
         self.started_at = math.inf
 
     def __enter__(self) -> Self:
@@ -88,7 +90,7 @@ class RestoredGuestUpgrader:
                     else ""
                 )
                 why = f"could not download the upgrade: {error}{room}"
-                self.trials[guest] = Trial(unproven=(why,))
+                self.trials[guest] = CopyUpgradeResult(unproven=(why,))
             else:
                 self._running[guest] = upgrade.run()
         if not self._running:

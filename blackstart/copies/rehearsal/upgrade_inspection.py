@@ -15,7 +15,7 @@ from blackstart.copies.rehearsal.copy_shell import NotOurs
 from blackstart.copies.rehearsal.copy_state import assess_copy
 from blackstart.copies.rehearsal.upgrade_model import (
     CONTAINER_FIELDS,
-    Container,
+    ProjectContainer,
     describe_loss,
     is_permanent_loss,
     read_containers,
@@ -29,13 +29,19 @@ from blackstart.copies.rehearsal.upgrade_session import (
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hosts.docker import compose_inspect_script
-from blackstart.observe.hoststate.assessment import Assessment
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.compare import without_variation
 from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import EVERYTHING, NEEDS_NETWORK, StateReader
-from blackstart.observe.hoststate.recovery import Done, Policy, Sample, Status, next_step
+from blackstart.observe.hoststate.recovery import (
+    PendingReason,
+    RecoverySample,
+    RecoveryWaitPolicy,
+    WaitFinished,
+    next_step,
+)
 from blackstart.predict.upgrades.job_log import NO_NETWORK, join_last_lines
 from blackstart.predict.upgrades.jobs import SHELL
 
@@ -45,7 +51,7 @@ Causes = dict[str, bool]
 
 
 @dataclass
-class Inspection:
+class CopyInspectionResult:
     """The result of one inspection of a copy. ``final`` means that waiting will not help."""
 
     problems: list[str] = field(default_factory=list)
@@ -53,8 +59,8 @@ class Inspection:
     final: bool = False
     answers: bool = True
     state: HostState | None = None
-    result: Assessment | None = None
-    projects: dict[str, tuple[Container, ...]] = field(default_factory=dict)
+    result: RecoveryAssessment | None = None
+    projects: dict[str, tuple[ProjectContainer, ...]] = field(default_factory=dict)
     logs: dict[str, str] = field(default_factory=dict)
     """For each problem of a declared Compose service, the container whose log may explain it."""
 
@@ -64,19 +70,19 @@ class Inspection:
         units = self.state.units.value if self.state is not None else None
         return units is not None and units.booting
 
-    def sample(self, began: float, at: float, *, has_failed: bool) -> Sample:
+    def sample(self, began: float, at: float, *, has_failed: bool) -> RecoverySample:
         """Return this as one read of a wait. If the upgrade ``has_failed``, waiting cannot help."""
-        problems = {"copy/its state": Status.UNREAD} if self.unseen else {}
+        problems = {"copy/its state": PendingReason.UNREAD} if self.unseen else {}
         is_hopeless = self.final or (has_failed and self.answers)
         if self.problems and is_hopeless and not self.booting:
-            problems = {"copy/a service": Status.FINAL}
+            problems = {"copy/a service": PendingReason.FINAL}
         elif self.problems or self.booting or not self.answers:
-            problems["copy/a service"] = Status.MISSING
+            problems["copy/a service"] = PendingReason.MISSING
         ages = self.result.sample(began, at, has_retried=True).ages if self.result else {}
-        return Sample(began, at, problems, ages, has_retried=True)
+        return RecoverySample(began, at, problems, ages, has_retried=True)
 
 
-class Inspector:
+class UpgradedCopyInspector:
     """Inspects one copy, and compares it with its state ``before`` the upgrade.
 
     ``projects`` are its declared Compose projects, and ``result`` is the latest comparison.
@@ -90,35 +96,37 @@ class Inspector:
             for name, project in self._inventory.compose.items()
             if project.guest == self._guest
         }
-        self.before = Inspection()
-        self.result: Assessment | None = None
+        self.before = CopyInspectionResult()
+        self.result: RecoveryAssessment | None = None
         self._previous_state: HostState | None = None
-        self._containers: dict[str, Container] = {}
+        self._containers: dict[str, ProjectContainer] = {}
 
     @cached_property
     def _reader(self) -> StateReader:
         runner = self._session.shell.guest_runner
         return StateReader(runner, self._guest, self._inventory.compare, EVERYTHING - NEEDS_NETWORK)
 
-    def inspect_until_stable(self, inspect: Callable[[], Inspection]) -> Waiting[Inspection]:
+    def inspect_until_stable(
+        self, inspect: Callable[[], CopyInspectionResult]
+    ) -> Waiting[CopyInspectionResult]:
         """Inspect the copy until the waiting rule has a result, and return that."""
         deadline, hold = (
             self._session.now() + self._inventory.rehearse.boot_budget,
             self._inventory.hold,
         )
-        policy = Policy(deadline, hold, settle_s=hold, holds_from_first_read=True)
-        samples: list[Sample] = []
+        policy = RecoveryWaitPolicy(deadline, hold, settle_s=hold, holds_from_first_read=True)
+        samples: list[RecoverySample] = []
         while True:
             began, inspection = self._session.now(), inspect()
             samples.append(
                 inspection.sample(began, self._session.now(), has_failed=bool(self._session.failed))
             )
             # Unreadable facts are retried for a while, but not for the whole budget.
-            is_unread = {*samples[-1].problems.values()} == {Status.UNREAD}
+            is_unread = {*samples[-1].problems.values()} == {PendingReason.UNREAD}
             step = next_step(
                 samples, replace(policy, patience_s=SILENCE_S) if is_unread else policy
             )
-            if isinstance(step, Done):
+            if isinstance(step, WaitFinished):
                 loops = (f"{key.partition('/')[2]} restarts in a loop" for key in step.restarting)
                 inspection.problems += loops
                 return inspection
@@ -127,21 +135,25 @@ class Inspector:
             self._session.awaited = f"to be ready ({reasons})" if reasons else "to stay up"
             yield from self._session.pause(step.at - self._session.now())
 
-    def inspect(self) -> Inspection:
+    def inspect(self) -> CopyInspectionResult:
         """Inspect the copy's containers and system state."""
         inspection = self.inspect_containers()
         self.read_state(inspection)
         return inspection
 
-    def inspect_after_reboot(self) -> Inspection:
+    def inspect_after_reboot(self) -> CopyInspectionResult:
         """Inspect the rebooted copy for everything that is declared or that worked before."""
         facts = self._batch.before.read_copy_facts(self._session.copy)
         if not facts.interfaces.known:
             error = facts.interfaces.error or ""
             if "not running" in error:
                 off = AGENT_SILENT not in error
-                return Inspection([f"the copy did not boot: {error}"], final=off, answers=False)
-            return Inspection(unseen=[f"could not query the copy: {error}"], answers=False)
+                return CopyInspectionResult(
+                    [f"the copy did not boot: {error}"], final=off, answers=False
+                )
+            return CopyInspectionResult(
+                unseen=[f"could not query the copy: {error}"], answers=False
+            )
         inspection = self.inspect()
         inspection.problems[:0] = find_copy_problems(self._inventory, self._guest, facts)
         if not facts.running.known:
@@ -161,9 +173,9 @@ class Inspector:
             inspection.unseen += [it.text for it in inspection.result.unread]
         return inspection
 
-    def inspect_containers(self) -> Inspection:
+    def inspect_containers(self) -> CopyInspectionResult:
         """Inspect the copy's Compose services that are declared or that ran before the upgrade."""
-        inspection = Inspection()
+        inspection = CopyInspectionResult()
         for name, project in self.projects.items():
             script = SHELL("prologue") + compose_inspect_script('"$1"', CONTAINER_FIELDS)
             try:
@@ -192,7 +204,7 @@ class Inspector:
             self._containers |= {it.id: it for it in containers}
         return inspection
 
-    def read_state(self, inspection: Inspection) -> None:
+    def read_state(self, inspection: CopyInspectionResult) -> None:
         """Add the copy's state to an inspection, and compare it if there is an earlier one."""
         try:
             # No ban in a copy outlives it, so a refused request is sent again.
@@ -210,7 +222,7 @@ class Inspector:
             result = assess_copy(self._batch.site, self._guest, before, state, older=False)
             inspection.state, inspection.result, self.result = state, result, result
 
-    def problems_with_logs(self, inspection: Inspection) -> tuple[Causes, list[str]]:
+    def problems_with_logs(self, inspection: CopyInspectionResult) -> tuple[Causes, list[str]]:
         """Return the problems that the state or a log explains, and all others."""
         causes = {}
         for problem, container in list(inspection.logs.items())[:MOST_LOGS]:

@@ -15,17 +15,17 @@ from blackstart.copies.rehearsal.model import Copy
 from blackstart.copies.rehearsal.steps import NOT_STARTED
 from blackstart.copies.rehearsal.upgrade_inspection import (
     Causes,
-    Inspection,
-    Inspector,
+    CopyInspectionResult,
+    UpgradedCopyInspector,
 )
 from blackstart.copies.rehearsal.upgrade_model import (
-    Trial,
+    CopyUpgradeResult,
     services_on_old_images,
 )
 from blackstart.copies.rehearsal.upgrade_session import (
     SILENCE_S,
-    Batch,
     CopySession,
+    UpgradeBatchProtocol,
     UpgradeEnded,
     Waiting,
 )
@@ -34,14 +34,21 @@ from blackstart.errors import DriverError
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.predict.upgrades.installed import (
-    Installed,
+    InstalledPackages,
     deviations_from_plan,
     packages_in_upgrade,
     removed_manual_packages,
 )
-from blackstart.predict.upgrades.job_log import NO_NETWORK, NO_ROOM, Log, join_last_lines
-from blackstart.predict.upgrades.jobs import DAMAGED, NOT_LOADED, PLACES, SHELL, Job, JobState
-from blackstart.predict.upgrades.model import Upgrade
+from blackstart.predict.upgrades.job_log import NO_NETWORK, NO_ROOM, JobLogSummary, join_last_lines
+from blackstart.predict.upgrades.jobs import (
+    DAMAGED,
+    NOT_LOADED,
+    PLACES,
+    SHELL,
+    JobState,
+    JobTracker,
+)
+from blackstart.predict.upgrades.model import GuestUpgrade
 
 POLL_S = 3.0
 
@@ -49,11 +56,11 @@ POLL_S = 3.0
 class CopyUpgrade:
     """The upgrade of one copy, from the download to the check after the reboot."""
 
-    def __init__(self, batch: Batch, copy: Copy, upgrade: Upgrade) -> None:
+    def __init__(self, batch: UpgradeBatchProtocol, copy: Copy, upgrade: GuestUpgrade) -> None:
         self._batch, self._copy, self._upgrade = batch, copy, upgrade
         self._guest, self._inventory = copy.point.guest, batch.site.inventory
         self._session = CopySession(batch, copy)
-        self._inspector = Inspector(self._session)
+        self._inspector = UpgradedCopyInspector(self._session)
         self.files = UpgradeFiles(self._session, upgrade)
         self.was_read = False
         """Whether the state before the upgrade has been read, so that dependencies may change."""
@@ -66,7 +73,7 @@ class CopyUpgrade:
         """Describe what the copy has yet to do in its current step, as an infinitive."""
         return self._session.awaited or self._batch.before.describe_pending_step(self._guest)
 
-    def run(self) -> Waiting[Trial]:
+    def run(self) -> Waiting[CopyUpgradeResult]:
         """Run all steps of the upgrade, and return the result."""
         unproven: tuple[str, ...] = ()
         try:
@@ -87,7 +94,7 @@ class CopyUpgrade:
                 unproven = end.reasons
         except NotOurs as error:
             unproven = (str(error),)
-        return Trial(
+        return CopyUpgradeResult(
             failed=tuple(self._session.failed),
             unproven=unproven,
             came_back=self._came_back,
@@ -135,7 +142,7 @@ class CopyUpgrade:
     def _install_packages(self) -> Waiting[None]:
         """Install and remove the planned packages."""
         upgrade = self._upgrade
-        before = Installed.read((yield from self._session.run_script_part("packages")))
+        before = InstalledPackages.read((yield from self._session.run_script_part("packages")))
         differing = before.differing_packages(upgrade.installed)
         if matter := packages_in_upgrade(differing, upgrade):
             raise self._outdated_backup_error(
@@ -153,7 +160,7 @@ class CopyUpgrade:
         if code:
             wrong = f"apt failed before upgrading any package: {log.words}"
         else:
-            after = Installed.read((yield from self._session.run_script_part("packages")))
+            after = InstalledPackages.read((yield from self._session.run_script_part("packages")))
             wrong = join_first_names(deviations_from_plan(before, after, upgrade))
         if wrong and differing:
             raise self._outdated_backup_error(
@@ -261,7 +268,7 @@ class CopyUpgrade:
             self._notes.append(summary)
         self._came_back = True
 
-    def _failure_after_reboot(self, inspection: Inspection) -> UpgradeEnded:
+    def _failure_after_reboot(self, inspection: CopyInspectionResult) -> UpgradeEnded:
         """Build the failure for a copy that has problems after its reboot."""
         end = _classify_failure(*self._inspector.problems_with_logs(inspection))
         if down := self._batch.unrecovered_dependencies(self._copy):
@@ -279,7 +286,7 @@ class CopyUpgrade:
             return UpgradeEnded(removed, *end.reasons[1:], proven=end.proven)
         return end
 
-    def _failure_of_job(self, what: str, log: Log) -> UpgradeEnded:
+    def _failure_of_job(self, what: str, log: JobLogSummary) -> UpgradeEnded:
         """Build the failure for a job that went wrong, after reading its changes so far."""
         causes, others = self._inspector.problems_with_logs(self._inspector.inspect())
         reason = f"{what}: {log.words}"
@@ -287,7 +294,7 @@ class CopyUpgrade:
             return _classify_failure({reason: True}, [])
         return _classify_failure({reason: False, **causes}, others)
 
-    def _failure_of_containers(self, inspection: Inspection) -> UpgradeEnded:
+    def _failure_of_containers(self, inspection: CopyInspectionResult) -> UpgradeEnded:
         """Build the failure for containers that do not run with their new images."""
         self._inspector.read_state(inspection)
         return _classify_failure(*self._inspector.problems_with_logs(inspection))
@@ -299,7 +306,7 @@ class CopyUpgrade:
             f"the backup has {what}; make a new one on {point.node}: {again}", proven=False
         )
 
-    def _run_job(self, name: str, script: str) -> Waiting[tuple[int, Log]]:
+    def _run_job(self, name: str, script: str) -> Waiting[tuple[int, JobLogSummary]]:
         """Transfer a parcel to the copy and run a script on it; return exit code and log."""
         with self._session.timed_step(f"hand in {name}"):
             yield from self.files.transfer(name, script)
@@ -307,7 +314,7 @@ class CopyUpgrade:
         with self._session.timed_step(f"install {name}"):
             yield from self._session.run_script_part("start", name, PLACES[name])
             ended = yield from self._wait_for_job(name)
-        log = Log.read((yield from self._session.run_script_part("report", name)))
+        log = JobLogSummary.read((yield from self._session.run_script_part("report", name)))
         self._asked += log.asked
         if isinstance(ended, str):
             who = log.package or ("apt" if name == "packages" else "docker")
@@ -326,7 +333,7 @@ class CopyUpgrade:
     def _wait_for_job(self, name: str) -> Waiting[int | str]:
         """Wait for a job; return its exit code, or a description of why it has not finished."""
         budget_s = self._inventory.rehearse.upgrade_budget
-        job = Job(self._session.now() + budget_s, prompt_s=self._inventory.hold)
+        job = JobTracker(self._session.now() + budget_s, prompt_s=self._inventory.hold)
         while True:
             polled_at = self._session.now()
             output = yield from self._session.run_script_part(

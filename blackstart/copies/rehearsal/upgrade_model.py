@@ -7,15 +7,15 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 
 from blackstart.model.hypervisors.restore_points import UPGRADE_JUDGEMENT
-from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
-from blackstart.observe.hoststate.assessment import Loss
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.assessment import RootCauseProblems
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.predict.upgrades.job_log import (
     join_last_lines,
 )
-from blackstart.predict.upgrades.model import Upgrade
+from blackstart.predict.upgrades.model import GuestUpgrade
 
 JUDGEMENT = UPGRADE_JUDGEMENT
 PARTS = (
@@ -30,7 +30,7 @@ _STEP_LABELS = {
 }
 
 
-class Trial(Record):
+class CopyUpgradeResult(Record):
     """The result of upgrading one copy; it passes if ``failed`` and ``unproven`` are empty.
 
     ``came_back`` is ``None`` if the copy was not rebooted or could not be inspected afterwards.
@@ -45,7 +45,7 @@ class Trial(Record):
     changed: tuple[str, ...] = ()
     asked: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
-    coverage: Coverage | None = None
+    coverage: ComparisonCoverage | None = None
 
     def lines(self) -> Iterator[tuple[str, str]]:
         """Yield the timings, coverage, changes, prompts and notes as (label, text)."""
@@ -68,7 +68,7 @@ def step_label(step: str) -> str:
     return _STEP_LABELS.get(step, step)
 
 
-def describe_loss(loss: Loss) -> str:
+def describe_loss(loss: RootCauseProblems) -> str:
     """Return a loss with its reason, or with the end of its log if no line looks like an error."""
     has_stopped = loss.problem.part in ("units", "containers")
     own = [it for it in loss.log if not it.startswith("systemd: ")]
@@ -77,7 +77,7 @@ def describe_loss(loss: Loss) -> str:
     return loss.reason
 
 
-def is_permanent_loss(loss: Problem) -> bool:
+def is_permanent_loss(loss: StateRegression) -> bool:
     """Return whether something that stopped working after an upgrade cannot recover by waiting.
 
     A port may still open, and a restart loop may still end.
@@ -94,7 +94,7 @@ CONTAINER_FIELDS = (
 
 
 @dataclass(frozen=True, slots=True)
-class Container:
+class ProjectContainer:
     """A container of a Compose project; ``options`` are the Compose options that created it."""
 
     service: str
@@ -106,7 +106,7 @@ class Container:
     restarts: int
     options: tuple[str, ...]
 
-    def health_problem(self, earlier: Mapping[str, Container]) -> str | None:
+    def health_problem(self, earlier: Mapping[str, ProjectContainer]) -> str | None:
         """Describe why the container is not healthy, or return ``None`` if it is.
 
         ``earlier`` has the containers of the previous poll by id, to detect restarts.
@@ -121,7 +121,7 @@ class Container:
         return {"unhealthy": "is unhealthy", "starting": "is not healthy yet"}.get(self.health)
 
 
-def read_containers(text: str, directory: str) -> tuple[Container, ...]:
+def read_containers(text: str, directory: str) -> tuple[ProjectContainer, ...]:
     """Parse a Compose project's containers, with ``CONTAINER_FIELDS``. Raises ``ValueError``."""
     real, *records = text.splitlines()
     found = []
@@ -134,7 +134,7 @@ def read_containers(text: str, directory: str) -> tuple[Container, ...]:
         for option, paths in (("--file", files), ("--env-file", variables)):
             options += [word for it in (paths or "").split(",") if it for word in (option, it)]
         found.append(
-            Container(
+            ProjectContainer(
                 service=service,
                 id=identity,
                 image=image,
@@ -149,7 +149,7 @@ def read_containers(text: str, directory: str) -> tuple[Container, ...]:
 
 
 def services_on_old_images(
-    upgrade: Upgrade, projects: Mapping[str, Collection[Container]]
+    upgrade: GuestUpgrade, projects: Mapping[str, Collection[ProjectContainer]]
 ) -> list[str]:
     """Return the services that should have a new image but whose container uses another."""
     return sorted(

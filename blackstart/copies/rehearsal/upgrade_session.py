@@ -7,13 +7,13 @@ from contextlib import contextmanager
 from typing import Protocol, TypeVar
 
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
-from blackstart.copies.rehearsal.copy_shell import InsideCopy, NotOurs
-from blackstart.copies.rehearsal.faults import Rehearsal
+from blackstart.copies.rehearsal.copy_shell import NotOurs, RestoredGuestShell
+from blackstart.copies.rehearsal.faults import RestoreRehearsal
 from blackstart.copies.rehearsal.model import Copy
 from blackstart.copies.rehearsal.upgrade_model import (
     step_label,
 )
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.pace import paced
 from blackstart.predict.upgrades.job_log import NO_ROOM, join_last_lines
@@ -32,11 +32,11 @@ class UpgradeEnded(Exception):
         self.reasons, self.proven = reasons, proven
 
 
-class Batch(Protocol):
+class UpgradeBatchProtocol(Protocol):
     """What the upgrade of one copy needs of its batch; see ``RestoredGuestUpgrader``."""
 
-    site: Site
-    rehearsal: Rehearsal
+    site: SiteDrivers
+    rehearsal: RestoreRehearsal
     before: RestoredGuestMonitor
     started_at: float
     note: Callable[..., None]
@@ -64,7 +64,7 @@ class CopySession:
         failed: The failures so far.
     """
 
-    def __init__(self, batch: Batch, copy: Copy) -> None:
+    def __init__(self, batch: UpgradeBatchProtocol, copy: Copy) -> None:
         self.batch, self.copy, self.guest = batch, copy, copy.point.guest
         self.now = batch.site.clock.monotonic
         self.took: dict[str, float] = {}
@@ -72,10 +72,12 @@ class CopySession:
         self.failed: list[str] = []
 
     @property
-    def shell(self) -> InsideCopy:
+    def shell(self) -> RestoredGuestShell:
         """Return the access to the copy, through the batch's present runner."""
         rehearsal, copy = self.batch.rehearsal, self.copy
-        return InsideCopy(self.batch.site.runner, rehearsal.target, copy, rehearsal.mark_of(copy))
+        return RestoredGuestShell(
+            self.batch.site.runner, rehearsal.target, copy, rehearsal.mark_of(copy)
+        )
 
     def run_script_part(
         self, part: str, *arguments: str, data: bytes | None = None, within_s: float = 0.0

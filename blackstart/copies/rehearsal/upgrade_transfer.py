@@ -11,9 +11,9 @@ from blackstart.copies.rehearsal.upgrade_session import (
     Waiting,
 )
 from blackstart.predict.upgrades.downloads import fetch_package
-from blackstart.predict.upgrades.file_transfer import Parcel
+from blackstart.predict.upgrades.file_transfer import FileBundle
 from blackstart.predict.upgrades.jobs import DAMAGED, PLACES, SHELL
-from blackstart.predict.upgrades.model import Upgrade
+from blackstart.predict.upgrades.model import GuestUpgrade
 from blackstart.predict.upgrades.registry import fetch_image
 
 SLICE_S = 10.0
@@ -24,21 +24,21 @@ PROGRESS_S = 60.0
 class UpgradeFiles:
     """The packages and images of one copy's upgrade, each kind in a parcel."""
 
-    def __init__(self, session: CopySession, upgrade: Upgrade) -> None:
+    def __init__(self, session: CopySession, upgrade: GuestUpgrade) -> None:
         self._session, self._upgrade = session, upgrade
-        self.parcels: dict[str, Parcel] = {}
+        self.parcels: dict[str, FileBundle] = {}
 
     def download(self) -> None:
         """Download and verify the upgrade's files. Raises ``BlackstartError`` and ``OSError``."""
         upgrade = self._upgrade
         with self._session.timed_step("fetch"):
             if upgrade.packages or upgrade.removed:
-                parcel = self.parcels["packages"] = Parcel()
+                parcel = self.parcels["packages"] = FileBundle()
                 for package in upgrade.packages:
                     with fetch_package(package) as file:
                         parcel.add(package.file, file)
             if upgrade.images:
-                parcel = self.parcels["images"] = Parcel()
+                parcel = self.parcels["images"] = FileBundle()
                 for number, image in enumerate(upgrade.images):
                     with fetch_image(image) as file:
                         parcel.add(f"image-{number}.tar", file)

@@ -14,8 +14,8 @@ from contextlib import suppress
 from functools import partial
 from typing import BinaryIO
 
-from blackstart.copies.twin.host import Disk
-from blackstart.copies.twin.reader import CHUNK, DIGEST_SIZE, LARGEST_READ, Reader, digest
+from blackstart.copies.twin.host import HostDisk
+from blackstart.copies.twin.reader import CHUNK, DIGEST_SIZE, LARGEST_READ, RemoteDiskReader, digest
 from blackstart.errors import Unproven
 
 Key = tuple[int, int]
@@ -51,7 +51,7 @@ class BlockCache:
         error: Why a read failed. The twin's result then means nothing.
     """
 
-    def __init__(self, reader: Reader, disks: Sequence[Disk], limit: int) -> None:
+    def __init__(self, reader: RemoteDiskReader, disks: Sequence[HostDisk], limit: int) -> None:
         self.disks, self.limit = disks, limit
         self._reader = reader
         self._file = anonymous_file()

@@ -12,37 +12,37 @@ from textwrap import shorten
 
 from blackstart.copies.twin import judge, probes
 from blackstart.copies.twin.blame.examiner import (
-    Examiner,
+    FailureDiagnoser,
     clean,
 )
 from blackstart.copies.twin.blame.live import LiveHost
-from blackstart.copies.twin.comparison import Baseline
-from blackstart.copies.twin.console import LOGIN_PROMPT, Console
-from blackstart.copies.twin.guests.hypervisor import Hypervisor
-from blackstart.copies.twin.judge import CALM_S, DEAD_END_S, IDLE_S, Observation, no_login
+from blackstart.copies.twin.comparison import MachineBaseline
+from blackstart.copies.twin.console import LOGIN_PROMPT, TwinConsole
+from blackstart.copies.twin.guests.hypervisor import LiveHypervisor
+from blackstart.copies.twin.judge import CALM_S, DEAD_END_S, IDLE_S, PreLoginObservation, no_login
 from blackstart.copies.twin.loss import (
     BOOTS,
     REBOOTS,
     SLOW,
-    Lack,
-    Loss,
+    TwinLimitation,
+    TwinRegression,
 )
-from blackstart.copies.twin.machine import Machine
-from blackstart.copies.twin.states import TWIN_PARTS, States
+from blackstart.copies.twin.machine import TwinVm
+from blackstart.copies.twin.states import TWIN_PARTS, BootStateReader
 from blackstart.copies.twin.stuck import with_console
 from blackstart.drivers.ssh.connection import ConnectTimeout, LoginRefused, SshTarget
 from blackstart.drivers.ssh.link import REFUSED_PAUSE_S
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.drivers.sudo import Sudo
+from blackstart.drivers.sudo import SudoSession
 from blackstart.errors import DriverError
-from blackstart.observe.hoststate.assessment import Assessment
-from blackstart.observe.hoststate.outside import Outside
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
+from blackstart.observe.hoststate.outside import ExternalAccess
 from blackstart.observe.hoststate.read import StateReader
 from blackstart.observe.hoststate.recovery import (
-    Done,
-    Policy,
-    Read,
-    Sample,
+    PollAgain,
+    RecoverySample,
+    RecoveryWaitPolicy,
+    WaitFinished,
     next_step,
     unchanged_since,
 )
@@ -66,7 +66,7 @@ _REBOOT = "(sleep 1; systemctl reboot || reboot) >/dev/null 2>&1 </dev/null &"
 
 
 @dataclass(frozen=True, slots=True)
-class Expected:
+class TwinBootExpectations:
     """What a twin is compared with, and how it is reached.
 
     Attributes:
@@ -82,17 +82,17 @@ class Expected:
     address: str
     port: int
     same_path: bool
-    baseline: Baseline
-    probes: Sequence[probes.Probe]
+    baseline: MachineBaseline
+    probes: Sequence[probes.TwinProbe]
     hold_s: float
     timeout_s: float
     warm_up_s: float = judge.WARM_UP_S
     live: LiveHost = field(default_factory=LiveHost)
-    guests: Hypervisor | None = None
+    guests: LiveHypervisor | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class TwinBootResult:
     """The result of one boot.
 
     Attributes:
@@ -100,22 +100,22 @@ class Outcome:
         waited_s: How long the twin waited for blocks from the host.
     """
 
-    losses: tuple[Loss, ...] = ()
+    losses: tuple[TwinRegression, ...] = ()
     logged_in: bool = True
     screenshot: bytes = b""
-    assessment: Assessment | None = None
+    assessment: RecoveryAssessment | None = None
     waited_s: float = 0.0
 
 
 class Stuck(Exception):
     """The twin will not answer."""
 
-    def __init__(self, loss: Loss) -> None:
+    def __init__(self, loss: TwinRegression) -> None:
         super().__init__(loss.text)
         self.loss = loss
 
 
-def twin_target(machine: Machine, expected: Expected) -> SshTarget:
+def twin_target(machine: TwinVm, expected: TwinBootExpectations) -> SshTarget:
     """Return the host's login, with a connection that can only lead to the twin."""
 
     def connect(timeout_s: float) -> object:
@@ -126,11 +126,11 @@ def twin_target(machine: Machine, expected: Expected) -> SshTarget:
         expected.target,
         jump=None,
         connect=connect,  # type: ignore[arg-type]
-        sudo=Sudo(sudo.password) if sudo else None,
+        sudo=SudoSession(sudo.password) if sudo else None,
     )
 
 
-class Boot:
+class TwinBoot:
     """One boot of a running machine.
 
     Args:
@@ -143,42 +143,42 @@ class Boot:
 
     def __init__(
         self,
-        machine: Machine,
-        expected: Expected,
+        machine: TwinVm,
+        expected: TwinBootExpectations,
         report: Callable[[str], None],
         passphrase: Callable[[str], str | None],
     ) -> None:
         self._machine = machine
         self._expect(expected)
         self._report, self._passphrase = report, passphrase
-        self._console = Console(machine)
+        self._console = TwinConsole(machine)
         self._runner = self._new_runner()
         self._deadline = time.monotonic() + expected.timeout_s
         self._read_before = machine.bytes_read()
         self._refusal: DriverError | None = None
-        self._prompts: dict[str, Loss] = {}
-        self._states = States(
+        self._prompts: dict[str, TwinRegression] = {}
+        self._states = BootStateReader(
             StateReader(
                 self._runner,
                 expected.name,
                 expected.baseline.inventory.compare,
                 TWIN_PARTS,
-                Outside(machine.network, expected.address),
+                ExternalAccess(machine.network, expected.address),
                 REQUEST_FACTOR_KVM if machine.plan.emulator.kvm else REQUEST_FACTOR_EMULATED,
             )
         )
-        self._assessment: Assessment | None = None
+        self._assessment: RecoveryAssessment | None = None
         self._resets = 0
         self._prompt_since: float | None = None
         self._typed_at = 0.0
 
-    def _expect(self, expected: Expected) -> None:
+    def _expect(self, expected: TwinBootExpectations) -> None:
         self._expected = expected
-        self._examiner = Examiner(
+        self._examiner = FailureDiagnoser(
             self._machine, expected.baseline.state, expected.live, lambda: self._compare(0)
         )
 
-    def follow(self, newer: Future[Expected] | None = None) -> Outcome:
+    def follow(self, newer: Future[TwinBootExpectations] | None = None) -> TwinBootResult:
         """Wait for the boot and compare its result. Raises ``Unproven`` if the twin breaks.
 
         ``newer`` is a read of the host that runs during the boot, and is compared instead.
@@ -193,13 +193,13 @@ class Boot:
         except Stuck as stuck:
             self._machine.has_stopped()
             found = {it.key: it for it in (*self._prompts.values(), stuck.loss)}
-            return Outcome(tuple(found.values()), False, self._console.screenshot)
+            return TwinBootResult(tuple(found.values()), False, self._console.screenshot)
         else:
-            return Outcome((*self._prompts.values(), *losses), assessment=self._assessment)
+            return TwinBootResult((*self._prompts.values(), *losses), assessment=self._assessment)
         finally:
             self._runner.close()
 
-    def wait_until_started(self) -> Loss | None:
+    def wait_until_started(self) -> TwinRegression | None:
         """Wait for the login and for systemd, without comparing; return why there is no login."""
         try:
             self.wait_for_login()
@@ -211,7 +211,7 @@ class Boot:
             self._runner.close()
         return None
 
-    def reboot(self) -> Outcome | None:
+    def reboot(self) -> TwinBootResult | None:
         """Shut the twin down cleanly and start it again; the outcome if it does not get there."""
         if self._expected.guests is not None:
             self._expected.guests.stop(self._runner)
@@ -221,9 +221,11 @@ class Boot:
         while not self._machine.has_stopped():
             self._console.update()
             if time.monotonic() > self._deadline or self._console.idle_s > 2 * IDLE_S:
-                lack = Lack("the shutdown may be waiting for something that the twin lacks")
+                lack = TwinLimitation(
+                    "the shutdown may be waiting for something that the twin lacks"
+                )
                 loss = self._stuck(no_login(REBOOTS, "the shutdown does not end", lack)).loss
-                return Outcome((loss,), False, self._console.screenshot)
+                return TwinBootResult((loss,), False, self._console.screenshot)
             time.sleep(POLL_S)
         self._machine.restart()
         return None
@@ -297,7 +299,7 @@ class Boot:
             return
         prompt, serial = clean(found[0]), found[1]
         automatic = self._machine.plan.host.unlocks_itself
-        lack = Lack("the twin has no TPM, token or key server") if automatic else None
+        lack = TwinLimitation("the twin has no TPM, token or key server") if automatic else None
         stuck = self._stuck(no_login(BOOTS, "the boot waits for a passphrase", lack))
         fix = (
             "type the passphrase at the console at each boot, or set up remote or "
@@ -319,7 +321,7 @@ class Boot:
         ):
             raise self._stuck(loss)
 
-    def _observe(self, resolve_s: float) -> Observation:
+    def _observe(self, resolve_s: float) -> PreLoginObservation:
         machine, console, expected = self._machine, self._console, self._expected
         plan, now = machine.plan, time.monotonic()
         prompt_s = None
@@ -332,7 +334,7 @@ class Boot:
         interfaces = {
             str(own.ip): it.interface for it in plan.host.segments for own in it.addresses
         }
-        return Observation(
+        return PreLoginObservation(
             address=expected.address,
             port=expected.port,
             interface=interfaces[expected.address],
@@ -360,7 +362,7 @@ class Boot:
             missing_nic_drivers=[nic.driver for nic in plan.devices.other_drivers],
         )
 
-    def _stuck(self, loss: Loss) -> Stuck:
+    def _stuck(self, loss: TwinRegression) -> Stuck:
         return Stuck(with_console(loss, self._machine, self._console, self._examiner))
 
     # --- After the login.
@@ -387,7 +389,7 @@ class Boot:
             self._report("starting guests" if guests.vms else "starting services")
             guests.start(self._runner, self._machine)
 
-    def _compare(self, now_s: float, *, retry: bool = False) -> list[Loss]:
+    def _compare(self, now_s: float, *, retry: bool = False) -> list[TwinRegression]:
         expected, baseline = self._expected, self._expected.baseline
         state = self._states.read(baseline.state, last=retry)
         losses, self._assessment = baseline.compare(state)
@@ -400,10 +402,10 @@ class Boot:
             )
         return losses
 
-    def _policy(self) -> Policy:
+    def _policy(self) -> RecoveryWaitPolicy:
         """Return the limits of the comparison, on a clock that starts with it."""
         expected = self._expected
-        return Policy(
+        return RecoveryWaitPolicy(
             deadline=expected.hold_s + expected.timeout_s / 2,
             hold_s=expected.hold_s,
             settle_s=expected.hold_s,
@@ -412,10 +414,10 @@ class Boot:
             holds_from_first_read=True,
         )
 
-    def _hold(self) -> list[Loss]:
+    def _hold(self) -> list[TwinRegression]:
         """Compare the twin with its host until the waiting rule has a result."""
         policy, start, retry = self._policy(), time.monotonic(), False
-        samples: list[Sample] = []
+        samples: list[RecoverySample] = []
         self._report("comparing")
         while True:
             began_s = time.monotonic() - start
@@ -435,21 +437,26 @@ class Boot:
             step = next_step(samples, policy)
             if (result := self._conclude(losses, samples, step)) is not None:
                 return result
-            retry = isinstance(step, Read) and step.retries
-            if isinstance(step, Read):
+            retry = isinstance(step, PollAgain) and step.retries
+            if isinstance(step, PollAgain):
                 # Each read takes processor time from the twin's services.
                 at = min(max(step.at, samples[-1].at + COMPARE_INTERVAL_S), step.until)
                 self._pause(max(start + at - time.monotonic(), 0.0))
 
-    def _sample(self, losses: Sequence[Loss], began: float, at: float, *, retry: bool) -> Sample:
-        sample = Sample(began, at, has_retried=retry)
+    def _sample(
+        self, losses: Sequence[TwinRegression], began: float, at: float, *, retry: bool
+    ) -> RecoverySample:
+        sample = RecoverySample(began, at, has_retried=retry)
         if self._assessment is not None:
             sample = self._assessment.sample(began, at, has_retried=retry)
         return replace(sample, problems={judge.item_of(it): judge.status_of(it) for it in losses})
 
     def _conclude(
-        self, losses: list[Loss], samples: Sequence[Sample], step: Read | Done
-    ) -> list[Loss] | None:
+        self,
+        losses: list[TwinRegression],
+        samples: Sequence[RecoverySample],
+        step: PollAgain | WaitFinished,
+    ) -> list[TwinRegression] | None:
         """Return the explained losses of the last sample, or ``None`` if another one is needed."""
         last, policy, since = samples[-1], self._policy(), unchanged_since(samples)
         are_final = bool(losses) and all(loss.final and not loss.looping for loss in losses)
@@ -457,7 +464,7 @@ class Boot:
             explained = self._explain(losses)
             if any(loss.lack is None for loss in explained):
                 return explained  # the next boot confirms it, in place of the settle time
-        if isinstance(step, Read):
+        if isinstance(step, PollAgain):
             return None
         if self._assessment is not None and step.restarting:
             loops = tuple(key for key in step.restarting if key in last.ages)
@@ -470,18 +477,22 @@ class Boot:
         is_changing = bool(losses) and last.began - since < policy.hold_s
         if is_expired and (is_changing or (step.restarting and not losses)):
             text = f"the twin's services did not stay stable for {policy.hold_s:.0f} s"
-            return self._explain([*losses, Loss(BOOTS, "hold", text, lack=SLOW)], slow=True)
+            return self._explain(
+                [*losses, TwinRegression(BOOTS, "hold", text, lack=SLOW)], slow=True
+            )
         is_busy = self._is_busy(losses)
         return None if is_busy and not is_expired else self._explain(losses, slow=is_busy)
 
-    def _is_busy(self, losses: Sequence[Loss]) -> bool:
+    def _is_busy(self, losses: Sequence[TwinRegression]) -> bool:
         """Report whether the twin may still be starting a server that is missing."""
         if not any(map(judge.may_be_late, losses)) or any(loss.looping for loss in losses):
             return False
         self._pause(CALM_S + 5)
         return self._console.calm_s < CALM_S / 2
 
-    def _explain(self, losses: Sequence[Loss], *, slow: bool = False) -> list[Loss]:
+    def _explain(
+        self, losses: Sequence[TwinRegression], *, slow: bool = False
+    ) -> list[TwinRegression]:
         guests = self._expected.guests
         of_guests = [it for it in losses if guests is not None and guests.owns(it)]
         own = [it for it in losses if it not in of_guests]

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 
 from blackstart.copies.twin.blame.missing_resources import lack_of_problem
 from blackstart.copies.twin.emulator import ARM
-from blackstart.copies.twin.host import Host
+from blackstart.copies.twin.host import HostProfile
 from blackstart.copies.twin.loss import (
     CONTAINERS,
     CUSTOM,
@@ -23,54 +23,54 @@ from blackstart.copies.twin.loss import (
     RULES,
     SERVICES,
     UNITS,
-    Lack,
-    Loss,
+    TwinLimitation,
+    TwinRegression,
 )
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate import assessment
-from blackstart.observe.hoststate.assessment import Assessment, assess, services_of
+from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess, services_of
 from blackstart.observe.hoststate.categories import category_of, known_categories, parts_with
-from blackstart.observe.hoststate.causes import Cause, group_by_cause, owner_of
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.causes import RootCauseGroup, group_by_cause, owner_of
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.comparison import rules_for
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import Category, Trait
+from blackstart.observe.hoststate.subject import StateTopicFlag, StateTopicGroup
 from blackstart.observe.hoststate.tolerances import path_of
 
-CHECKS: Mapping[Category, str] = {
-    Category.SYSTEM: UNITS,
-    Category.UNITS: UNITS,
-    Category.PORTS: PORTS,
-    Category.CONTAINERS: CONTAINERS,
-    Category.GUESTS: GUESTS,
-    Category.MOUNTS: MOUNTS,
-    Category.ADDRESSES: NETWORK,
-    Category.SERVICES: SERVICES,
-    Category.DATABASES: DATA,
-    Category.DIRECTORIES: DATA,
-    Category.NETWORK_SETTINGS: RULES,
-    Category.MODULES: MODULES,
-    Category.CLUSTERS: UNITS,
-    Category.OTHER: CUSTOM,
+CHECKS: Mapping[StateTopicGroup, str] = {
+    StateTopicGroup.SYSTEM: UNITS,
+    StateTopicGroup.UNITS: UNITS,
+    StateTopicGroup.PORTS: PORTS,
+    StateTopicGroup.CONTAINERS: CONTAINERS,
+    StateTopicGroup.GUESTS: GUESTS,
+    StateTopicGroup.MOUNTS: MOUNTS,
+    StateTopicGroup.ADDRESSES: NETWORK,
+    StateTopicGroup.SERVICES: SERVICES,
+    StateTopicGroup.DATABASES: DATA,
+    StateTopicGroup.DIRECTORIES: DATA,
+    StateTopicGroup.NETWORK_SETTINGS: RULES,
+    StateTopicGroup.MODULES: MODULES,
+    StateTopicGroup.CLUSTERS: UNITS,
+    StateTopicGroup.OTHER: CUSTOM,
 }
 """The check for each category. A twin has its host's packages and files, so they have none."""
-NOT_COMPARED = Lack("host and twin could not be compared", transient=True)
+NOT_COMPARED = TwinLimitation("host and twin could not be compared", transient=True)
 _LABELS = ("on the host", "in the twin")
 
 
 @dataclass(frozen=True, slots=True)
-class Baseline:
+class MachineBaseline:
     """A real machine, as its twin must come back.
 
     Attributes:
         host: Its hardware, or that of its node.
         omit: The parts of the state that are not compared.
-        self_contained: See ``Rules``.
+        self_contained: See ``ComparisonOptions``.
     """
 
     name: str
     state: HostState
-    host: Host
+    host: HostProfile
     inventory: Inventory
     omit: Collection[str] = ()
     self_contained: frozenset[str] = frozenset()
@@ -78,7 +78,9 @@ class Baseline:
     @property
     def checks(self) -> set[str]:
         """Return the checks for which the machine's state could be read."""
-        unasked = set() if self.inventory.compare.requests else parts_with(Trait.NEEDS_REQUESTS)
+        unasked = (
+            set() if self.inventory.compare.requests else parts_with(StateTopicFlag.NEEDS_REQUESTS)
+        )
         known = known_categories(self.state, self._omitted | unasked)
         return {check for category, check in CHECKS.items() if category in known}
 
@@ -87,7 +89,7 @@ class Baseline:
         has_other_kernel = self.host.architecture == ARM
         return frozenset({*self.omit, *(("modules",) if has_other_kernel else ())})
 
-    def compare(self, twin: HostState) -> tuple[list[Loss], Assessment]:
+    def compare(self, twin: HostState) -> tuple[list[TwinRegression], RecoveryAssessment]:
         """Return one loss for each cause, and the assessment that they come from."""
         rules = replace(
             rules_for(self.inventory, self.name),
@@ -107,17 +109,17 @@ class Baseline:
         is_booting = twin.units.value is not None and twin.units.value.booting
         losses = [*self._unread(result, twin)]
         for found in result.losses:
-            for cause in self._separate(Cause(found.problem, found.consequences), twin):
+            for cause in self._separate(RootCauseGroup(found.problem, found.consequences), twin):
                 if not _is_unused_driver(cause.problem, twin):
                     loss = self._loss(found, cause, twin)
                     pending = cause.problem in result.changes.pending or is_booting
                     losses.append(replace(loss, pending=pending and not loss.final))
         return losses, result
 
-    def _lack(self, problem: Problem, twin: HostState) -> Lack | None:
+    def _lack(self, problem: StateRegression, twin: HostState) -> TwinLimitation | None:
         return lack_of_problem(problem, self.host, self.state, twin)
 
-    def _separate(self, cause: Cause, twin: HostState) -> Iterator[Cause]:
+    def _separate(self, cause: RootCauseGroup, twin: HostState) -> Iterator[RootCauseGroup]:
         """Split up the losses of one service, if the twin itself causes only some of them."""
         lack = self._lack(cause.problem, twin)
         others = [
@@ -126,20 +128,26 @@ class Baseline:
             if (it.part == cause.problem.part and self._lack(it, twin) != lack)
             or (it.part == "units" and it.fix_is_preventive)  # it is also disabled
         ]
-        yield Cause(cause.problem, tuple(it for it in cause.consequences if it not in others))
+        yield RootCauseGroup(
+            cause.problem, tuple(it for it in cause.consequences if it not in others)
+        )
         for other in group_by_cause(others, self.state):
             yield from self._separate(other, twin)
 
-    def _loss(self, found: assessment.Loss, cause: Cause, twin: HostState) -> Loss:
+    def _loss(
+        self, found: assessment.RootCauseProblems, cause: RootCauseGroup, twin: HostState
+    ) -> TwinRegression:
         """Return one of the causes into which ``found`` was separated."""
         problem, owner = cause.problem, owner_of(cause.problem)
         is_remote_mount = any(
             it.part == "mounts" and it.external and it.owner == owner for it in cause.consequences
         )
-        prevents = problem.fix_is_preventive or problem.part in parts_with(Trait.PREVENTIVE_FIXES)
+        prevents = problem.fix_is_preventive or problem.part in parts_with(
+            StateTopicFlag.PREVENTIVE_FIXES
+        )
         path = path_of(self.name, problem)
         shared = replace(found, problem=problem, consequences=cause.consequences, path=path)
-        return Loss(
+        return TwinRegression(
             check_of(problem),
             problem.key if problem.part == "firewall" else problem.subject,
             problem.text,
@@ -159,16 +167,18 @@ class Baseline:
             expired=found.expired if problem is found.problem else None,
         )
 
-    def _unread(self, result: Assessment, twin: HostState) -> Iterator[Loss]:
+    def _unread(self, result: RecoveryAssessment, twin: HostState) -> Iterator[TwinRegression]:
         units = self.state.units.value
         host_is_booting = units is not None and units.booting
         if host_is_booting:
-            lack = Lack("services that the host has not started yet were not compared")
-            yield Loss(UNITS, "host boot", "the host itself has not finished booting", lack=lack)
+            lack = TwinLimitation("services that the host has not started yet were not compared")
+            yield TwinRegression(
+                UNITS, "host boot", "the host itself has not finished booting", lack=lack
+            )
         for problem in result.unread:
             if problem.part == "units" and host_is_booting and twin.units.known:
                 continue
-            loss = Loss(
+            loss = TwinRegression(
                 check_of(problem),
                 f"unread {problem.key}",
                 problem.text,
@@ -183,7 +193,7 @@ class Baseline:
                 yield replace(loss, pending=not problem.final)
 
 
-def check_of(problem: Problem) -> str:
+def check_of(problem: StateRegression) -> str:
     """Return the check under which a problem is reported."""
     is_reachability = problem.part == "firewall" and problem.port
     return PORTS if is_reachability else CHECKS.get(category_of(problem.part), CUSTOM)
@@ -197,7 +207,7 @@ def _within_boot_time(state: HostState) -> HostState:
     return state.model_copy(update={"units": state.units.model_copy(update={"value": units})})
 
 
-def _is_unused_driver(problem: Problem, twin: HostState) -> bool:
+def _is_unused_driver(problem: StateRegression, twin: HostState) -> bool:
     """Report whether a module or driver is merely unused, because the twin has other devices."""
     modules = twin.modules.value
     available = modules.available or () if modules else ()

@@ -7,10 +7,10 @@ import time
 from collections.abc import Sequence
 
 from blackstart.copies.twin import screen
-from blackstart.copies.twin.machine import Machine
-from blackstart.observe.hoststate.guests.boot_errors import DEAD_ENDS, PASSPHRASE, DeadEnd
+from blackstart.copies.twin.machine import TwinVm
+from blackstart.observe.hoststate.guests.boot_errors import DEAD_ENDS, PASSPHRASE, StuckBootState
 
-__all__ = ["LOGIN_PROMPT", "Console", "DeadEnd"]
+__all__ = ["LOGIN_PROMPT", "StuckBootState", "TwinConsole"]
 
 BUSY_SHARE = 0.5
 SCREEN_INTERVAL_S = 4.0
@@ -20,7 +20,7 @@ _TRACE = re.compile(r"^\[ *[\d.]+\] +(\?? ?\w[\w.]*\+0x|</?(TASK|IRQ)>|Call Trac
 LOGIN_PROMPT = re.compile(r"\blogin:")
 
 
-class Console:
+class TwinConsole:
     """The screen and the serial port of one boot.
 
     Attributes:
@@ -28,7 +28,7 @@ class Console:
         history: Every line that was seen, also those that have scrolled away.
     """
 
-    def __init__(self, machine: Machine) -> None:
+    def __init__(self, machine: TwinVm) -> None:
         self._machine = machine
         self.lines: list[str] = []
         self.history: dict[str, None] = {}
@@ -99,7 +99,7 @@ class Console:
         """Report whether the console has such a line."""
         return any(map(pattern.search, self.lines))
 
-    def dead_end(self) -> DeadEnd | None:
+    def dead_end(self) -> StuckBootState | None:
         """Return the dead end that the console shows."""
         text = "\n".join(self.lines)
         return next((it for it in DEAD_ENDS if re.search(it.pattern, text, re.MULTILINE)), None)

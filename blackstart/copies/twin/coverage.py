@@ -7,14 +7,14 @@ from dataclasses import replace
 from typing import Any
 
 from blackstart.copies.twin.hosted import guest_problem, running_guests
-from blackstart.copies.twin.loss import CLAIMS, RESEMBLES, Loss
-from blackstart.copies.twin.trial import Trial
-from blackstart.observe.hoststate.assessment import Assessment
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.copies.twin.loss import CLAIMS, RESEMBLES, TwinRegression
+from blackstart.copies.twin.trial import TwinTrial
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.guests.pair import PART
 
 
-def assess_twin(trial: Trial) -> Assessment | None:
+def assess_twin(trial: TwinTrial) -> RecoveryAssessment | None:
     """Return the comparison of the unmodified twin, with the losses of all its boots."""
     if trial.assessment is None:
         return None
@@ -22,7 +22,7 @@ def assess_twin(trial: Trial) -> Assessment | None:
     return _with_losses(trial, trial.assessment, losses)
 
 
-def assess_modified_twin(trial: Trial) -> Assessment | None:
+def assess_modified_twin(trial: TwinTrial) -> RecoveryAssessment | None:
     """Return the comparison after an upgrade or a change, if there was one."""
     first, last = trial.assessment, trial.last.assessment
     if first is None or last is None or last is first:
@@ -37,24 +37,29 @@ def assess_modified_twin(trial: Trial) -> Assessment | None:
     return _with_losses(trial, replace(last, changes=changes), losses)
 
 
-def describe_counts(result: Assessment | None, trial: Trial) -> str:
+def describe_counts(result: RecoveryAssessment | None, trial: TwinTrial) -> str:
     """Return what came back, as a further clause of a summary."""
     return f"; {result.describe_pass(trial.settings.inventory.compare)}" if result else ""
 
 
-def coverage_document(result: Assessment | None) -> dict[str, Any] | None:
+def coverage_document(result: RecoveryAssessment | None) -> dict[str, Any] | None:
     """Return the ``coverage`` of a twin's JSON."""
     return result.coverage.model_dump(mode="json") if result else None
 
 
-def _with_losses(trial: Trial, result: Assessment, losses: Sequence[Loss]) -> Assessment:
+def _with_losses(
+    trial: TwinTrial, result: RecoveryAssessment, losses: Sequence[TwinRegression]
+) -> RecoveryAssessment:
     changes, baseline = result.changes, trial.expected.baseline
     guests = running_guests(baseline.state)
     compared = {"guest": 0, **changes.compared} | {"guest": len(guests)}
     vms = trial.guests.vms if trial.guests else ()
     booted = {vm.id for vm in vms if vm.label in trial.booted_guests}
     unbooted = (name for name, guest in guests.items() if guest.is_vm and guest.id not in booted)
-    lost = [*changes.lost, *(Problem(part=PART, text="", subject=name) for name in unbooted)]
+    lost = [
+        *changes.lost,
+        *(StateRegression(part=PART, text="", subject=name) for name in unbooted),
+    ]
     for loss in (*losses, *trial.tolerated):
         if (problem := guest_problem(loss, baseline)) is None:
             lost += filter(None, (loss.problem, *loss.consequences))
@@ -71,7 +76,7 @@ def _with_losses(trial: Trial, result: Assessment, losses: Sequence[Loss]) -> As
     return replace(result, changes=changes.model_copy(update=update))
 
 
-def _gaps(trial: Trial, losses: Sequence[Loss]) -> Iterator[str]:
+def _gaps(trial: TwinTrial, losses: Sequence[TwinRegression]) -> Iterator[str]:
     """Yield a line for each guest that was not wholly compared, and then for each other item."""
     baseline = trial.expected.baseline
     guests = running_guests(baseline.state)

@@ -17,18 +17,18 @@ from blackstart.copies.twin.loss import (
     GUESTS,
     RESEMBLES,
     UNCHANGED,
-    Lack,
-    Loss,
+    TwinLimitation,
+    TwinRegression,
 )
-from blackstart.copies.twin.trial import Trial
+from blackstart.copies.twin.trial import TwinTrial
 from blackstart.model.outages.operation import COLD_START
-from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import describe_consequences
 from blackstart.observe.hoststate.changes import join_first_names
 
 
-def describe(loss: Loss) -> str:
+def describe(loss: TwinRegression) -> str:
     """Return a loss in one line, with its cause and with why it is unproven."""
     text = loss.explanation
     if loss.power_cut_only:
@@ -39,7 +39,7 @@ def describe(loss: Loss) -> str:
     return f"{text}; unproven, because {loss.lack.reason}" if loss.lack else text
 
 
-def evidence_of(loss: Loss, trial: Trial) -> tuple[str, ...]:
+def evidence_of(loss: TwinRegression, trial: TwinTrial) -> tuple[str, ...]:
     """Return the evidence of a loss, with the screenshot if the twin got stuck."""
     is_stuck = any(line.startswith("console: ") for line in loss.evidence)
     if trial.screenshot and is_stuck and loss.check != GUESTS:  # a guest has its own
@@ -51,14 +51,14 @@ def evidence_of(loss: Loss, trial: Trial) -> tuple[str, ...]:
 class FindingFactory:
     """Builds a trial's findings for the checks in ``claims``; ``details`` are further evidence."""
 
-    trial: Trial
+    trial: TwinTrial
     claims: Mapping[str, str]
-    origin: Origin = Origin.MODIFIED_TWIN
+    origin: FindingOrigin = FindingOrigin.MODIFIED_TWIN
     harms: tuple[str, ...] = ()
     details: tuple[str, ...] = ()
 
     @property
-    def losses(self) -> list[Loss]:
+    def losses(self) -> list[TwinRegression]:
         """The trial's losses that belong to these checks."""
         return [loss for loss in self.trial.losses if loss.check in self.claims]
 
@@ -71,13 +71,13 @@ class FindingFactory:
             target=self.trial.name,
             verdict=verdict,
             severity=Severity.WARNING if is_minor else Severity.CRITICAL,
-            breaks=Breaks.VISIBILITY if is_minor else Breaks.BOOT,
+            breaks=FindingImpact.VISIBILITY if is_minor else FindingImpact.BOOT,
             claim=self.claims[check],
             origin=self.origin,
             **more,
         )
 
-    def of_loss(self, loss: Loss, **more: Any) -> Finding:
+    def of_loss(self, loss: TwinRegression, **more: Any) -> Finding:
         """Return the finding of a loss: a failure, unless the twin itself may have caused it."""
         return self.finding(
             loss.check,
@@ -98,13 +98,13 @@ class FindingFactory:
                 yield self.finding(check, Verdict.PASS, evidence=self.details)
 
 
-def findings(trial: Trial, command: str) -> Iterator[Finding]:
+def findings(trial: TwinTrial, command: str) -> Iterator[Finding]:
     """Yield a finding for each loss, and a pass for each check that was carried out without one.
 
     ``command`` is the one that runs this twin again.
     """
 
-    report = FindingFactory(trial, CLAIMS, Origin.TWIN)
+    report = FindingFactory(trial, CLAIMS, FindingOrigin.TWIN)
     affected: set[str] = set()
     for loss in report.losses:
         finding = (
@@ -131,7 +131,7 @@ def findings(trial: Trial, command: str) -> Iterator[Finding]:
             yield report.finding(check, Verdict.PASS, evidence=evidence)
 
 
-def _failure(report: FindingFactory, loss: Loss, command: str) -> Finding:
+def _failure(report: FindingFactory, loss: TwinRegression, command: str) -> Finding:
     trial = report.trial
     if loss.fix:
         fix = f"on {trial.name}: {loss.fix}"
@@ -142,7 +142,9 @@ def _failure(report: FindingFactory, loss: Loss, command: str) -> Finding:
     return report.of_loss(loss, fix=fix, harms=(COLD_START,) if loss.power_cut_only else ())
 
 
-def _unproven(report: FindingFactory, loss: Loss, lack: Lack, command: str) -> Finding:
+def _unproven(
+    report: FindingFactory, loss: TwinRegression, lack: TwinLimitation, command: str
+) -> Finding:
     """Report a lasting lack under a check of its own, so that accepting it hides no failure."""
     trial = report.trial
     fix = f"repeat the test while both machines are idle: {command}" if lack.transient else ""
@@ -158,7 +160,7 @@ def _unproven(report: FindingFactory, loss: Loss, lack: Lack, command: str) -> F
     return report.of_loss(replace(loss, check=COMPLETE, item=loss.subject), fix=fix)
 
 
-def summary(trial: Trial) -> str:
+def summary(trial: TwinTrial) -> str:
     """Return what was done, for the verdict."""
     if not trial.boots or trial.cache is None:
         return f"no twin of {trial.name} was booted"
@@ -178,7 +180,7 @@ def _boot_kinds(boots: Sequence[str]) -> str:
     return ", ".join(f"{kind} x{n}" if n > 2 else ", ".join([kind] * n) for kind, n in runs)
 
 
-def _guests(trial: Trial) -> str:
+def _guests(trial: TwinTrial) -> str:
     texts = trial.guests.remarks if trial.guests else []
     if names := trial.booted_guests:
         texts = [f"virtual machines with a twin of their own: {', '.join(names)}", *texts]

@@ -21,7 +21,7 @@ from string import ascii_lowercase
 from typing import IO
 
 from blackstart.copies.twin import debian
-from blackstart.copies.twin.host import Host
+from blackstart.copies.twin.host import HostProfile
 from blackstart.errors import Unproven
 from blackstart.pace import paced
 
@@ -64,7 +64,7 @@ def find(report: Callable[[str], None]) -> GenericKernel:
         raise Unproven(f"an arm64 twin needs Debian's kernel: {error}") from None
 
 
-def root_device(host: Host) -> str:
+def root_device(host: HostProfile) -> str:
     """Return the twin's name of the root partition. Raises ``Unproven`` for any other root."""
     for disk, letter in zip(host.disks, ascii_lowercase, strict=False):
         if match := re.fullmatch(rf"/dev/{re.escape(disk.name)}(?:p?(\d+))?", host.root.device):
@@ -75,7 +75,7 @@ def root_device(host: Host) -> str:
     )
 
 
-def command_line(host: Host) -> str:
+def command_line(host: HostProfile) -> str:
     """Return the twin's kernel command line."""
     kept = filter(_KEPT_PARAMETERS.fullmatch, host.kernel_parameters)
     # Under emulation udev may need longer than the 90 s for which systemd waits for a disk.
@@ -83,7 +83,7 @@ def command_line(host: Host) -> str:
     return " ".join([own, "systemd.show_status=1", *kept])
 
 
-def write_initramfs(kernel: GenericKernel, host: Host, file: IO[bytes]) -> None:
+def write_initramfs(kernel: GenericKernel, host: HostProfile, file: IO[bytes]) -> None:
     """Write an uncompressed cpio archive that mounts this host's root and starts its init."""
     for inode, (name, mode, content) in enumerate(_entries(kernel, host), 1):
         path = name.encode() + b"\0"
@@ -92,7 +92,7 @@ def write_initramfs(kernel: GenericKernel, host: Host, file: IO[bytes]) -> None:
             file.write(part + bytes(-len(part) % 4))
 
 
-def _entries(kernel: GenericKernel, host: Host) -> Iterator[tuple[str, int, bytes]]:
+def _entries(kernel: GenericKernel, host: HostProfile) -> Iterator[tuple[str, int, bytes]]:
     directory, data, program = stat.S_IFDIR | 0o755, stat.S_IFREG | 0o644, stat.S_IFREG | 0o755
     for name in ("dev", "proc", "sys", "run", "target", "early", "modules"):
         yield name, directory, b""
@@ -113,7 +113,7 @@ def _entries(kernel: GenericKernel, host: Host) -> Iterator[tuple[str, int, byte
     yield "TRAILER!!!", 0, b""
 
 
-def _settings(host: Host) -> str:
+def _settings(host: HostProfile) -> str:
     root = host.root
     options = "rw" if "rw" in host.kernel_parameters else "ro"
     values = {
@@ -125,7 +125,7 @@ def _settings(host: Host) -> str:
     return "".join(f"{key}={shlex.quote(value)}\n" for key, value in values.items())
 
 
-def _udev_rules(host: Host) -> Iterator[str]:
+def _udev_rules(host: HostProfile) -> Iterator[str]:
     """Yield links with the host's names of disks, because fstab may name /dev/mmcblk0p1."""
     for disk, letter in zip(host.disks, ascii_lowercase, strict=False):
         if re.fullmatch(r"(?!vd)[a-z0-9]+", disk.name):

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from blackstart.copies.twin.emulator import ARM, Emulator
-from blackstart.copies.twin.host import Disk, Host, Nic
+from blackstart.copies.twin.emulator import ARM, QemuBuild
+from blackstart.copies.twin.host import HostDisk, HostNic, HostProfile
 
 Address = tuple[int, int, int]
 """A PCI bus, slot and function."""
@@ -38,7 +38,7 @@ _OTHER_PREDICTABLE_NAME = re.compile(r"en[opsPdXab]\d.*|en[ops]\d+\D.*|em\d+|p\d
 
 
 @dataclass
-class Devices:
+class QemuDevices:
     """QEMU's arguments for a host's devices, and where they differ from the real ones.
 
     Disk number N uses the block node ``diskN``, NIC number N the backend ``netN``.
@@ -50,9 +50,9 @@ class Devices:
     """
 
     arguments: list[str] = field(default_factory=list)
-    other_controllers: list[Disk] = field(default_factory=list)
-    other_names: list[Nic] = field(default_factory=list)
-    other_drivers: list[Nic] = field(default_factory=list)
+    other_controllers: list[HostDisk] = field(default_factory=list)
+    other_names: list[HostNic] = field(default_factory=list)
+    other_drivers: list[HostNic] = field(default_factory=list)
 
 
 def escape(value: str) -> str:
@@ -60,15 +60,23 @@ def escape(value: str) -> str:
     return re.sub(r"[^ -~]", "_", value).replace(",", ",,")
 
 
-def needs_full_cpu(host: Host) -> bool:
+def needs_full_cpu(host: HostProfile) -> bool:
     """Return whether a host refuses to boot without cx16, as Enterprise Linux does."""
     return "rhel" in host.distributions
 
 
 def board(
-    host: Host, emulator: Emulator, cpus: int, *, nested: bool = False, full_cpu: bool = False
+    host: HostProfile,
+    emulator: QemuBuild,
+    cpus: int,
+    *,
+    nested: bool = False,
+    full_cpu: bool = False,
 ) -> list[str]:
-    """Return the arguments for the chipset and the processor. ``Plan`` describes the options."""
+    """Return the arguments for the chipset and the processor.
+
+    ``TwinVmSpec`` describes the options.
+    """
     if host.architecture == ARM:
         machine = "virt,dump-guest-core=off"
         return ["-machine", machine, "-accel", "tcg,tb-size=256", "-cpu", "cortex-a72", "-smp", "1"]
@@ -90,11 +98,11 @@ def board(
     return [*chipset, "-accel", "tcg,tb-size=256", "-cpu", model, "-smp", "1"]
 
 
-def devices(host: Host, boot_order: Sequence[int]) -> Devices:
+def devices(host: HostProfile, boot_order: Sequence[int]) -> QemuDevices:
     """Lay out the host's NICs and disks on a q35 machine, or for arm64 as virtio devices."""
     if host.architecture == ARM:
         return _virtio_devices(host)
-    layout = _Layout()
+    layout = _DeviceLayoutBuilder()
     layout.add_nics(host.nics)
     layout.device(f"VGA,{layout.free_slot()}")
     layout.device(f"virtio-rng-pci,{layout.free_slot()}")
@@ -109,7 +117,7 @@ def devices(host: Host, boot_order: Sequence[int]) -> Devices:
     return layout.result
 
 
-def lost_disk_names(host: Host) -> list[str]:
+def lost_disk_names(host: HostProfile) -> list[str]:
     """Return the names in /dev/disk/by-id that the host's configuration uses and its twin lacks.
 
     QEMU's NVMe and USB disks have fixed model names, and Linux ignores their EUI and NGUID.
@@ -121,7 +129,7 @@ def lost_disk_names(host: Host) -> list[str]:
     ]
 
 
-def _virtio_devices(host: Host) -> Devices:
+def _virtio_devices(host: HostProfile) -> QemuDevices:
     """List the devices in the host's order, by which the generic initramfs renames them."""
     options = [
         *(_nic(replace(nic, driver=""), index) for index, nic in enumerate(host.nics)),
@@ -132,7 +140,7 @@ def _virtio_devices(host: Host) -> Devices:
         ),
         "virtio-rng-pci",
     ]
-    return Devices(
+    return QemuDevices(
         arguments=[word for device in options for word in ("-device", device)],
         other_drivers=list(host.nics) if host.selects_nics_by_driver else [],
     )
@@ -150,9 +158,9 @@ def smbios(dmi: Mapping[str, str]) -> Iterator[str]:
         yield from ("-smbios", f"type=3,asset={escape(tag)}")
 
 
-class _Layout:
+class _DeviceLayoutBuilder:
     def __init__(self) -> None:
-        self.result = Devices()
+        self.result = QemuDevices()
         # With ACPI hotplug every slot has a number, and udev would name each NIC after it.
         self.result.arguments += ["-global", "ICH9-LPC.acpi-pci-hotplug-with-bridge-support=off"]
         self._slots = {slot for slot, _ in _CHIPSET}
@@ -173,7 +181,7 @@ class _Layout:
 
     # --- NICs. systemd.net-naming-scheme(7) says how udev names them.
 
-    def add_nics(self, nics: Sequence[Nic]) -> None:
+    def add_nics(self, nics: Sequence[HostNic]) -> None:
         addresses: dict[Address, int] = {}
         for index, nic in enumerate(nics):
             address = _pci_address(nic)
@@ -208,7 +216,7 @@ class _Layout:
         chassis = self._count("chassis") + 1
         self.device(f"pci-bridge,id={name},chassis_nr={chassis},{options},{self.free_slot()}")
 
-    def _add_unplaced_nic(self, nic: Nic, index: int) -> None:
+    def _add_unplaced_nic(self, nic: HostNic, index: int) -> None:
         if nic.name.startswith("enx"):
             self.device(f"usb-net,netdev=net{index},id=nic{index},mac={nic.mac},{self._usb()}")
         elif slot := _SLOT_NAME.fullmatch(nic.name):
@@ -230,7 +238,7 @@ class _Layout:
             self.device(f"qemu-xhci,id=usb,p2=15,p3=15,{self.free_slot()}")
         return "bus=usb.0"
 
-    def add_disk(self, disk: Disk, drive: str) -> None:
+    def add_disk(self, disk: HostDisk, drive: str) -> None:
         kind = _CONTROLLERS.get(disk.driver)
         if kind == "sata" and disk.logical != 512:
             kind = None
@@ -262,7 +270,7 @@ class _Layout:
         else:
             self._add_nvme(disk, drive)
 
-    def _add_nvme(self, disk: Disk, drive: str) -> None:
+    def _add_nvme(self, disk: HostDisk, drive: str) -> None:
         name = f"nvme{self._count('nvme')}"
         self.device(f"nvme,id={name},serial={escape(disk.serial[:20] or name)},{self.free_slot()}")
         sizes = f"logical_block_size={disk.logical},physical_block_size={disk.physical}"
@@ -270,7 +278,7 @@ class _Layout:
         self.device(f"nvme-ns,bus={name},{drive},{sizes}" + (f",eui64=0x{eui[1]}" if eui else ""))
 
 
-def _pci_address(nic: Nic) -> Address | None:
+def _pci_address(nic: HostNic) -> Address | None:
     """Return where a NIC must be to get its name; ``None`` if the address does not decide."""
     if path := _PATH_NAME.fullmatch(nic.name):
         return int(path[1]), int(path[2]), int(path[3] or 0)
@@ -279,6 +287,6 @@ def _pci_address(nic: Nic) -> Address | None:
     return nic.pci  # eth0 by its order, or a name that a rule gives by the path
 
 
-def _nic(nic: Nic, index: int) -> str:
+def _nic(nic: HostNic, index: int) -> str:
     model = nic.driver if nic.driver in _NIC_MODELS else _VIRTIO_NIC
     return f"{model},netdev=net{index},id=nic{index},mac={escape(nic.mac)},romfile="

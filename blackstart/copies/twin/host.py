@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from blackstart.copies.twin.segments import Segment, segments_of
+from blackstart.copies.twin.segments import NetworkSegment, segments_of
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import ShellFile, program_section, shell_section
@@ -36,7 +36,7 @@ Fields = dict[str, list[str]]
 
 
 @dataclass(frozen=True, slots=True)
-class Disk:
+class HostDisk:
     """A local disk.
 
     Attributes:
@@ -60,7 +60,7 @@ class Disk:
 
 
 @dataclass(frozen=True, slots=True)
-class Nic:
+class HostNic:
     """A wired NIC. ``mac`` is the permanent address, ``pci`` the bus, slot and function."""
 
     name: str
@@ -71,7 +71,7 @@ class Nic:
 
 
 @dataclass(frozen=True, slots=True)
-class Login:
+class SshEndpoints:
     """The two ends of our ssh connection, as the host sees them."""
 
     client: str
@@ -80,7 +80,7 @@ class Login:
 
 
 @dataclass(frozen=True, slots=True)
-class Root:
+class RootFilesystem:
     """The root file system; ``subvolume`` is its directory within the device."""
 
     device: str = ""
@@ -89,7 +89,7 @@ class Root:
 
 
 @dataclass(frozen=True, slots=True)
-class Host:
+class HostProfile:
     """A running host.
 
     Attributes:
@@ -104,10 +104,10 @@ class Host:
     memory_mib: int
     used_mib: int
     cpus: int
-    disks: tuple[Disk, ...]
-    nics: tuple[Nic, ...]
-    segments: tuple[Segment, ...]
-    login: Login | None = None
+    disks: tuple[HostDisk, ...]
+    nics: tuple[HostNic, ...]
+    segments: tuple[NetworkSegment, ...]
+    login: SshEndpoints | None = None
     efi: Mapping[str, bytes] | None = None
     dmi: Mapping[str, str] = field(default_factory=dict)
     distributions: tuple[str, ...] = ()
@@ -115,12 +115,12 @@ class Host:
     unlocks_itself: bool = False
     block_devices: frozenset[str] = frozenset()
     configured_disks: Sequence[str] = ()
-    root: Root = Root()
+    root: RootFilesystem = RootFilesystem()
     kernel_parameters: tuple[str, ...] = ()
     selects_nics_by_driver: bool = False
 
 
-def describe(runner: CommandRunner, name: str) -> Host:
+def describe(runner: CommandRunner, name: str) -> HostProfile:
     """Read a host's hardware.
 
     Raises:
@@ -130,7 +130,7 @@ def describe(runner: CommandRunner, name: str) -> Host:
     return parse(sections.run(runner, name, SECTIONS, timeout_s=sections.max_duration_s(SECTIONS)))
 
 
-def parse(answers: Mapping[str, sections.SectionOutput]) -> Host:
+def parse(answers: Mapping[str, sections.SectionOutput]) -> HostProfile:
     """Build the description from the output of ``SECTIONS``. Raises as ``describe`` does."""
     try:
         return _parse(answers)
@@ -138,7 +138,7 @@ def parse(answers: Mapping[str, sections.SectionOutput]) -> Host:
         raise Unproven(f"could not parse the host's hardware description: {error!r}") from None
 
 
-def _parse(answers: Mapping[str, sections.SectionOutput]) -> Host:
+def _parse(answers: Mapping[str, sections.SectionOutput]) -> HostProfile:
     machine = _fields(answers["machine"].output())
     if "container" in machine:
         raise Unproven("a container has no disks to boot; make a twin of the machine it runs on")
@@ -155,7 +155,7 @@ def _parse(answers: Mapping[str, sections.SectionOutput]) -> Host:
     routes = [*(_json(answers["routes"]) or []), *(_json(answers["routes6"]) or [])]
     total = int(_first(machine, "MemTotal")) // 1024
     dmi = ("sys_vendor", "product_name", "product_serial", "product_uuid", "chassis_asset_tag")
-    return Host(
+    return HostProfile(
         architecture=_first(machine, "arch"),
         memory_mib=total,
         used_mib=total - int(_first(machine, "MemAvailable")) // 1024,
@@ -173,7 +173,7 @@ def _parse(answers: Mapping[str, sections.SectionOutput]) -> Host:
         unlocks_itself="unlocks" in machine,
         block_devices=frozenset(machine.get("device", [])),
         configured_disks=tuple(dict.fromkeys(machine.get("configured", []))),
-        root=Root(*_first(machine, "root").split()[:3]),
+        root=RootFilesystem(*_first(machine, "root").split()[:3]),
         kernel_parameters=tuple(_first(machine, "cmdline").split()),
         selects_nics_by_driver="by_driver" in machine,
     )
@@ -210,11 +210,11 @@ def _json(answer: sections.SectionOutput) -> Any:
     return None if answer.error or not answer.lines else json.loads("\n".join(answer.lines))
 
 
-def _login(text: str) -> Login | None:
+def _login(text: str) -> SshEndpoints | None:
     if not text:
         return None
     client, _, server, port = (word.removeprefix("::ffff:") for word in text.split())
-    return Login(client.partition("%")[0], server.partition("%")[0], int(port))
+    return SshEndpoints(client.partition("%")[0], server.partition("%")[0], int(port))
 
 
 def _efi(lines: Sequence[str]) -> dict[str, bytes] | None:
@@ -228,7 +228,7 @@ def _driver(fields: Fields) -> str:
     return drivers[0] if drivers else ""
 
 
-def _disks(devices: Sequence[Fields], tree: Sequence[Mapping[str, Any]]) -> Iterator[Disk]:
+def _disks(devices: Sequence[Fields], tree: Sequence[Mapping[str, Any]]) -> Iterator[HostDisk]:
     mounted = {entry["kname"]: set(_mount_points(entry)) for entry in tree}
     for fields in devices:
         name, size = _first(fields, "disk"), int(_first(fields, "sectors") or 0) * SECTOR
@@ -237,7 +237,7 @@ def _disks(devices: Sequence[Fields], tree: Sequence[Mapping[str, Any]]) -> Iter
             continue
         points = mounted.get(name, set())
         ata = _first(fields, "ID_BUS") == "ata"  # sysfs cuts an ATA model to 16 characters
-        yield Disk(
+        yield HostDisk(
             name=name,
             size=size,
             driver="nvme" if name.startswith("nvme") else _driver(fields),
@@ -269,7 +269,7 @@ def _raid_superblocks(disk: str, devices: Sequence[Fields]) -> Iterator[int]:
                 yield (int(_first(fields, "start") or 0) + sector) * SECTOR
 
 
-def _nics(devices: Sequence[Fields], links: Sequence[Mapping[str, Any]]) -> Iterator[Nic]:
+def _nics(devices: Sequence[Fields], links: Sequence[Mapping[str, Any]]) -> Iterator[HostNic]:
     by_name = {_first(fields, "nic"): fields for fields in devices}
     for link in sorted(links, key=lambda it: int(it["ifindex"])):  # the order of eth0, eth1
         fields = by_name.get(link["ifname"])
@@ -281,7 +281,7 @@ def _nics(devices: Sequence[Fields], links: Sequence[Mapping[str, Any]]) -> Iter
             continue
         bonded = link.get("linkinfo", {}).get("info_slave_data", {}).get("perm_hwaddr")
         pci = re.search(r"/0000:(\w\w):(\w\w)\.(\d)(/virtio\d+)?$", _first(fields, "path"))
-        yield Nic(
+        yield HostNic(
             name=link["ifname"],
             mac=link.get("permaddr") or bonded or link["address"],
             driver=_driver(fields),

@@ -7,17 +7,17 @@ from collections.abc import Iterable
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from blackstart.copies.twin.comparison import Baseline
-from blackstart.copies.twin.loss import Loss
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.copies.twin.comparison import MachineBaseline
+from blackstart.copies.twin.loss import TwinRegression
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.guests.compare import guests_of
-from blackstart.observe.hoststate.guests.model import Guest
+from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.observe.hoststate.guests.pair import PART
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.tolerances import find_tolerance, path_of
 
 
-def running_guests(state: HostState) -> dict[str, Guest]:
+def running_guests(state: HostState) -> dict[str, GuestState]:
     """Return the guests that must come back, by their names in ``tolerate:`` paths."""
     named = [
         (guest.declared_as or guest.name or guest.id, guest) for guest in guests_of(state).values()
@@ -30,7 +30,7 @@ def running_guests(state: HostState) -> dict[str, Guest]:
     }
 
 
-def guest_problem(loss: Loss, baseline: Baseline) -> Problem | None:
+def guest_problem(loss: TwinRegression, baseline: MachineBaseline) -> StateRegression | None:
     """Return a loss from ``guests/`` as a problem of the hypervisor; ``None`` for others."""
     if loss.host == baseline.name:
         return None
@@ -38,7 +38,7 @@ def guest_problem(loss: Loss, baseline: Baseline) -> Problem | None:
         if guest.id == loss.subject or (
             not guest.is_vm and loss.subject.startswith(f"{guest.id}/")
         ):
-            return Problem(
+            return StateRegression(
                 part=PART,
                 text=loss.text,
                 subject=f"{name}/{loss.problem.key}" if loss.problem else name,
@@ -48,7 +48,9 @@ def guest_problem(loss: Loss, baseline: Baseline) -> Problem | None:
     return None
 
 
-def split_tolerated(losses: Iterable[Loss], baseline: Baseline) -> tuple[list[Loss], list[Loss]]:
+def split_tolerated(
+    losses: Iterable[TwinRegression], baseline: MachineBaseline
+) -> tuple[list[TwinRegression], list[TwinRegression]]:
     """Return the losses to report, those of guests with item and path, and the tolerated ones."""
     today = datetime.now(UTC).date()
     reported, tolerated = [], []
@@ -66,7 +68,7 @@ def split_tolerated(losses: Iterable[Loss], baseline: Baseline) -> tuple[list[Lo
     return reported, tolerated
 
 
-def _with_path(loss: Loss, problem: Problem, host: str) -> Loss:
+def _with_path(loss: TwinRegression, problem: StateRegression, host: str) -> TwinRegression:
     if loss.path is not None and problem.inner is None:  # its path as a host is narrower
         return replace(loss, item=f"{problem.subject}/{loss.item}")
     path = path_of(host, problem)

@@ -7,7 +7,7 @@ from collections.abc import Collection, Hashable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from blackstart.copies.twin.console import DeadEnd
+from blackstart.copies.twin.console import StuckBootState
 from blackstart.copies.twin.loss import (
     BOOTS,
     CONTAINERS,
@@ -19,11 +19,11 @@ from blackstart.copies.twin.loss import (
     RESEMBLES,
     SERVICES,
     SLOW,
-    Lack,
-    Loss,
+    TwinLimitation,
+    TwinRegression,
 )
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.recovery import Status
+from blackstart.observe.hoststate.recovery import PendingReason
 from blackstart.pace import paced
 
 K = TypeVar("K", bound=Hashable)
@@ -42,8 +42,10 @@ MOST_BOOTS = 3
 STALLED_S = 30.0
 """A boot that waits this long for blocks may hit timeouts, or mix older and newer blocks."""
 NO_LOGIN = "no login"
-ONCE = Lack("this failure happened in only one of the twin's boots", transient=True)
-STILL_STARTING = Lack("the service or container was still starting in the twin", transient=True)
+ONCE = TwinLimitation("this failure happened in only one of the twin's boots", transient=True)
+STILL_STARTING = TwinLimitation(
+    "the service or container was still starting in the twin", transient=True
+)
 _LEFT_BY_A_POWER_CUT = re.compile(
     r"\bpid|\block|stale|already (running|exists)|unclean|not (cleanly|properly)", re.IGNORECASE
 )
@@ -53,8 +55,8 @@ _LEFT_BY_A_POWER_CUT = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class Observation:
-    """A twin that accepts no login yet. ``Console`` defines the durations.
+class PreLoginObservation:
+    """A twin that accepts no login yet. ``TwinConsole`` defines the durations.
 
     Attributes:
         prompt_s: How long the console has shown a login prompt; ``None`` if it shows none.
@@ -70,7 +72,7 @@ class Observation:
     address: str
     port: int
     interface: str
-    dead_end: DeadEnd | None = None
+    dead_end: StuckBootState | None = None
     silent_s: float = 0.0
     idle_s: float = 0.0
     calm_s: float = 0.0
@@ -89,12 +91,12 @@ class Observation:
     missing_nic_drivers: Sequence[str] = ()
 
 
-def no_login(check: str, text: str, lack: Lack | None = None) -> Loss:
+def no_login(check: str, text: str, lack: TwinLimitation | None = None) -> TwinRegression:
     """Return the loss of a twin that will not accept a login."""
-    return Loss(check, NO_LOGIN, text, final=True, lack=lack)
+    return TwinRegression(check, NO_LOGIN, text, final=True, lack=lack)
 
 
-def classify_boot(twin: Observation) -> Loss | None:
+def classify_boot(twin: PreLoginObservation) -> TwinRegression | None:
     """Return why a boot will not lead to a login, or ``None`` while it still may."""
     if twin.dead_end is not None and twin.silent_s > DEAD_END_S:
         return no_login(BOOTS, twin.dead_end.text, _lack_at_dead_end(twin, twin.dead_end))
@@ -111,29 +113,33 @@ def classify_boot(twin: Observation) -> Loss | None:
     return classify_unreachable(twin, SLOW) if twin.timed_out else None
 
 
-def _lack_at_dead_end(twin: Observation, dead_end: DeadEnd) -> Lack | None:
+def _lack_at_dead_end(twin: PreLoginObservation, dead_end: StuckBootState) -> TwinLimitation | None:
     if twin.generic_kernel and dead_end.before_init:
         return OTHER_KERNEL
     if dead_end.finds_no_disk and twin.missing_controllers:
-        return Lack(f"QEMU lacks the disk controller ({', '.join(twin.missing_controllers)})")
+        return TwinLimitation(
+            f"QEMU lacks the disk controller ({', '.join(twin.missing_controllers)})"
+        )
     return None
 
 
-def classify_unreachable(twin: Observation, lack: Lack | None) -> Loss:
+def classify_unreachable(twin: PreLoginObservation, lack: TwinLimitation | None) -> TwinRegression:
     """Return whether a twin without a login has lost ssh, its address or the whole boot."""
     if not twin.same_path:
-        lack = lack or Lack("ssh reaches the real host through a VPN or NAT that the twin lacks")
+        lack = lack or TwinLimitation(
+            "ssh reaches the real host through a VPN or NAT that the twin lacks"
+        )
     if twin.has_address:
         text = f"ssh to {twin.address} port {twin.port} fails: {twin.refusal}"
         return no_login(LOGIN, text, lack)
     if not twin.has_sent_frames and twin.prompt_s is None:
         return no_login(BOOTS, "the boot stops before the network is up", lack)
     if names := ", ".join(twin.renamed_nics):
-        lack = lack or Lack(
+        lack = lack or TwinLimitation(
             f"the twin cannot give a NIC the name {names}, which it has on the host"
         )
     if drivers := ", ".join(twin.missing_nic_drivers):
-        lack = lack or Lack(
+        lack = lack or TwinLimitation(
             f"the host selects NICs by driver, and the twin lacks the drivers {drivers}"
         )
     text = f"address {twin.address} does not come up on {twin.interface}, so ssh is lost"
@@ -144,7 +150,7 @@ def classify_unreachable(twin: Observation, lack: Lack | None) -> Loss:
 
 
 @dataclass(frozen=True, slots=True)
-class Omitted:
+class OmittedDevices:
     """What a virtual machine has, and its twin lacks.
 
     Attributes:
@@ -160,8 +166,8 @@ class Omitted:
 
 
 @dataclass(frozen=True, slots=True)
-class Appliance:
-    """The twin of a guest without a login. The other attributes are those of ``Observation``.
+class ApplianceObservation:
+    """The twin of a guest without a login. Other attributes are as in ``PreLoginObservation``.
 
     Attributes:
         stopped: How it has ended by itself.
@@ -174,7 +180,7 @@ class Appliance:
     """
 
     stopped: str = ""
-    dead_end: DeadEnd | None = None
+    dead_end: StuckBootState | None = None
     passphrase: str = ""
     silent_s: float = 0.0
     idle_s: float = 0.0
@@ -201,16 +207,20 @@ class Appliance:
         return self.has_booted and is_complete and self.dead_end is None
 
 
-def classify_appliance(twin: Appliance, omitted: Omitted) -> Loss | None:
+def classify_appliance(
+    twin: ApplianceObservation, omitted: OmittedDevices
+) -> TwinRegression | None:
     """Return why a guest without a login will not serve; ``None`` if it does, or still may."""
     if twin.is_up and not twin.stopped:
         return None
     if not twin.has_kernel:
-        medium = omitted.boot_medium and Lack("the twin lacks the device that the guest boots from")
+        medium = omitted.boot_medium and TwinLimitation(
+            "the twin lacks the device that the guest boots from"
+        )
         return _classify_firmware(twin, medium or None, _lack_of_tpm(omitted))
     devices = None
     if omitted.pci or omitted.shares:
-        devices = Lack("the twin lacks the guest's PCI devices or shared directories")
+        devices = TwinLimitation("the twin lacks the guest's PCI devices or shared directories")
     if twin.dead_end is not None and (twin.stopped or twin.silent_s > DEAD_END_S):
         return no_login(BOOTS, twin.dead_end.text, devices)
     devices = devices or _lack_of_tpm(omitted)
@@ -219,9 +229,13 @@ def classify_appliance(twin: Appliance, omitted: Omitted) -> Loss | None:
     return _classify_system(twin, omitted, devices)
 
 
-def _classify_system(twin: Appliance, omitted: Omitted, devices: Lack | None) -> Loss | None:
+def _classify_system(
+    twin: ApplianceObservation, omitted: OmittedDevices, devices: TwinLimitation | None
+) -> TwinRegression | None:
     network = (
-        Lack(f"the twin cannot reach {join_first_names(twin.dropped, 3)}") if twin.dropped else None
+        TwinLimitation(f"the twin cannot reach {join_first_names(twin.dropped, 3)}")
+        if twin.dropped
+        else None
     )
     if twin.passphrase and twin.silent_s > IDLE_AT_PROMPT_S:
         return no_login(BOOTS, "the boot waits for a passphrase", devices or network)
@@ -232,17 +246,19 @@ def _classify_system(twin: Appliance, omitted: Omitted, devices: Lack | None) ->
     if twin.missing_address:
         return no_login(NETWORK, f"address {twin.missing_address} does not come up", lack)
     if twin.missing:
-        usb = Lack("the twin lacks the guest's USB devices") if omitted.usb else None
+        usb = TwinLimitation("the twin lacks the guest's USB devices") if omitted.usb else None
         return no_login(SERVICES, join_first_names(twin.missing, 3), lack or network or usb)
-    unseen = Lack("it shows no login prompt, and has no guest agent and no known port")
+    unseen = TwinLimitation("it shows no login prompt, and has no guest agent and no known port")
     return no_login(BOOTS, "the end of the boot was not observed", unseen)
 
 
-def _lack_of_tpm(omitted: Omitted) -> Lack | None:
-    return Lack("the twin lacks the guest's TPM") if omitted.tpm else None
+def _lack_of_tpm(omitted: OmittedDevices) -> TwinLimitation | None:
+    return TwinLimitation("the twin lacks the guest's TPM") if omitted.tpm else None
 
 
-def _classify_firmware(twin: Appliance, medium: Lack | None, tpm: Lack | None) -> Loss | None:
+def _classify_firmware(
+    twin: ApplianceObservation, medium: TwinLimitation | None, tpm: TwinLimitation | None
+) -> TwinRegression | None:
     if twin.dead_end is not None and (twin.stopped or twin.silent_s > DEAD_END_S):
         return no_login(BOOTS, twin.dead_end.text, medium)
     if twin.stopped:
@@ -257,21 +273,21 @@ def _classify_firmware(twin: Appliance, medium: Lack | None, tpm: Lack | None) -
 # --- After the login.
 
 
-def status_of(loss: Loss) -> Status:
+def status_of(loss: TwinRegression) -> PendingReason:
     """Return how the waiting rule treats a loss. What the twin itself lacks cannot return."""
     if loss.pending:
-        return Status.STARTING
+        return PendingReason.STARTING
     is_final = (loss.final and not loss.looping) or loss.lack is not None
-    return Status.FINAL if is_final and not may_warm_up(loss) else Status.MISSING
+    return PendingReason.FINAL if is_final and not may_warm_up(loss) else PendingReason.MISSING
 
 
-def item_of(loss: Loss) -> str:
+def item_of(loss: TwinRegression) -> str:
     """Return the key of a loss in the waiting rule, which is also that of its service's age."""
     is_own = loss.problem is not None and loss.problem.subject == loss.subject
     return loss.problem.key if loss.problem and is_own else "/".join(loss.key)
 
 
-def may_be_late(loss: Loss) -> bool:
+def may_be_late(loss: TwinRegression) -> bool:
     """Return whether a loss may end in a busy twin although systemd has finished the boot."""
     is_server = loss.check in (PORTS, SERVICES, CONTAINERS, GUESTS)
     if loss.problem is not None and loss.problem.part in ("firewall", "databases"):
@@ -279,13 +295,13 @@ def may_be_late(loss: Loss) -> bool:
     return is_server and not loss.final and loss.lack is None
 
 
-def may_warm_up(loss: Loss) -> bool:
+def may_warm_up(loss: TwinRegression) -> bool:
     """Return whether a loss may end even in an idle twin, because its service is starting."""
     part = loss.problem.part if loss.problem else ""
     return part == "workloads" or (part in ("answers", "guests") and may_be_late(loss))
 
 
-def excuse_late(loss: Loss, *, slow: bool) -> Loss:
+def excuse_late(loss: TwinRegression, *, slow: bool) -> TwinRegression:
     """Make a loss unproven if it was still starting, or may have been in a ``slow`` twin."""
     if loss.pending and loss.lack is None:
         return replace(loss, lack=STILL_STARTING)
@@ -295,11 +311,11 @@ def excuse_late(loss: Loss, *, slow: bool) -> Loss:
 # --- Several boots.
 
 
-def _failures(boot: Mapping[K, Loss]) -> set[K]:
+def _failures(boot: Mapping[K, TwinRegression]) -> set[K]:
     return {key for key, loss in boot.items() if loss.lack is None}
 
 
-def _confirmed(boots: Sequence[Mapping[K, Loss]], known: Collection[K]) -> set[K]:
+def _confirmed(boots: Sequence[Mapping[K, TwinRegression]], known: Collection[K]) -> set[K]:
     failures = _failures(boots[-1])
     earlier = _failures(boots[-2]) if len(boots) > 1 else set()
     # In a race, such as for a port, each boot may lose something else.
@@ -307,8 +323,11 @@ def _confirmed(boots: Sequence[Mapping[K, Loss]], known: Collection[K]) -> set[K
 
 
 def excuse_stalled_boot(
-    boot: Mapping[K, Loss], waited_s: float, following: Collection[K], following_waited_s: float
-) -> dict[K, Loss]:
+    boot: Mapping[K, TwinRegression],
+    waited_s: float,
+    following: Collection[K],
+    following_waited_s: float,
+) -> dict[K, TwinRegression]:
     """Return a warning for each failure that occurred only while the twin waited for blocks.
 
     The warning has a key of its own, so that it hides no later failure of the same service.
@@ -317,19 +336,21 @@ def excuse_stalled_boot(
         return {}
     reason = f"that boot waited {waited_s:.0f} s for the host's disks, and the next did not fail"
     return {
-        key: Loss(
+        key: TwinRegression(
             RESEMBLES,
             f"{loss.check}/{loss.subject}",
             f"in one boot, {loss.explanation}",
             evidence=loss.evidence,
-            lack=Lack(reason, minor=True),
+            lack=TwinLimitation(reason, minor=True),
         )
         for key, loss in boot.items()
         if loss.lack is None and key not in following
     }
 
 
-def needs_another_boot(boots: Sequence[Mapping[K, Loss]], known: Collection[K] = ()) -> bool:
+def needs_another_boot(
+    boots: Sequence[Mapping[K, TwinRegression]], known: Collection[K] = ()
+) -> bool:
     """Return whether a failure is not confirmed yet, or the twin spoilt its only boot."""
     confirmed = _confirmed(boots, known)
     if len(boots) == 1:
@@ -338,7 +359,9 @@ def needs_another_boot(boots: Sequence[Mapping[K, Loss]], known: Collection[K] =
     return len(boots) < MOST_BOOTS and bool(_failures(boots[-1])) and not confirmed
 
 
-def confirm(boots: Sequence[Mapping[K, Loss]], known: Collection[K] = ()) -> dict[K, Loss]:
+def confirm(
+    boots: Sequence[Mapping[K, TwinRegression]], known: Collection[K] = ()
+) -> dict[K, TwinRegression]:
     """Return the losses of several boots. A failure that only one of them showed is unproven.
 
     The failures in ``known`` are confirmed already.
@@ -351,7 +374,7 @@ def confirm(boots: Sequence[Mapping[K, Loss]], known: Collection[K] = ()) -> dic
     }
 
 
-def needs_clean_reboot(power_cut: Sequence[Loss]) -> bool:
+def needs_clean_reboot(power_cut: Sequence[TwinRegression]) -> bool:
     """Return whether a clean reboot can change the verdict that these losses lead to.
 
     It cannot if one failure has a known reason that a power cut does not explain.
@@ -361,8 +384,8 @@ def needs_clean_reboot(power_cut: Sequence[Loss]) -> bool:
 
 
 def judge_trial(
-    power_cut: Sequence[Loss], reboot: Sequence[Loss], *, logged_in: bool
-) -> list[Loss]:
+    power_cut: Sequence[TwinRegression], reboot: Sequence[TwinRegression], *, logged_in: bool
+) -> list[TwinRegression]:
     """Combine the losses of both kinds of boot; ``logged_in`` refers to the clean reboot."""
     after_cut = {loss.key: loss for loss in power_cut}
     after_reboot = {loss.key for loss in reboot}

@@ -10,8 +10,8 @@ from typing import Protocol
 _MOST_ADDRESSES = 1000
 
 
-class Link(Protocol):
-    """The network as one twin sees it: a ``Network`` of its own, or its ports on a site's switch.
+class TwinNetworkLink(Protocol):
+    """One twin's network: its own ``UserspaceNetwork``, or its ports on a site's switch.
 
     Attributes:
         nic_sockets: QEMU's end of each NIC, by the NIC's name.

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from blackstart.model.site.inventory import Tolerance
-    from blackstart.observe.hoststate.changes import Problem
+    from blackstart.observe.hoststate.changes import StateRegression
     from blackstart.observe.hoststate.model import HostState
 
 BOOTS, LOGIN, REBOOTS = "twin_boots", "twin_accepts_login", "twin_reboots"
@@ -47,7 +47,7 @@ UPGRADE_CLAIMS: Mapping[str, str] = {
 
 
 @dataclass(frozen=True, slots=True)
-class Lack:
+class TwinLimitation:
     """Why a loss may be the twin's own and not the host's.
 
     Attributes:
@@ -60,17 +60,17 @@ class Lack:
     minor: bool = False
 
 
-TORN = Lack("the host changed disk blocks while the twin read them", transient=True)
-SLOW = Lack("this computer may be too slow for the twin", transient=True)
-NO_NETWORK = Lack("the twin cannot reach the internet or other machines")
-NO_HARDWARE = Lack("the twin lacks the host's hardware")
-OTHER_KERNEL = Lack("the twin runs a generic kernel, not the host's")
-NO_NAS = Lack("the twin cannot reach a file server")
-NO_PEERS = Lack("the twin has no Wi-Fi, no VPN peer and no cluster")
+TORN = TwinLimitation("the host changed disk blocks while the twin read them", transient=True)
+SLOW = TwinLimitation("this computer may be too slow for the twin", transient=True)
+NO_NETWORK = TwinLimitation("the twin cannot reach the internet or other machines")
+NO_HARDWARE = TwinLimitation("the twin lacks the host's hardware")
+OTHER_KERNEL = TwinLimitation("the twin runs a generic kernel, not the host's")
+NO_NAS = TwinLimitation("the twin cannot reach a file server")
+NO_PEERS = TwinLimitation("the twin has no Wi-Fi, no VPN peer and no cluster")
 
 
 @dataclass(frozen=True, slots=True)
-class Loss:
+class TwinRegression:
     """Something that works on the host and not in its twin.
 
     Attributes:
@@ -99,10 +99,10 @@ class Loss:
     looping: bool = False
     cause: str = ""
     evidence: tuple[str, ...] = ()
-    lack: Lack | None = None
+    lack: TwinLimitation | None = None
     power_cut_only: bool = False
-    problem: Problem | None = None
-    consequences: tuple[Problem, ...] = ()
+    problem: StateRegression | None = None
+    consequences: tuple[StateRegression, ...] = ()
     host: str = ""
     item: str = ""
     path: str | None = None

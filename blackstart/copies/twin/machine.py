@@ -22,10 +22,10 @@ from typing import IO, Any, BinaryIO, Self
 
 from blackstart.copies.twin import generic_kernel, hardware, nbd, nvram, overlay
 from blackstart.copies.twin.blocks import BlockCache, anonymous_file
-from blackstart.copies.twin.emulator import Emulator
-from blackstart.copies.twin.host import Host
-from blackstart.copies.twin.link import Link
-from blackstart.copies.twin.network import Network
+from blackstart.copies.twin.emulator import QemuBuild
+from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.link import TwinNetworkLink
+from blackstart.copies.twin.network import UserspaceNetwork
 from blackstart.errors import Unproven
 from blackstart.pace import paced
 
@@ -41,7 +41,7 @@ Chain = Sequence[tuple[int, str]]
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class TwinVmSpec:
     """What to run.
 
     Attributes:
@@ -57,9 +57,9 @@ class Plan:
         has_own_uefi: Whether the firmware is among the ``chains``.
     """
 
-    host: Host
-    emulator: Emulator
-    devices: hardware.Devices
+    host: HostProfile
+    emulator: QemuBuild
+    devices: hardware.QemuDevices
     memory_mib: int
     cpus: int = 1
     firmware: tuple[Path, Path] | None = None
@@ -89,14 +89,16 @@ class Plan:
         return self.chains or {f"disk{n}": ((n, "raw"),) for n in range(len(self.host.disks))}
 
 
-class Machine:
+class TwinVm:
     """A running twin with fresh overlays; a context manager.
 
     QEMU is killed when the thread that entered the context ends. Methods raise ``Unproven`` once
-    QEMU has ended. Without a ``link``, the twin is alone on a ``Network`` of its own.
+    QEMU has ended. Without a ``link``, the twin is alone on a ``UserspaceNetwork`` of its own.
     """
 
-    def __init__(self, plan: Plan, cache: BlockCache, link: Link | None = None) -> None:
+    def __init__(
+        self, plan: TwinVmSpec, cache: BlockCache, link: TwinNetworkLink | None = None
+    ) -> None:
         self.plan, self.cache, self._link = plan, cache, link
         self._monitor_lock = threading.RLock()
         self._stack = ExitStack()
@@ -119,7 +121,7 @@ class Machine:
 
     def _start(self) -> None:
         enter = self._stack.enter_context
-        self.network: Link = self._link or Network(self.plan.host)
+        self.network: TwinNetworkLink = self._link or UserspaceNetwork(self.plan.host)
         self._stack.callback(self.network.close)
         self.overlays = [enter(overlay.create(disk.size)) for disk in self.plan.host.disks]
         self._screen = enter(anonymous_file())

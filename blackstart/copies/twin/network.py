@@ -22,10 +22,10 @@ from functools import partial
 from ipaddress import ip_address
 
 from blackstart.copies.twin import packets, tcp
-from blackstart.copies.twin.host import Host
+from blackstart.copies.twin.host import HostProfile
 from blackstart.copies.twin.link import count_unanswered
-from blackstart.copies.twin.packets import ARP, BROADCAST, ICMP, ICMPV6, TCP, UDP, Packet
-from blackstart.copies.twin.segments import Segment, Wire
+from blackstart.copies.twin.packets import ARP, BROADCAST, ICMP, ICMPV6, TCP, UDP, IpPacket
+from blackstart.copies.twin.segments import NetworkSegment, NicVlan
 
 MAC = bytes.fromhex("02b1ac57a271")
 """Of the gateway and of this computer, on every segment."""
@@ -35,7 +35,7 @@ _OWN_PORTS = range(33000, 60000)
 
 
 @dataclass
-class _Cable:
+class _NicSocket:
     """Our end of a NIC. QEMU puts its length before each frame."""
 
     connection: socket.socket
@@ -43,7 +43,7 @@ class _Cable:
     outgoing: bytearray = field(default_factory=bytearray)
 
 
-class Network:
+class UserspaceNetwork:
     """Answers a twin's frames, and lets this process connect to the twin. Thread-safe.
 
     Attributes:
@@ -54,17 +54,17 @@ class Network:
         peers: Empty, because this twin is alone.
     """
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: HostProfile) -> None:
         self._host = host
-        self._cables: dict[str, _Cable] = {}
+        self._cables: dict[str, _NicSocket] = {}
         self.nic_sockets: dict[str, socket.socket] = {}
         for nic in host.nics:
             ours, self.nic_sockets[nic.name] = socket.socketpair()
             ours.setblocking(False)
-            self._cables[nic.name] = _Cable(ours)
+            self._cables[nic.name] = _NicSocket(ours)
         self._segments = {it.ip.packed: seg for seg in host.segments for it in seg.addresses}
-        self._neighbours: dict[bytes, tuple[Wire, bytes]] = {}
-        self._connections: dict[int, tcp.Connection] = {}
+        self._neighbours: dict[bytes, tuple[NicVlan, bytes]] = {}
+        self._connections: dict[int, tcp.RelayedTcpConnection] = {}
         self._datagrams: dict[int, queue.SimpleQueue[bytes]] = {}
         self._ports = itertools.cycle(_OWN_PORTS)
         self._lock = threading.RLock()
@@ -102,7 +102,7 @@ class Network:
         target = self._resolved(address, timeout_s)
         with self._lock:
             own = next(self._ports)
-            connection = tcp.Connection((own, port), partial(self._send_to, target, TCP))
+            connection = tcp.RelayedTcpConnection((own, port), partial(self._send_to, target, TCP))
             self._connections[own] = connection
         self._wake_up()
         with suppress(TimeoutError):
@@ -178,17 +178,17 @@ class Network:
             else:
                 group = ip_address("ff02::1:ff00:0").packed[:13] + target[13:]
                 message = bytes([_SOLICITATION]) + bytes(7) + target + b"\1\1" + MAC
-                packet = Packet(self._client_for(target), group, ICMPV6, message)
+                packet = IpPacket(self._client_for(target), group, ICMPV6, message)
                 self._send(wire, b"\x33\x33" + group[12:], packet.kind, bytes(packet))
 
     def _send_to(self, target: bytes, protocol: int, payload: bytes) -> None:
         if target in self._neighbours:
-            packet = Packet(self._client_for(target), target, protocol, payload)
+            packet = IpPacket(self._client_for(target), target, protocol, payload)
             self._send(*self._neighbours[target], packet.kind, bytes(packet))
 
     # --- The wires.
 
-    def _send(self, wire: Wire, mac: bytes, kind: int, payload: bytes) -> None:
+    def _send(self, wire: NicVlan, mac: bytes, kind: int, payload: bytes) -> None:
         cable = self._cables[wire.nic]
         if len(cable.outgoing) < _BACKLOG:
             data = packets.frame(mac, MAC, wire.vlan, kind, payload)
@@ -230,15 +230,15 @@ class Network:
         sender, kind, data, vlan = frame[6:12], int.from_bytes(frame[12:14]), frame[14:], 0
         if kind == packets.VLAN:
             vlan, kind, data = int.from_bytes(data[:2]) & 0xFFF, int.from_bytes(data[2:4]), data[4:]
-        wire = Wire(nic, vlan)
+        wire = NicVlan(nic, vlan)
         segments = [segment for segment in self._host.segments if wire in segment.wires]
 
-        def reply(packet: Packet) -> None:
+        def reply(packet: IpPacket) -> None:
             self._send(wire, sender, packet.kind, bytes(packet))
 
         if kind == ARP:
             self._receive_arp(wire, segments, data)
-        elif not segments or (packet := Packet.parse(kind, data)) is None:
+        elif not segments or (packet := IpPacket.parse(kind, data)) is None:
             return
         elif packet.protocol == ICMPV6 and packet.payload[0] in (_SOLICITATION, _ADVERTISEMENT):
             self._receive_discovery(wire, sender, segments, packet)
@@ -250,7 +250,7 @@ class Network:
             self._remember(packet.destination)
             reply(_unreachable(packet, data, self._client_for(segments[0].addresses[0].ip.packed)))
 
-    def _is_ours(self, segments: list[Segment], address: bytes) -> bool:
+    def _is_ours(self, segments: list[NetworkSegment], address: bytes) -> bool:
         return address not in self._segments and any(
             str(ip_address(address)) in segment.gateways
             or any(self._client_for(own.ip.packed) == address for own in segment.addresses)
@@ -261,11 +261,11 @@ class Network:
         if address not in self._segments:
             count_unanswered(self.unanswered, address)
 
-    def _learn(self, wire: Wire, address: bytes, mac: bytes) -> None:
+    def _learn(self, wire: NicVlan, address: bytes, mac: bytes) -> None:
         if address in self._segments and wire in self._segments[address].wires:
             self._neighbours[address] = (wire, mac)
 
-    def _receive_arp(self, wire: Wire, segments: list[Segment], data: bytes) -> None:
+    def _receive_arp(self, wire: NicVlan, segments: list[NetworkSegment], data: bytes) -> None:
         operation, mac, source, _, target = struct.unpack_from(">H6s4s6s4s", data, 6)
         if operation == 2:
             self._learn(wire, source, mac)
@@ -277,17 +277,17 @@ class Network:
             self._remember(target)
 
     def _receive_discovery(
-        self, wire: Wire, sender: bytes, segments: list[Segment], packet: Packet
+        self, wire: NicVlan, sender: bytes, segments: list[NetworkSegment], packet: IpPacket
     ) -> None:
         target = packet.payload[8:24]
         if packet.payload[0] == _ADVERTISEMENT:
             self._learn(wire, target, sender)
         elif any(packet.source) and self._is_ours(segments, target):
             message = bytes([_ADVERTISEMENT, 0, 0, 0, 0xE0, 0, 0, 0]) + target + b"\2\1" + MAC
-            answer = Packet(target, packet.source, ICMPV6, message)
+            answer = IpPacket(target, packet.source, ICMPV6, message)
             self._send(wire, sender, answer.kind, bytes(answer))
 
-    def _receive_dhcp(self, wire: Wire, segments: list[Segment], request: bytes) -> None:
+    def _receive_dhcp(self, wire: NicVlan, segments: list[NetworkSegment], request: bytes) -> None:
         mac = request[28:34].hex(":")
         of_a_nic = any(nic.mac == mac for nic in self._host.nics)
         for segment in sorted(segments, key=lambda it: it.mac != mac):
@@ -297,12 +297,14 @@ class Network:
             server = ip_address(segment.router).packed if segment.router else self._client_for(own)
             dns = [it for it in self._host.name_servers if "." in it and not it.startswith("127.")]
             if answer := packets.dhcp_reply(request, segment.lease, server, segment.router, dns):
-                packet = Packet(server, b"\xff" * 4, UDP, packets.udp(67, 68, answer))
+                packet = IpPacket(server, b"\xff" * 4, UDP, packets.udp(67, 68, answer))
                 self._send(wire, BROADCAST, packet.kind, bytes(packet))
                 self.leased = True
             return
 
-    def _receive_ours(self, packet: Packet, raw: bytes, reply: Callable[[Packet], None]) -> None:
+    def _receive_ours(
+        self, packet: IpPacket, raw: bytes, reply: Callable[[IpPacket], None]
+    ) -> None:
         payload, port = packet.payload, int.from_bytes(packet.payload[2:4])
         if packet.is_request and port not in _OWN_PORTS:
             self._remember(packet.destination)
@@ -322,9 +324,9 @@ class Network:
             reply(packet.reply(packet.protocol, bytes([echo, 0, 0, 0]) + payload[4:]))
 
 
-def _unreachable(packet: Packet, raw: bytes, router: bytes | None) -> Packet:
+def _unreachable(packet: IpPacket, raw: bytes, router: bytes | None) -> IpPacket:
     """Build "network unreachable" from a router, or "port unreachable" without one."""
     source = router if router and len(router) == len(packet.source) else packet.destination
     protocol, kind, port_code = (ICMP, 3, 3) if packet.kind == packets.IPV4 else (ICMPV6, 1, 4)
     message = bytes([kind, 0 if router else port_code]) + bytes(6) + raw[:512]
-    return Packet(source, packet.source, protocol, message)
+    return IpPacket(source, packet.source, protocol, message)

@@ -17,7 +17,7 @@ _LEASE_S = 86400
 
 
 @dataclass(frozen=True, slots=True)
-class Packet:
+class IpPacket:
     """An IPv4 or IPv6 packet. Addresses are packed."""
 
     source: bytes
@@ -26,7 +26,7 @@ class Packet:
     payload: bytes
 
     @classmethod
-    def parse(cls, kind: int, data: bytes) -> Packet | None:
+    def parse(cls, kind: int, data: bytes) -> IpPacket | None:
         """Parse the payload of a frame; ``None`` for another protocol or a fragment."""
         if kind == IPV4 and len(data) >= 20 and not int.from_bytes(data[6:8]) & 0x3FFF:
             payload = data[(data[0] & 15) * 4 : int.from_bytes(data[2:4])]
@@ -59,9 +59,9 @@ class Packet:
         header = struct.pack(">BBHHHBB", 0x45, 0, 20 + size, 0, 0x4000, 64, self.protocol)
         return header + checksum(header + addresses) + addresses + payload
 
-    def reply(self, protocol: int, payload: bytes) -> Packet:
+    def reply(self, protocol: int, payload: bytes) -> IpPacket:
         """Return a packet in the opposite direction."""
-        return Packet(self.destination, self.source, protocol, payload)
+        return IpPacket(self.destination, self.source, protocol, payload)
 
 
 def checksum(data: bytes) -> bytes:

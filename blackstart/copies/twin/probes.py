@@ -17,11 +17,11 @@ import dns.message
 import dns.rcode
 
 from blackstart.copies.twin.blame.examiner import clean
-from blackstart.copies.twin.link import Link
-from blackstart.copies.twin.loss import NO_NETWORK, SERVICES, Loss
+from blackstart.copies.twin.link import TwinNetworkLink
+from blackstart.copies.twin.loss import NO_NETWORK, SERVICES, TwinRegression
 from blackstart.model.site.inventory import Inventory, Service
 from blackstart.model.values.ip_addresses import endpoint_parts
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.http import HttpProbe, create_tls_context
@@ -40,36 +40,40 @@ class WrongAnswer(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Probe:
+class TwinProbe:
     """One request to a twin. ``port`` is as in the listeners of a state, such as ``53/udp``."""
 
     subject: str
     port: str
-    ask: Callable[[Link], None]
+    ask: Callable[[TwinNetworkLink], None]
 
 
-def failures(probes: Sequence[Probe], network: Link, before: HostState) -> list[tuple[str, Loss]]:
+def failures(
+    probes: Sequence[TwinProbe], network: TwinNetworkLink, before: HostState
+) -> list[tuple[str, TwinRegression]]:
     """Run the probes, and return the port and the loss of each that fails."""
     listeners = before.ports.value.listeners if before.ports.value else {}
 
-    def run(probe: Probe) -> tuple[str, Loss] | None:
+    def run(probe: TwinProbe) -> tuple[str, TwinRegression] | None:
         try:
             probe.ask(network)
         except (OSError, dns.exception.DNSException, WrongAnswer) as error:
             unit = listeners[probe.port].unit if probe.port in listeners else ""
             upstream = isinstance(error, WrongAnswer) and error.upstream and network.unanswered
             text, lack = clean(f"{probe.subject}: {error}"), NO_NETWORK if upstream else None
-            return probe.port, Loss(SERVICES, probe.subject, text, unit=unit, lack=lack)
+            return probe.port, TwinRegression(SERVICES, probe.subject, text, unit=unit, lack=lack)
         return None
 
     with ThreadPoolExecutor(AT_ONCE) as pool:
         return [*filter(None, pool.map(run, probes))]
 
 
-def merge(losses: Sequence[Loss], failed: Sequence[tuple[str, Loss]]) -> list[Loss]:
+def merge(
+    losses: Sequence[TwinRegression], failed: Sequence[tuple[str, TwinRegression]]
+) -> list[TwinRegression]:
     """Add each failed probe to the loss that explains its port, or else as a loss of its own."""
 
-    def explains(loss: Loss, port: str) -> bool:
+    def explains(loss: TwinRegression, port: str) -> bool:
         # What the twin lacks for one virtual host says nothing about another one.
         if loss.problem is None or (loss.check == SERVICES and loss.lack is not None):
             return False
@@ -81,7 +85,7 @@ def merge(losses: Sequence[Loss], failed: Sequence[tuple[str, Loss]]) -> list[Lo
         if index is None:
             merged.append(failure)
             continue
-        cause, result = merged[index], Problem(part="answers", text=failure.text)
+        cause, result = merged[index], StateRegression(part="answers", text=failure.text)
         evidence = (f"as a result: {failure.text}", *cause.evidence)
         merged[index] = replace(
             cause, consequences=(result, *cause.consequences), evidence=evidence
@@ -91,7 +95,7 @@ def merge(losses: Sequence[Loss], failed: Sequence[tuple[str, Loss]]) -> list[Lo
 
 def declared(
     inventory: Inventory, addresses: Collection[str], authorities: Mapping[str, Path]
-) -> Iterator[Probe]:
+) -> Iterator[TwinProbe]:
     """Yield a probe for each service and DNS name of the inventory at one of these addresses.
 
     ``authorities`` has the CA file of each service that declares one.
@@ -107,18 +111,18 @@ def declared(
             host, port = endpoint_parts(service.tcp)
             if address := own(host):
                 ask = partial(_connect, address, port)
-                yield Probe(f"service {label}", f"{port}/tcp", ask)
+                yield TwinProbe(f"service {label}", f"{port}/tcp", ask)
         elif service.http is not None:
             url = urlsplit(service.http)
             port = url.port or (443 if url.scheme == "https" else 80)
             if address := own(url.hostname or ""):
                 get = partial(_get, address, service, authorities.get(label))
-                yield Probe(f"service {label}", f"{port}/tcp", get)
+                yield TwinProbe(f"service {label}", f"{port}/tcp", get)
     for label, server in inventory.dns.servers.items() if inventory.dns else ():
         if str(server.address) in addresses:
             for name, entry in names.items():
                 resolve = partial(_resolve, str(server.address), name, {*map(str, entry.addresses)})
-                yield Probe(f"name {name} on {label}", "53/udp", resolve)
+                yield TwinProbe(f"name {name} on {label}", "53/udp", resolve)
 
 
 def _lookup(host: str) -> list[str]:
@@ -128,11 +132,11 @@ def _lookup(host: str) -> list[str]:
         return []
 
 
-def _connect(address: str, port: int, network: Link) -> None:
+def _connect(address: str, port: int, network: TwinNetworkLink) -> None:
     network.connect(address, port, TWIN_TIMEOUT_S).close()
 
 
-def _get(address: str, service: Service, ca: Path | None, network: Link) -> None:
+def _get(address: str, service: Service, ca: Path | None, network: TwinNetworkLink) -> None:
     url, tls = service.http or "", create_tls_context(ca)
     tunnel = partial(network.connect, address)
     probe = HttpProbe(
@@ -149,7 +153,7 @@ def _get(address: str, service: Service, ca: Path | None, network: Link) -> None
         raise WrongAnswer(answer.detail, upstream=500 <= (answer.status or 0) < 600)
 
 
-def _resolve(server: str, name: str, expected: set[str], network: Link) -> None:
+def _resolve(server: str, name: str, expected: set[str], network: TwinNetworkLink) -> None:
     for version in sorted({ip_address(address).version for address in expected}):
         query = dns.message.make_query(name, "A" if version == 4 else "AAAA")
         reply = dns.message.from_wire(network.exchange(server, 53, query.to_wire(), TWIN_TIMEOUT_S))

@@ -34,7 +34,7 @@ REQUEST, REPLY = struct.Struct(">cBIQ"), struct.Struct(">cI")
 _BROKEN = (OSError, EOFError, SSHException, DriverError)
 
 
-class Stream(Protocol):
+class CommandStream(Protocol):
     """The standard input and output of a command; a paramiko channel or a socket."""
 
     def sendall(self, data: bytes, /) -> None: ...
@@ -42,7 +42,7 @@ class Stream(Protocol):
     def settimeout(self, timeout: float | None, /) -> None: ...
 
 
-OpenStream = Callable[[str], AbstractContextManager[Stream]]
+OpenStream = Callable[[str], AbstractContextManager[CommandStream]]
 """Starts a shell command on the host as root."""
 
 
@@ -69,7 +69,7 @@ LC_ALL=C exec $low perl -e {perl} {arguments}
 """
 
 
-class Reader:
+class RemoteDiskReader:
     """The client of the remote reader. Thread-safe.
 
     Requests are sent at once and answered in order. A future fails with ``Unproven`` when the
@@ -83,7 +83,7 @@ class Reader:
         self._most_attempts = len(RECONNECT_DELAYS_S) if reconnect else 0
         self._lock = threading.Lock()
         self._pending: deque[tuple[bytes, Future[bytes]]] = deque()
-        self._stream: Stream | None = None
+        self._stream: CommandStream | None = None
         self._received = bytearray()
         self._boot_id: bytes | None = None
         self._error: Unproven | None = None
@@ -141,7 +141,7 @@ class Reader:
                 self.reconnects += 1
         return None
 
-    def _serve(self, stream: Stream) -> None:
+    def _serve(self, stream: CommandStream) -> None:
         stream.settimeout(1.0)
         _tune(stream, socket.TCP_NODELAY)
         self._received.clear()
@@ -177,14 +177,14 @@ class Reader:
         else:
             future.set_result(payload)
 
-    def _take(self, stream: Stream, size: int) -> bytes:
+    def _take(self, stream: CommandStream, size: int) -> bytes:
         while len(self._received) < size:
             self._receive(stream)
         data = bytes(self._received[:size])
         del self._received[:size]
         return data
 
-    def _receive(self, stream: Stream) -> None:
+    def _receive(self, stream: CommandStream) -> None:
         since = time.monotonic()
         while not self._closed.is_set():
             # sshd leaves Nagle's algorithm on, so a delayed ACK would hold up the end of a reply.
@@ -204,13 +204,13 @@ class Reader:
         raise Unproven("the disks were closed")
 
 
-def _tune(stream: Stream, option: int) -> None:
+def _tune(stream: CommandStream, option: int) -> None:
     if isinstance(stream, Channel):
         with suppress(OSError, AttributeError):  # behind a jump host it is not a socket
             stream.get_transport().sock.setsockopt(socket.IPPROTO_TCP, option, 1)  # type: ignore[union-attr]
 
 
-def _stderr(stream: Stream) -> str:
+def _stderr(stream: CommandStream) -> str:
     if not isinstance(stream, Channel) or not stream.recv_stderr_ready():
         return ""
     return stream.recv_stderr(4096).decode(errors="replace").strip().rpartition("\n")[2]

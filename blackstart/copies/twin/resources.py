@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from blackstart.copies.twin.host import Host
+from blackstart.copies.twin.host import HostProfile
 from blackstart.errors import Unproven, UsageError
 
 LEAST_MIB = 512
@@ -36,7 +36,7 @@ def available_mib() -> int:
     return free
 
 
-class Resources:
+class TwinResourceLimiter:
     """Lets as many twins run at once as fit, each with at least two processors. Thread-safe."""
 
     def __init__(self, memory_mib: int | None = None, cpus: int | None = None) -> None:
@@ -46,7 +46,7 @@ class Resources:
         self.cpus = min(4, cpus)
         self._changed = threading.Condition()
 
-    def memory_for(self, host: Host) -> int:
+    def memory_for(self, host: HostProfile) -> int:
         """Return a twin's memory: twice what the host uses, if the host and we have that much."""
         # The kernel does not count its own memory in MemTotal.
         installed = -(-(host.memory_mib + 64) // 256) * 256

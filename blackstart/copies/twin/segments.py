@@ -11,7 +11,7 @@ Json = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Wire:
+class NicVlan:
     """A NIC of the host, and the VLAN tag on its cable (0: untagged)."""
 
     nic: str
@@ -19,7 +19,7 @@ class Wire:
 
 
 @dataclass(frozen=True, slots=True)
-class Segment:
+class NetworkSegment:
     """An interface that has addresses, and the wires that lead to it.
 
     ``lease`` is the address that it has from a DHCP server, ``router`` its default IPv4 gateway.
@@ -27,7 +27,7 @@ class Segment:
 
     interface: str
     mac: str
-    wires: tuple[Wire, ...]
+    wires: tuple[NicVlan, ...]
     addresses: tuple[IPv4Interface | IPv6Interface, ...]
     gateways: tuple[str, ...] = ()
     router: str | None = None
@@ -45,7 +45,7 @@ def is_comparable(address: Json) -> bool:
 
 def segments_of(
     nics: Collection[str], links: Sequence[Json], routes: Sequence[Json], vlans: Sequence[Json]
-) -> tuple[Segment, ...]:
+) -> tuple[NetworkSegment, ...]:
     """Return the segments behind these NICs, that of the default route first.
 
     The other arguments are the JSON of ``ip -d address``, ``ip route`` and ``bridge vlan``.
@@ -64,7 +64,7 @@ def segments_of(
         leases = [it for it in entries if it.get("dynamic")] or entries[: int(by_dhcp)]
         lease = ip_interface(_cidr(leases[0])) if leases else None
         segments.append(
-            Segment(
+            NetworkSegment(
                 interface=name,
                 mac=link["address"],
                 wires=wires,
@@ -87,14 +87,14 @@ class _Topology:
     links: Mapping[str, Json]
     vlans: Sequence[Json]
 
-    def wires(self, name: str, tag: int) -> Iterator[Wire]:
+    def wires(self, name: str, tag: int) -> Iterator[NicVlan]:
         """Follow a frame with this tag from an interface down to the NICs."""
         link = self.links.get(name, {})
         info = link.get("linkinfo", {})
         kind, data = info.get("info_kind"), info.get("info_data", {})
         ports = [port for port, it in self.links.items() if it.get("master") == name]
         if name in self.nics:
-            yield Wire(name, tag)
+            yield NicVlan(name, tag)
         elif kind in ("vlan", "macvlan", "ipvlan"):
             yield from self.wires(link.get("link", ""), data["id"] if kind == "vlan" else tag)
         elif kind == "bridge" and data.get("vlan_filtering"):
@@ -107,7 +107,9 @@ class _Topology:
                         yield from self.wires(port, 0 if untagged else vlan)
         elif kind == "openvswitch":  # only its database knows the ports
             yield from (
-                Wire(nic, tag) for nic in self.nics if self.links[nic].get("master") == "ovs-system"
+                NicVlan(nic, tag)
+                for nic in self.nics
+                if self.links[nic].get("master") == "ovs-system"
             )
         else:
             for port in ports:

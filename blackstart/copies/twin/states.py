@@ -12,7 +12,7 @@ TWIN_PARTS = RUNNING - NEEDS_NETWORK - {"edited", "edit_times"}
 
 
 @dataclass
-class States:
+class BootStateReader:
     """The states of one boot of a machine. Both methods raise ``DriverError``."""
 
     reader: StateReader

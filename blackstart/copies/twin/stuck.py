@@ -6,10 +6,10 @@ import re
 from dataclasses import replace
 
 from blackstart.copies.twin import overlay
-from blackstart.copies.twin.blame.examiner import Examiner, clean, console_cause
-from blackstart.copies.twin.console import Console
-from blackstart.copies.twin.loss import BOOTS, LOGIN, NETWORK, Loss
-from blackstart.copies.twin.machine import Machine
+from blackstart.copies.twin.blame.examiner import FailureDiagnoser, clean, console_cause
+from blackstart.copies.twin.console import TwinConsole
+from blackstart.copies.twin.loss import BOOTS, LOGIN, NETWORK, TwinRegression
+from blackstart.copies.twin.machine import TwinVm
 from blackstart.observe.hoststate.assessment import EVIDENCE_LINES
 from blackstart.observe.hoststate.logs import best_line
 
@@ -24,7 +24,9 @@ _TROUBLE = re.compile(
 )
 
 
-def with_console(loss: Loss, machine: Machine, console: Console, examiner: Examiner) -> Loss:
+def with_console(
+    loss: TwinRegression, machine: TwinVm, console: TwinConsole, examiner: FailureDiagnoser
+) -> TwinRegression:
     """Add the cause and the evidence to the loss of a twin that cannot be asked."""
     console.read(thoroughly=True)
     seen = [clean(line) for line in console.history]

@@ -28,7 +28,7 @@ def reset_for(segment: bytes) -> bytes | None:
     return HEADER.pack(port, source, 0, (sequence + 1) % _MODULUS, 5 << 4, RST | ACK, 0, 0, 0)
 
 
-class Connection:
+class RelayedTcpConnection:
     """A connection to a twin, relayed to a socket pair. Not thread-safe.
 
     Attributes:

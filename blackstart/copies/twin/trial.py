@@ -23,11 +23,11 @@ from blackstart.copies.twin import (
 from blackstart.copies.twin.blame.examiner import OTHER_PROCESSOR
 from blackstart.copies.twin.blame.live import LiveHost
 from blackstart.copies.twin.blocks import BlockCache
-from blackstart.copies.twin.boot import Boot, Expected, Outcome, twin_target
-from blackstart.copies.twin.comparison import Baseline
-from blackstart.copies.twin.emulator import ARM, Emulator
-from blackstart.copies.twin.guests.hypervisor import Hypervisor
-from blackstart.copies.twin.host import Disk, Host, describe
+from blackstart.copies.twin.boot import TwinBoot, TwinBootExpectations, TwinBootResult, twin_target
+from blackstart.copies.twin.comparison import MachineBaseline
+from blackstart.copies.twin.emulator import ARM, QemuBuild
+from blackstart.copies.twin.guests.hypervisor import LiveHypervisor
+from blackstart.copies.twin.host import HostDisk, HostProfile, describe
 from blackstart.copies.twin.hosted import split_tolerated
 from blackstart.copies.twin.loss import (
     BOOTS,
@@ -37,24 +37,24 @@ from blackstart.copies.twin.loss import (
     RESEMBLES,
     SERVICES,
     UNCHANGED,
-    Lack,
-    Loss,
+    TwinLimitation,
+    TwinRegression,
 )
-from blackstart.copies.twin.machine import Machine, Plan
-from blackstart.copies.twin.reader import Reader
-from blackstart.copies.twin.resources import Resources
-from blackstart.copies.twin.states import States
-from blackstart.copies.twin.upgrade.session import Session
+from blackstart.copies.twin.machine import TwinVm, TwinVmSpec
+from blackstart.copies.twin.reader import RemoteDiskReader
+from blackstart.copies.twin.resources import TwinResourceLimiter
+from blackstart.copies.twin.states import BootStateReader
+from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.timeouts import in_background
 from blackstart.errors import DriverError, Unproven
-from blackstart.model.hosts.races import RaceTest
+from blackstart.model.hosts.races import RaceTestResult
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.agent.protocols import Direct
-from blackstart.observe.hoststate.assessment import Assessment
+from blackstart.observe.hoststate.agent.protocols import DirectTransport
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.model import ErrorKind, error_kind, error_reason
-from blackstart.observe.hoststate.outside import Outside
+from blackstart.observe.hoststate.outside import ExternalAccess
 from blackstart.observe.hoststate.read import StateReader
 from blackstart.pace import paced
 from blackstart.runtime.permissions import private_directory, write_private
@@ -69,7 +69,7 @@ READING = "reading the host"
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
+class TwinRunSettings:
     """What the twins of one run share.
 
     Attributes:
@@ -86,19 +86,19 @@ class Settings:
     """
 
     inventory: Inventory
-    find_emulator: Callable[[str], Emulator]
+    find_emulator: Callable[[str], QemuBuild]
     records: Path
-    resources: Resources = field(default_factory=Resources)
+    resources: TwinResourceLimiter = field(default_factory=TwinResourceLimiter)
     authorities: Mapping[str, Path] = field(default_factory=dict)
     limit: int = DEFAULT_LIMIT
     keep_blocks: Path | None = None
     passphrase: Callable[[str, str], str | None] = lambda _host, _prompt: None
-    find_races: Callable[[Trial], None] | None = None
-    visit: Callable[[Trial], None] | None = None
-    boot_guests: Callable[[Trial], Iterable[Loss]] | None = None
+    find_races: Callable[[TwinTrial], None] | None = None
+    visit: Callable[[TwinTrial], None] | None = None
+    boot_guests: Callable[[TwinTrial], Iterable[TwinRegression]] | None = None
 
 
-class Trial:
+class TwinTrial:
     """The twin of one host. Other threads may read its attributes to show progress.
 
     Attributes:
@@ -118,25 +118,27 @@ class Trial:
         races: The result of ``--races`` so far.
     """
 
-    def __init__(self, name: str, target: SshTarget, runner: SshRunner, settings: Settings) -> None:
+    def __init__(
+        self, name: str, target: SshTarget, runner: SshRunner, settings: TwinRunSettings
+    ) -> None:
         self.name, self._target, self.runner, self.settings = name, target, runner, settings
         self.stage = "waiting"
         self.boots: list[str] = []
-        self.losses: list[Loss] = []
+        self.losses: list[TwinRegression] = []
         self.compared: set[str] = set()
         self.logged_in = False
-        self.assessment: Assessment | None = None
+        self.assessment: RecoveryAssessment | None = None
         self.screenshot: Path | None = None
-        self.emulator: Emulator | None = None
+        self.emulator: QemuBuild | None = None
         self.kernel: generic_kernel.GenericKernel | None = None
         self.cache: BlockCache | None = None
-        self.guests: Hypervisor | None = None
+        self.guests: LiveHypervisor | None = None
         self.booted_guests: list[str] = []
         self.guest_gaps: dict[str, Sequence[str]] = {}
-        self.tolerated: Sequence[Loss] = ()
-        self.repaired: tuple[Loss, ...] = ()
-        self.races: RaceTest | None = None
-        self.last = Outcome(logged_in=False)
+        self.tolerated: Sequence[TwinRegression] = ()
+        self.repaired: tuple[TwinRegression, ...] = ()
+        self.races: RaceTestResult | None = None
+        self.last = TwinBootResult(logged_in=False)
         self._began: float | None = None
         self._ended: float | None = None
         self._running = ExitStack()
@@ -152,9 +154,9 @@ class Trial:
         try:
             self._run()
         except (Unproven, DriverError, OSError) as error:
-            lack = Lack(str(error).removeprefix(f"{self.name}: "))
+            lack = TwinLimitation(str(error).removeprefix(f"{self.name}: "))
             what = "the twin's test did not finish" if self.boots else "no twin was booted"
-            self.losses.append(Loss(BOOTS, "trial", what, lack=lack))
+            self.losses.append(TwinRegression(BOOTS, "trial", what, lack=lack))
             self.compared.clear()
         finally:
             self._ended = time.monotonic()
@@ -202,10 +204,10 @@ class Trial:
                 self.settings.visit(self)
             self._began, self._ended = self._began + time.monotonic() - self._ended, None
 
-    def _plan_for(self, host: Host, qemu: Emulator, memory_mib: int) -> Plan:
+    def _plan_for(self, host: HostProfile, qemu: QemuBuild, memory_mib: int) -> TwinVmSpec:
         assert self.cache is not None
         uefi = host.efi is not None and self.kernel is None
-        return Plan(
+        return TwinVmSpec(
             host=host,
             emulator=qemu,
             devices=hardware.devices(host, boot_order(self.cache)),
@@ -220,10 +222,10 @@ class Trial:
 
     # --- The host.
 
-    def _describe(self) -> Host:
+    def _describe(self) -> HostProfile:
         return describe(self.runner, self.name)
 
-    def _read_host(self, host: Host) -> Expected:
+    def _read_host(self, host: HostProfile) -> TwinBootExpectations:
         inventory, login = self.settings.inventory, host.login
         addresses = [str(own.ip) for segment in host.segments for own in segment.addresses]
         same_path = login is not None and login.server in addresses
@@ -232,17 +234,17 @@ class Trial:
         port = login.port if login else self._target.port
         if not self.boots:  # later reads must remember which requests the host has refused
             is_direct = self._target.jump is None and self._target.address == address
-            outside = Outside(Direct(), address) if is_direct else None
-            self._states = States(
+            outside = ExternalAccess(DirectTransport(), address) if is_direct else None
+            self._states = BootStateReader(
                 StateReader(self.runner, self.name, inventory.compare, outside=outside)
             )
         node = inventory.nodes.get(self.name)
         budget_s = max(LEAST_BOOT_S, 2 * node.boot_budget if node else 0)
         kvm = self.emulator is not None and self.emulator.kvm
         state = self._states.read_baseline()
-        baseline = Baseline(self.name, state, host, inventory)
-        self.guests = self.guests or Hypervisor(self.runner, baseline)
-        return Expected(
+        baseline = MachineBaseline(self.name, state, host, inventory)
+        self.guests = self.guests or LiveHypervisor(self.runner, baseline)
+        return TwinBootExpectations(
             name=self.name,
             target=self._target,
             address=address,
@@ -261,14 +263,16 @@ class Trial:
         """Flush the host's page cache, so that its disks have the latest changes."""
         self.runner.run(self.name, "sync", timeout_s=SYNC_S)
 
-    def _open_disks(self, host: Host) -> BlockCache:
+    def _open_disks(self, host: HostProfile) -> BlockCache:
         return self.open_files([f"/dev/{disk.name}" for disk in host.disks], host.disks, self.name)
 
-    def open_files(self, paths: Sequence[str], files: Sequence[Disk], record: str) -> BlockCache:
+    def open_files(
+        self, paths: Sequence[str], files: Sequence[HostDisk], record: str
+    ) -> BlockCache:
         """Open disks or images of the host for reading; ``record`` names what is stored of them."""
         self._sync()
         stream = partial(self.runner.stream, self.name, timeout_s=CONNECT_S)
-        cache = BlockCache(Reader(stream, paths), files, self.settings.limit)
+        cache = BlockCache(RemoteDiskReader(stream, paths), files, self.settings.limit)
         try:
             if self.settings.keep_blocks is not None:
                 stored.load_blocks(cache, self.settings.keep_blocks / f"{record}.blocks")
@@ -306,7 +310,7 @@ class Trial:
     def _try_change(self) -> None:
         """Change the running twin and add what that loses. A subclass overrides this."""
 
-    def _power_on(self) -> Outcome:
+    def _power_on(self) -> TwinBootResult:
         """Boot a fresh twin. A second one starts from the host as it is now."""
         assert self.cache is not None
         self._running.close()
@@ -317,7 +321,7 @@ class Trial:
             self.cache.refresh()
             # This boot reads mostly cached blocks, so the host has time to be read meanwhile.
             newer = in_background(partial(self._read_host, self._host))
-        self.machine = self._running.enter_context(Machine(self._plan, self.cache))
+        self.machine = self._running.enter_context(TwinVm(self._plan, self.cache))
         outcome = self.follow("power cut", newer)
         if newer is not None:
             self.expected = newer.result()
@@ -326,7 +330,7 @@ class Trial:
             return self._power_on()
         return outcome
 
-    def reboot(self) -> Outcome:
+    def reboot(self) -> TwinBootResult:
         """Reboot the running twin and compare it. One without a login is reset."""
         if not self.last.logged_in:
             self.machine.restart()
@@ -335,17 +339,19 @@ class Trial:
         stuck = self.new_boot().reboot()
         return self.follow("reboot") if stuck is None else self._record(stuck)
 
-    def follow(self, kind: str, newer: Future[Expected] | None = None) -> Outcome:
-        """Follow the boot that has just begun. ``Boot.follow`` describes ``newer``."""
+    def follow(
+        self, kind: str, newer: Future[TwinBootExpectations] | None = None
+    ) -> TwinBootResult:
+        """Follow the boot that has just begun. ``TwinBoot.follow`` describes ``newer``."""
         self.boots.append(kind)
         assert self.cache is not None
         before_s = self.cache.waited_s
         outcome = self.new_boot().follow(newer)
         return self._record(replace(outcome, waited_s=self.cache.waited_s - before_s))
 
-    def new_boot(self) -> Boot:
+    def new_boot(self) -> TwinBoot:
         """Return a follower of the twin's present boot."""
-        return Boot(self.machine, self.expected, self._report, self.passphrase_source())
+        return TwinBoot(self.machine, self.expected, self._report, self.passphrase_source())
 
     def passphrase_source(self) -> Callable[[str], str]:
         """Return a function that answers the prompts of one boot, asking the user only once."""
@@ -360,11 +366,11 @@ class Trial:
         return passphrase
 
     @contextmanager
-    def session(self) -> Iterator[Session]:
+    def session(self) -> Iterator[TwinSshSession]:
         """Log in to the twin. A modification never uses the runner of the real host."""
         machine = self.machine
         with closing(SshRunner({self.name: twin_target(machine, self.expected)})) as runner:
-            yield Session(
+            yield TwinSshSession(
                 runner,
                 self.name,
                 self._target.address,
@@ -373,12 +379,12 @@ class Trial:
                 slowness=1 if machine.plan.emulator.kvm else EMULATION_FACTOR,
             )
 
-    def _record(self, outcome: Outcome) -> Outcome:
+    def _record(self, outcome: TwinBootResult) -> TwinBootResult:
         self.last = outcome
         self.screenshot = self.save_screenshot(outcome, self.name) or self.screenshot
         return outcome
 
-    def save_screenshot(self, outcome: Outcome, record: str) -> Path | None:
+    def save_screenshot(self, outcome: TwinBootResult, record: str) -> Path | None:
         """Write the screen of a twin that got stuck, and return the file."""
         with suppress(OSError):  # the console's text is in the finding
             if outcome.screenshot:
@@ -388,7 +394,7 @@ class Trial:
                 return file
         return None
 
-    def _differences(self) -> Iterator[Loss]:
+    def _differences(self) -> Iterator[TwinRegression]:
         """Yield what this twin could not show about its host."""
         host = self._plan.host
         gaps = {}
@@ -411,7 +417,9 @@ class Trial:
         if error_kind(answers) in (ErrorKind.UNAVAILABLE, ErrorKind.NOT_READ):
             gaps["whether the services keep their answers and data"] = error_reason(answers)
         for what, reason in gaps.items():
-            yield Loss(RESEMBLES, what, f"{what} was not tested", lack=Lack(reason, minor=True))
+            yield TwinRegression(
+                RESEMBLES, what, f"{what} was not tested", lack=TwinLimitation(reason, minor=True)
+            )
 
 
 def boot_order(cache: BlockCache) -> list[int]:
@@ -427,11 +435,13 @@ def boot_order(cache: BlockCache) -> list[int]:
     return sorted(range(len(cache.disks)), key=rank)
 
 
-def boot_until_confirmed(boot: Callable[[], Outcome], known: Sequence[Loss] = ()) -> list[Loss]:
+def boot_until_confirmed(
+    boot: Callable[[], TwinBootResult], known: Sequence[TwinRegression] = ()
+) -> list[TwinRegression]:
     """Boot until two boots agree, and return the losses. ``known`` failures need only one boot."""
     confirmed = {loss.key for loss in known if loss.lack is None}
-    boots: list[dict[tuple[str, str], Loss]] = []
-    excused: dict[tuple[str, str], Loss] = {}
+    boots: list[dict[tuple[str, str], TwinRegression]] = []
+    excused: dict[tuple[str, str], TwinRegression] = {}
     waited_s = 0.0
     while not boots or judge.needs_another_boot(boots, confirmed):
         outcome = boot()

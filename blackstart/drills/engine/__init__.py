@@ -17,40 +17,46 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from blackstart.drills.engine.block_tracking import (
-    Block,
-    Blocks,
     DrillFailed,
     DrillUnproven,
+    FaultBlock,
+    FaultBlocks,
     raise_unless_passed,
 )
 from blackstart.drills.engine.clock import DrillAborted, InterruptibleClock
 from blackstart.drills.engine.forecasting import Forecaster
-from blackstart.drills.engine.last_reads import LastReads
+from blackstart.drills.engine.last_reads import PreviousDrillReads
 from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.engine.preflight import Admission, with_present_placement
+from blackstart.drills.engine.preflight import DrillPreflight, with_present_placement
 from blackstart.drills.engine.progress import with_progress_marks
-from blackstart.drills.engine.run import Run
+from blackstart.drills.engine.run import DrillExecutor
 from blackstart.drills.engine.scenario_lint import (
     LATE,
     NESTED,
-    BlockLinter,
+    FaultBlockLinter,
     condition_error,
     find_fault_block_at,
     invariant_argument_errors,
     seconds_error,
     wrong_faults,
 )
-from blackstart.drills.engine.source import Place
-from blackstart.drills.engine.strength import BlockHolds
+from blackstart.drills.engine.source import ScenarioScope
+from blackstart.drills.engine.strength import FaultBlockDuration
 from blackstart.drills.faults.base import Fault, FaultPlan, adapt_to_target
 from blackstart.drills.invariants.base import Invariant
-from blackstart.drills.invariants.came_back import HostRecord
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.invariants.rows import explain_nothing_to_judge, hosts_in_row
 from blackstart.drills.safety.journal import Journal
 from blackstart.drills.safety.open_faults import unregister_closed_drills
-from blackstart.drills.safety.options import DrillObserver, Note, NoteKind, Terms, unused_path
+from blackstart.drills.safety.options import (
+    DrillObserver,
+    DrillOptions,
+    ProgressMessage,
+    ProgressMessageKind,
+    unused_path,
+)
 from blackstart.drills.safety.site_lock import hold_site_lock
-from blackstart.drivers.base import CommandRunner, Site
+from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.errors import BlackstartError, Refusal, ScenarioError, scenario_error
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
@@ -68,22 +74,22 @@ NOT_ASSERTED = (
 class Drill:
     """Runs a fault around a ``with`` block and checks the declared invariants afterwards."""
 
-    site: Site
+    site: SiteDrivers
     """The site's drivers. ``site.facts()`` reads the current state, and ``site.runner.run(host,
     command, timeout_s=10)`` runs a command on a host.
     """
-    options: Terms
+    options: DrillOptions
     """The options of this run, such as ``budget_s`` and the drill's ``directory``."""
     observer: DrillObserver
     _invariants: list[Invariant] = field(default_factory=list)
-    _run: Run | None = None
+    _run: DrillExecutor | None = None
     _runner: CommandRunner | None = None
     _before: SiteFacts | None = None
     _started: bool = False
-    blocks: Blocks = field(default_factory=Blocks)
+    blocks: FaultBlocks = field(default_factory=FaultBlocks)
     _forecaster: Forecaster | None = None
     _suites: tuple[Suite, ...] = ()
-    _last_reads: LastReads = field(default_factory=LastReads)
+    _last_reads: PreviousDrillReads = field(default_factory=PreviousDrillReads)
     _assertion_errors: tuple[type[BaseException], ...] = (AssertionError,)
     _foreseen: tuple[Invariant, ...] = ()
     """All invariants of the running block, if they are known before its fault."""
@@ -165,7 +171,7 @@ class Drill:
             )
         return self._before
 
-    def _require_open_block(self, method: str, wrong: str) -> Run | None:
+    def _require_open_block(self, method: str, wrong: str) -> DrillExecutor | None:
         """Check that ``method`` is called inside the ``fault`` block, and return the active run.
 
         Returns ``None`` if the drill is only being planned. Raises ``ScenarioError`` outside the
@@ -197,15 +203,17 @@ class Drill:
             if self.blocks.running_block is not None:
                 raise scenario_error(NESTED)
         caller = sys._getframe(1)
-        place = Place(caller.f_code, caller.f_lineno, {**caller.f_globals, **caller.f_locals})
-        block = Block(str(place))
+        place = ScenarioScope(
+            caller.f_code, caller.f_lineno, {**caller.f_globals, **caller.f_locals}
+        )
+        block = FaultBlock(str(place))
         self.blocks.all.append(block)
         block.around = self._run_block(block, place, (fault, *then))
         return block.around
 
     @contextmanager
     def _run_block(
-        self, block: Block, place: Place, faults: tuple[Fault, ...]
+        self, block: FaultBlock, place: ScenarioScope, faults: tuple[Fault, ...]
     ) -> Iterator[FaultPlan]:
         """Lint and run one drill, and record in ``block`` how it ended."""
         try:
@@ -222,7 +230,9 @@ class Drill:
             block.state, self._run, self.blocks.wrong = "over", None, None
             self._invariants, self._foreseen = [], ()
 
-    def _lint_block(self, block: Block, place: Place, faults: tuple[Fault, ...]) -> BlockHolds:
+    def _lint_block(
+        self, block: FaultBlock, place: ScenarioScope, faults: tuple[Fault, ...]
+    ) -> FaultBlockDuration:
         """Lint the block's source before injecting, and return how long it holds the fault.
 
         Raises ``ScenarioError`` or ``Refusal``.
@@ -231,7 +241,7 @@ class Drill:
         written = find_fault_block_at(place)
         foresight = None
         if written is not None:
-            foresight = BlockLinter(place, written, self, type(self), self.inventory)
+            foresight = FaultBlockLinter(place, written, self, type(self), self.inventory)
             wrong += foresight.mistakes(promised=bool(self._invariants))
             block.certain = foresight.certain
         if wrong:
@@ -240,20 +250,20 @@ class Drill:
             self._foreseen = (*self._invariants, *foresight.invariants)
             self._require_targets(block, self._foreseen, faults[0])
         if foresight is None:
-            return BlockHolds()
+            return FaultBlockDuration()
         certain = [max(seconds, 0.0) for seconds in foresight.holds_s if seconds is not None]
         has_length = foresight.complete or bool(certain) or self.options.duration is not None
         is_open = not has_length or len(faults) > 1 or None in foresight.holds_s
         if math.inf in certain:  # until the drill is halted
-            return BlockHolds()
-        return BlockHolds(float(sum(certain)), is_open)
+            return FaultBlockDuration()
+        return FaultBlockDuration(float(sum(certain)), is_open)
 
     def _require_targets(
         self,
-        block: Block,
+        block: FaultBlock,
         invariants: Sequence[Invariant],
         fault: Fault,
-        baselines: Mapping[str, HostRecord] | None = None,
+        baselines: Mapping[str, HostStatesAroundFault] | None = None,
     ) -> None:
         """Raise ``Refusal`` if none of the invariants has a target on this site.
 
@@ -268,7 +278,7 @@ class Drill:
 
     @contextmanager
     def _run_phases(
-        self, block: Block, faults: tuple[Fault, ...], holds: BlockHolds
+        self, block: FaultBlock, faults: tuple[Fault, ...], holds: FaultBlockDuration
     ) -> Iterator[FaultPlan]:
         """Lock the site and run the phases of one drill, yielding while the fault is active."""
         name, clock, is_twin = self.site.qualified_name, self.site.clock, self.site.twin
@@ -289,7 +299,7 @@ class Drill:
             site, self._started = with_progress_marks(self.site, own), True
             forecaster = None if is_twin else self._forecaster  # twins say nothing about timing
             faults = tuple(adapt_to_target(fault, site) for fault in faults)
-            admission = Admission(
+            admission = DrillPreflight(
                 site,
                 self.options,
                 faults,
@@ -309,7 +319,7 @@ class Drill:
                 return
             admitted = admission.admit(own)
             plan, self._before = admitted.plan, admitted.before
-            run = self._run = Run(site, self.options, own, admitted, log)
+            run = self._run = DrillExecutor(site, self.options, own, admitted, log)
             self._runner = site.runner
             stack.callback(run.end)
             stopped: BaseException | None = None
@@ -341,10 +351,10 @@ class Drill:
         try:
             yield
         except self._assertion_errors:
-            self.observer.note(Note(NOT_ASSERTED, NoteKind.NOTICE))
+            self.observer.note(ProgressMessage(NOT_ASSERTED, ProgressMessageKind.NOTICE))
 
     def _roll_back(
-        self, run: Run, log: DrillLog, stopped: BaseException | None
+        self, run: DrillExecutor, log: DrillLog, stopped: BaseException | None
     ) -> BaseException | None:
         """Revert the faults, and return the error that stopped the drill, if any.
 

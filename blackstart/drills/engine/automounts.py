@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.nas import idle_timeouts_of
 from blackstart.drills.faults.nas_clients import read_mount_tables
-from blackstart.drills.safety.options import Note, NoteKind
-from blackstart.drivers.base import ProbeSession, Site
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
+from blackstart.drivers.base import ProbeSession, SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.model.outages.subjects import subject
 from blackstart.model.values.durations import format_duration
@@ -29,7 +29,7 @@ BEFORE = ProbeResult(True, "an automount that responded before the drill, and is
 DURING = ProbeResult(False, "an automount that is not read while its server is down")
 
 
-def wait_until_idle(site: Site, plan: FaultPlan, note: Callable[[str], None]) -> None:
+def wait_until_idle(site: SiteDrivers, plan: FaultPlan, note: Callable[[str], None]) -> None:
     """Wait until the automounts that the drill has read are unmounted, unless they are in use.
 
     Raises ``DriverError``.
@@ -48,11 +48,11 @@ def wait_until_idle(site: Site, plan: FaultPlan, note: Callable[[str], None]) ->
     if short:
         limit_s = EXPIRY_FACTOR * max(short.values()) + 5
         text = f"waiting up to {format_duration(limit_s)} for automounts to go idle"
-        note(Note(f"{text}: {', '.join(short)}", NoteKind.WAITING))
+        note(ProgressMessage(f"{text}: {', '.join(short)}", ProgressMessageKind.WAITING))
         wait_for(site.clock, all_idle, bound_s=limit_s)
     if mounted:
         text = "these automounts are still mounted, so the outage may not find them idle"
-        note(Note(f"{text}: {', '.join(mounted)}", NoteKind.NOTICE))
+        note(ProgressMessage(f"{text}: {', '.join(mounted)}", ProgressMessageKind.NOTICE))
 
 
 @dataclass(frozen=True, slots=True)

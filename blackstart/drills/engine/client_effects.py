@@ -8,8 +8,8 @@ from dataclasses import replace
 from blackstart.drills.engine.lease_watch import stops_dhcp
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.guards.open_writes import COMBINED
-from blackstart.drills.safety.options import Terms
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.stalls import client_stall_s
 from blackstart.model.faults.table import kind_of
 from blackstart.model.network.dhcp_clients import LEASE_CLIENTS, hosts_losing_leases
@@ -17,7 +17,9 @@ from blackstart.model.values.durations import format_duration
 from blackstart.observe.collect.dhcp_clients import read_addresses
 
 
-def with_client_effects(site: Site, terms: Terms, plans: Sequence[FaultPlan]) -> list[FaultPlan]:
+def with_client_effects(
+    site: SiteDrivers, terms: DrillOptions, plans: Sequence[FaultPlan]
+) -> list[FaultPlan]:
     """Return the plans with their clients. The first plan must have its strength."""
     strength, is_combined = plans[0].strength, len(plans) > 1
     # Only the drill's budget limits a wait for a condition, or for another fault.
@@ -41,7 +43,7 @@ def with_client_effects(site: Site, terms: Terms, plans: Sequence[FaultPlan]) ->
     return [complete(plan) for plan in plans]
 
 
-def _with_lease_clients(site: Site, plan: FaultPlan, outage_s: float) -> FaultPlan:
+def _with_lease_clients(site: SiteDrivers, plan: FaultPlan, outage_s: float) -> FaultPlan:
     server = site.facts().dhcp.get(plan.target)
     readings = read_addresses(site)
     if own := readings.get(plan.target):  # a lease of the server's own host is usually a router's

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from blackstart.drills.engine.fault_windows import failing_shares
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.guards.open_writes import twin_advice
-from blackstart.drills.safety.options import Terms
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.table import kind_of
 from blackstart.model.network.address_map import address_map
 from blackstart.model.site.hosting import running_hosts
@@ -20,7 +20,7 @@ from blackstart.observe.hoststate.startup.survey import survey_states
 from blackstart.observe.hoststate.storage.readers import readers_of
 
 
-def describe_clients(site: Site, plan: FaultPlan) -> Iterator[str]:
+def describe_clients(site: SiteDrivers, plan: FaultPlan) -> Iterator[str]:
     """Yield the lines for a plan. Nothing is read if the fault leaves no other host up."""
     machines = {*site.inventory.nodes, *site.inventory.guests}
     targets = {*plan.blast_radius, *plan.nodes_down} & machines
@@ -36,7 +36,9 @@ def describe_clients(site: Site, plan: FaultPlan) -> Iterator[str]:
         yield f"could not read which services on {join_first_names(unread)} use {plan.target}"
 
 
-def describe_share_readers(site: Site, terms: Terms, plan: FaultPlan) -> Iterator[str]:
+def describe_share_readers(
+    site: SiteDrivers, terms: DrillOptions, plan: FaultPlan
+) -> Iterator[str]:
     """Yield the lines for a plan that makes reads of a share fail: its readers, and their risk."""
     inventory = site.inventory
     serves_shares = any(mount.server in plan.nodes_down for mount in inventory.mounts.values())

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 
 from blackstart.drivers.base import Clock, ProbeSession
 from blackstart.errors import BlackstartError
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.site.inventory import NeverDown
 
 SLICE_S = 1.0
@@ -32,7 +32,9 @@ class DrillAborted(BlackstartError):
 
     exit_code = 3
 
-    def __init__(self, name: Reason, target: str, reason: str, *, harm: bool = False) -> None:
+    def __init__(
+        self, name: EngineVerdictReason, target: str, reason: str, *, harm: bool = False
+    ) -> None:
         self.name = name
         self.target = target
         self.harm = harm
@@ -156,7 +158,7 @@ class NeverDownCondition:
         ]
         doubt = f" (not probed for the whole time: {', '.join(unseen)})" if unseen else ""
         return DrillAborted(
-            Reason.STOP_CONDITION,
+            EngineVerdictReason.STOP_CONDITION,
             self.name,
             f"drill aborted: the never_down group {self.name} must stay up, but none of {members} "
             f"responded for {self.declared.grace:.0f} s{doubt}",

@@ -11,15 +11,15 @@ from dataclasses import dataclass, field
 
 from blackstart.drills.engine.clock import DrillAborted
 from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.safety.options import Note, NoteKind
-from blackstart.drivers.base import Clock, ConsoleRecording, Site
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
+from blackstart.drivers.base import Clock, ConsoleRecording, SiteDrivers
 from blackstart.errors import DriverError, describe_error
 from blackstart.model.hosts.stopped_boot import (
     find_boot_stop_line,
     find_waiting_console_line,
     waits_for_login,
 )
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_log_line, mask_output
 
@@ -50,13 +50,13 @@ class _MachineConsole:
 
 
 @dataclass
-class Consoles:
+class ConsoleRecorder:
     """Records serial consoles from injection until the drill ends.
 
     ``clock`` must be the underlying clock, which never raises ``DrillAborted``.
     """
 
-    site: Site
+    site: SiteDrivers
     log: DrillLog
     clock: Clock
     _machines: dict[str, _MachineConsole] = field(default_factory=dict)
@@ -76,7 +76,10 @@ class Consoles:
         for host, machine in self._find_stuck_boots():
             machine.told = True
             return DrillAborted(
-                Reason.BOOT_STOPPED, host, _stuck_boot_message(host, machine), harm=True
+                EngineVerdictReason.BOOT_STOPPED,
+                host,
+                _stuck_boot_message(host, machine),
+                harm=True,
             )
         return None
 
@@ -90,7 +93,7 @@ class Consoles:
             machine.restarted = True
             if not machine.told:
                 self.log.record_failure(
-                    Reason.BOOT_STOPPED, host, _stuck_boot_message(host, machine)
+                    EngineVerdictReason.BOOT_STOPPED, host, _stuck_boot_message(host, machine)
                 )
             said = "its boot was stuck, so it was power-cycled"
             try:
@@ -140,7 +143,9 @@ class Consoles:
         if line:
             machine.quoted = len(shown)
             quoted = mask_log_line(" ".join(line.split()))[:160]
-            self.log.note(Note(f"console of {host}: {quoted!r}", NoteKind.WAITING))
+            self.log.note(
+                ProgressMessage(f"console of {host}: {quoted!r}", ProgressMessageKind.WAITING)
+            )
 
     def _accepts_login(self, host: str) -> bool:
         """Return whether a new ssh login works; an old connection can outlive a failed boot."""

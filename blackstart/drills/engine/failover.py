@@ -6,14 +6,19 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 
-from blackstart.drills.engine.floating_addresses import Request, requests_for
-from blackstart.drills.invariants.failover import Failover, Service, Sighting, judge_failover
-from blackstart.drivers.base import ProbeSession, Site
+from blackstart.drills.engine.floating_addresses import FloatingAddressRequest, requests_for
+from blackstart.drills.invariants.failover import (
+    ClusterObservation,
+    FailoverRecord,
+    FloatingPortSamples,
+    judge_failover,
+)
+from blackstart.drivers.base import ProbeSession, SiteDrivers
 from blackstart.drivers.time import wait_for
-from blackstart.model.outages.samples import Series
+from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.subjects import behind_jump_hosts, subject
 from blackstart.model.results.verdict import Judgement
-from blackstart.model.snapshots.cluster import Cluster, Member
+from blackstart.model.snapshots.cluster import Cluster, ClusterMember
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import can_lose, members_on_machines
 from blackstart.observe.hoststate.model import HostState
@@ -28,15 +33,15 @@ FIRST_ANSWER_S = 5.0
 
 
 @dataclass
-class _Watched:
+class _WatchedCluster:
     before: Cluster
-    lost: tuple[Member, ...]
-    requests: dict[str, Request] = field(default_factory=dict)
-    sightings: list[Sighting] = field(default_factory=list)
+    lost: tuple[ClusterMember, ...]
+    requests: dict[str, FloatingAddressRequest] = field(default_factory=dict)
+    sightings: list[ClusterObservation] = field(default_factory=list)
 
 
 @dataclass
-class FailoverWatch:
+class FailoverObserver:
     """Observes the clusters that have a member on a fault's target.
 
     Attributes:
@@ -46,15 +51,15 @@ class FailoverWatch:
         hosts: The drill's probes, which show whether a machine is down.
     """
 
-    site: Site
+    site: SiteDrivers
     clusters: Sequence[Cluster]
     states: Mapping[str, HostState]
     target: str
     down: Collection[str]
     units: Collection[str]
     hosts: ProbeSession
-    _watched: list[_Watched] = field(default_factory=list)
-    _series: tuple[Series, ...] = ()
+    _watched: list[_WatchedCluster] = field(default_factory=list)
+    _series: tuple[ProbeSeries, ...] = ()
     _running: ExitStack = field(default_factory=ExitStack)
 
     def start(self) -> None:
@@ -67,7 +72,7 @@ class FailoverWatch:
             has_survivor = any(viewer.name not in self.down for viewer in cluster.viewers)
             is_affected = lost or (has_address and self.target in cluster.hosts)
             if is_affected and (has_survivor or has_address):
-                self._watched.append(_Watched(cluster, tuple(lost)))
+                self._watched.append(_WatchedCluster(cluster, tuple(lost)))
         if not self._watched:
             return
         if probes := [probe for watched in self._watched for probe in self._probes(watched)]:
@@ -94,13 +99,13 @@ class FailoverWatch:
             expected = can_lose(before, lost).outcome if lost else None
             services = tuple(self._services(watched))
             yield from judge_failover(
-                Failover(before, lost, expected, tuple(watched.sightings), services)
+                FailoverRecord(before, lost, expected, tuple(watched.sightings), services)
             )
 
     def _stop_requests(self, runner: ProbeRunner) -> None:
         self._series = runner.stop()
 
-    def _probes(self, watched: _Watched) -> Iterator[Probe]:
+    def _probes(self, watched: _WatchedCluster) -> Iterator[Probe]:
         cluster, inventory = watched.before, self.site.inventory
         timeout_s, machines = inventory.probing.timeout, inventory.guests | inventory.nodes
         addresses = {str(machines[host].address) for host in cluster.hosts if host in machines}
@@ -123,12 +128,12 @@ class FailoverWatch:
                 watched.requests[name] = request
                 yield BlockingProbe(name, cluster.key, protocol, request.send, timeout_s + 1)
 
-    def _services(self, watched: _Watched) -> Iterator[Service]:
+    def _services(self, watched: _WatchedCluster) -> Iterator[FloatingPortSamples]:
         for series in (it for it in self._series if it.subject == watched.before.key):
             if request := watched.requests.get(series.probe):
-                yield Service(request.title, series, request.standbys)
+                yield FloatingPortSamples(request.title, series, request.standbys)
             elif series.samples and series.samples[0].ok:  # a firewall may drop every ping
-                yield Service("ping", series, frozenset(watched.before.hosts))
+                yield FloatingPortSamples("ping", series, frozenset(watched.before.hosts))
 
     def _read_survivors(self) -> None:
         reader = self.site.cluster_views
@@ -146,7 +151,7 @@ class FailoverWatch:
             ):
                 is_stopped = any((own := now.find(it)) and own.is_impaired for it in watched.lost)
                 is_away = is_down or (bool(self.units) and is_stopped)
-                watched.sightings.append(Sighting(at, now, is_away))
+                watched.sightings.append(ClusterObservation(at, now, is_away))
 
     def _are_hosts_down(self) -> bool:
         """Return whether the machines that the fault takes down have stopped answering."""
@@ -155,7 +160,7 @@ class FailoverWatch:
         return bool(probed) and all(self.hosts.held(name) is None for name in probed)
 
 
-def _survivors(watched: _Watched, machines: Collection[str]) -> set[str]:
+def _survivors(watched: _WatchedCluster, machines: Collection[str]) -> set[str]:
     return {viewer.name for viewer in watched.before.viewers if viewer.name in machines}
 
 

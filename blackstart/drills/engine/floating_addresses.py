@@ -8,9 +8,9 @@ from ipaddress import ip_address
 
 from blackstart.model.site.inventory import Inventory, VirtualAddress
 from blackstart.model.snapshots.cluster import Cluster
-from blackstart.observe.hoststate.agent.protocols import Direct, ask
-from blackstart.observe.hoststate.model import HostState, Question
-from blackstart.observe.hoststate.outside import Outside
+from blackstart.observe.hoststate.agent.protocols import DirectTransport, ask
+from blackstart.observe.hoststate.model import HostState, ServiceRequest
+from blackstart.observe.hoststate.outside import ExternalAccess
 from blackstart.observe.hoststate.subjects.answers import (
     describe_answer,
     is_comparable,
@@ -23,10 +23,10 @@ _ENABLED = ("enabled", "enabled-runtime", "static", "generated")
 
 
 @dataclass
-class Request:
+class FloatingAddressRequest:
     """One request to a floating address, which the ``standbys`` are set up to answer too."""
 
-    question: Question
+    question: ServiceRequest
     standbys: frozenset[str]
     timeout_s: float
     _refusal: str = ""
@@ -43,7 +43,7 @@ class Request:
         """Send the request, unless it was refused before: repeating it could cause a ban."""
         if self._refusal:
             return ProbeResult(False, self._refusal)
-        answer = parse_answer(ask(self.question.model_dump(), Direct(), self.timeout_s))
+        answer = parse_answer(ask(self.question.model_dump(), DirectTransport(), self.timeout_s))
         if answer.refused:
             self._refusal = f"it refused the request: {describe_answer(answer)}"
             return ProbeResult(False, self._refusal)
@@ -53,7 +53,7 @@ class Request:
 
 def requests_for(
     address: str, holder: HostState, standbys: Mapping[str, HostState], timeout_s: float
-) -> Iterator[Request]:
+) -> Iterator[FloatingAddressRequest]:
     """Yield a request for each listener of the holder that answers at the address now."""
     inside = {
         key: exchange
@@ -61,15 +61,15 @@ def requests_for(
         if not (exchange.question.outside or exchange.question.network)
         if not exchange.question.rate_limited
     }
-    questions = Outside(Direct(), address).choose(inside, blocked_ports(holder))
+    questions = ExternalAccess(DirectTransport(), address).choose(inside, blocked_ports(holder))
     for question in {it.endpoint: it for it in reversed(questions)}.values():
         able = (name for name, state in standbys.items() if _should_serve(question, holder, state))
-        request = Request(question, frozenset(able), timeout_s)
+        request = FloatingAddressRequest(question, frozenset(able), timeout_s)
         if request.send().ok:
             yield request
 
 
-def _should_serve(question: Question, holder: HostState, standby: HostState) -> bool:
+def _should_serve(question: ServiceRequest, holder: HostState, standby: HostState) -> bool:
     """Return whether a standby is meant to provide a service of the holder.
 
     A service that listens on every address may have nothing to do with the floating one.

@@ -12,14 +12,14 @@ from dataclasses import dataclass, field
 
 from blackstart.drills.engine.log import DrillLog
 from blackstart.drills.engine.rollback import Rollback
-from blackstart.drills.faults.base import PLAN, Fault, FaultPlan, Proof, Reversibility
+from blackstart.drills.faults.base import PLAN, Confirmation, Fault, FaultPlan, Reversibility
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drivers.base import Clock, ProbeSession, Site
+from blackstart.drivers.base import Clock, ProbeSession, SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import UsageError
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.subjects import subjects_of
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.pace import paced
 
 STEADY_S = 3.0
@@ -37,7 +37,7 @@ class FollowUpFaults:
     ``site`` must use the drill's interruptible clock.
     """
 
-    site: Site
+    site: SiteDrivers
     log: DrillLog
     planned: Sequence[tuple[Fault, FaultPlan]]
     _begun: list[tuple[Fault, FaultPlan]] = field(default_factory=list)
@@ -79,7 +79,7 @@ class FollowUpFaults:
         The first fault had taken effect by ``active_at``. Raises ``DriverError`` if a command is
         rejected.
         """
-        waiting = RequiredServices(self.site, probes)
+        waiting = RequiredServiceWaiter(self.site, probes)
         if any(plan.waits_for_subjects for _, plan in self.planned):
             self.site.clock.sleep(max(active_at + NOTICED_S - self.site.clock.monotonic(), 0.0))
         for fault, plan in self.planned:
@@ -120,16 +120,16 @@ class FollowUpFaults:
             try:
                 proof = self._close_fault(rollback, fault, plan)
             except Exception as error:  # the first fault must still be reverted
-                proof = Proof(False, f"{type(error).__name__}: {error}")
+                proof = Confirmation(False, f"{type(error).__name__}: {error}")
             if not proof.holds:
                 reason = (
                     "the revert could not be confirmed, so the fault stays open in the "
                     f"drill journal: {proof.detail}"
                 )
-                self.log.record_failure(Reason.NOT_REVERTED, plan.target, reason)
+                self.log.record_failure(EngineVerdictReason.NOT_REVERTED, plan.target, reason)
             self._begun.pop()
 
-    def _close_fault(self, rollback: Rollback, fault: Fault, plan: FaultPlan) -> Proof:
+    def _close_fault(self, rollback: Rollback, fault: Fault, plan: FaultPlan) -> Confirmation:
         if plan.target in self._injected:
             return rollback.revert(plan, fault)
         return rollback.disarm_and_close(plan, "untouched")
@@ -141,17 +141,17 @@ class FollowUpFaults:
         renewal of an address that it no longer knows.
         """
         for target, reason in self._ineffective.items():
-            self.log.record_unproven(Reason.NO_EFFECT, target, reason)
+            self.log.record_unproven(EngineVerdictReason.NO_EFFECT, target, reason)
 
 
 @dataclass
-class RequiredServices:
+class RequiredServiceWaiter:
     """Waits for the services that follow-up faults need to recover.
 
     Each service is awaited only once, and for no longer than its recovery budget.
     """
 
-    site: Site
+    site: SiteDrivers
     probes: ProbeSession
     _known: dict[str, bool] = field(default_factory=dict)
 

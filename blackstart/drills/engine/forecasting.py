@@ -11,12 +11,12 @@ from pathlib import Path
 from typing import Protocol
 
 from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.faults.base import Fault, FaultPlan, Restoring, Reversibility
-from blackstart.drills.safety.options import Note, NoteKind, Terms
+from blackstart.drills.faults.base import BackupRestoreFault, Fault, FaultPlan, Reversibility
+from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
 from blackstart.errors import describe_error
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.predict.forecast.expectation import NOT_MADE, SCORED, Expectation
-from blackstart.predict.forecast.model import STEP, Occasion, Score
+from blackstart.predict.forecast.expectation import NOT_MADE, SCORED, ExplainedForecast
+from blackstart.predict.forecast.model import STEP, ForecastOperation, ForecastScore
 from blackstart.predict.forecast.report import has_interval, notes
 
 
@@ -24,21 +24,23 @@ class Forecaster(Protocol):
     """Predicts how long the site will take to recover from a drill."""
 
     def begin(
-        self, terms: Terms, occasion: Occasion, before: SiteFacts
-    ) -> Callable[[], Expectation]:
+        self, terms: DrillOptions, occasion: ForecastOperation, before: SiteFacts
+    ) -> Callable[[], ExplainedForecast]:
         """Start a forecast after the guards have passed, and return a function that finishes it.
 
         That function is called just before the fault is injected.
         """
 
-    def score(self, directory: Path) -> Score | None:
+    def score(self, directory: Path) -> ForecastScore | None:
         """Score the forecast of the drill in a directory; ``None`` if it cannot be scored."""
 
 
-def describe_drill_for_forecast(terms: Terms, faults: Sequence[Fault], plan: FaultPlan) -> Occasion:
+def describe_drill_for_forecast(
+    terms: DrillOptions, faults: Sequence[Fault], plan: FaultPlan
+) -> ForecastOperation:
     """Describe a drill for the forecaster, based on the plan of its first fault."""
     first = faults[0]
-    return Occasion(
+    return ForecastOperation(
         fault=plan.fault,
         target=plan.target,
         scenario=terms.scenario,
@@ -49,35 +51,37 @@ def describe_drill_for_forecast(terms: Terms, faults: Sequence[Fault], plan: Fau
         held=plan.reversibility is Reversibility.REVERSIBLE,
         followed=len(faults) > 1,
         options=tuple(plan.strength.options()),
-        copies=first.restored_guests if isinstance(first, Restoring) else (),
+        copies=first.restored_guests if isinstance(first, BackupRestoreFault) else (),
     )
 
 
 def begin_forecast(
-    forecaster: Forecaster, terms: Terms, occasion: Occasion, before: SiteFacts
-) -> Callable[[], Expectation]:
+    forecaster: Forecaster, terms: DrillOptions, occasion: ForecastOperation, before: SiteFacts
+) -> Callable[[], ExplainedForecast]:
     """Call ``forecaster.begin``, turning any error into a result without a forecast."""
     try:
         return forecaster.begin(terms, occasion, before)
     except Exception as error:
-        return partial(Expectation, error=describe_error(error))
+        return partial(ExplainedForecast, error=describe_error(error))
 
 
-def record_forecast(log: DrillLog, finish: Callable[[], Expectation]) -> None:
+def record_forecast(log: DrillLog, finish: Callable[[], ExplainedForecast]) -> None:
     """Finish the forecast, write it to the journal and display it."""
     try:
         expectation = finish()
         lines = notes(expectation)
     except Exception as error:
-        expectation = Expectation(error=describe_error(error))
+        expectation = ExplainedForecast(error=describe_error(error))
         lines = notes(expectation)
     if expectation.forecast is None:
         log.write(NOT_MADE, reason=expectation.error)
     else:
         log.write(STEP, **expectation.forecast.model_dump(mode="json"))
-    log.note(Note(lines[0], NoteKind.FORECAST, timed=has_interval(expectation)))
+    log.note(
+        ProgressMessage(lines[0], ProgressMessageKind.FORECAST, timed=has_interval(expectation))
+    )
     for line in lines[1:]:
-        log.note(Note(line, NoteKind.FORECAST_DETAIL))
+        log.note(ProgressMessage(line, ProgressMessageKind.FORECAST_DETAIL))
 
 
 def score_forecast(forecaster: Forecaster, log: DrillLog) -> None:

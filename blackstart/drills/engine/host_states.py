@@ -10,16 +10,20 @@ from functools import cached_property, partial
 from typing import TypeVar
 from urllib.parse import quote
 
-from blackstart.drills.engine.failover import FailoverWatch
+from blackstart.drills.engine.failover import FailoverObserver
 from blackstart.drills.engine.fault_windows import TimedFault, clock_offset
-from blackstart.drills.engine.last_reads import RECENT_S, LastReads, RecoveredHost
+from blackstart.drills.engine.last_reads import RECENT_S, PreviousDrillReads, RecoveredHost
 from blackstart.drills.engine.lockouts import read_lockout_risks
 from blackstart.drills.engine.log import DrillLog
 from blackstart.drills.engine.service_timer import ServiceTimer
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.invariants.came_back import HostRecord, judge_damage, judge_unreadable
-from blackstart.drills.safety.options import Note, NoteKind
-from blackstart.drivers.base import ProbeSession, Site
+from blackstart.drills.invariants.came_back import (
+    HostStatesAroundFault,
+    judge_damage,
+    judge_unreadable,
+)
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
+from blackstart.drivers.base import ProbeSession, SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE
@@ -28,7 +32,7 @@ from blackstart.model.results.fixes import append_fix
 from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.snapshots.cluster import Cluster
-from blackstart.observe.hoststate.assessment import Assessment, assess
+from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.baselines import is_steady, renew_baseline
 from blackstart.observe.hoststate.cluster_states import states_by_machine, survey_clusters
 from blackstart.observe.hoststate.diagnosis import failed_checks_of
@@ -37,9 +41,9 @@ from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.machines import site_peers
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import PAUSE_S, READ_S, StateReader
-from blackstart.observe.hoststate.recovery import Policy, Read
+from blackstart.observe.hoststate.recovery import PollAgain, RecoveryWaitPolicy
 from blackstart.observe.hoststate.startup.lost_races import read_lost_races
-from blackstart.observe.hoststate.waiting import HostWait, TimedState
+from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, TimedState
 from blackstart.runtime.redaction import mask, without_secrets
 
 FORMAT = 4
@@ -49,10 +53,10 @@ T = TypeVar("T")
 
 
 @dataclass
-class HostStates:
+class DrillHostStates:
     """The states of a site's hosts during one drill."""
 
-    site: Site
+    site: SiteDrivers
     log: DrillLog
     known_failures: Sequence[Finding] = ()
     """The findings that were open before the drill, and may explain its losses."""
@@ -60,7 +64,7 @@ class HostStates:
     """The hosts that came back without a loss, for the next drill."""
     has_waited: bool = False
     """Whether any host was not back yet in its first read after the fault."""
-    _records: dict[str, HostRecord] = field(default_factory=dict)
+    _records: dict[str, HostStatesAroundFault] = field(default_factory=dict)
     _offsets: dict[str, float | None] = field(default_factory=dict)
     _fault: TimedFault | None = None
 
@@ -73,12 +77,16 @@ class HostStates:
     def _readers(self) -> Mapping[str, StateReader]:
         return {**(self.site.state_readers or {}), **(self.site.guest_readers or {})}
 
-    def read_baselines(self, previous: LastReads | None = None) -> None:
+    def read_baselines(self, previous: PreviousDrillReads | None = None) -> None:
         """Read each host twice. A host that does not answer is recorded with its error."""
         if not self._readers:
             return
-        self.log.note(Note("reading what each host runs, answers and keeps", NoteKind.WAITING))
-        steady, continued = self._reuse_last_reads(previous or LastReads())
+        self.log.note(
+            ProgressMessage(
+                "reading what each host runs, answers and keeps", ProgressMessageKind.WAITING
+            )
+        )
+        steady, continued = self._reuse_last_reads(previous or PreviousDrillReads())
         known = continued | steady
         first = known | self._each(
             {name: reader.read for name, reader in self._readers.items() if name not in known}
@@ -97,7 +105,7 @@ class HostStates:
         if self.site.cluster_views is not None:
             states = survey_clusters(self.site.cluster_views, states).states
         for text in describe_unread_pods(self.site.inventory, states):
-            self.log.note(Note(text, NoteKind.NOTICE))
+            self.log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
         peers = site_peers(self.site.inventory, states)
         for name in self._readers:
             state = states.get(name) or second.get(name, first[name])
@@ -106,14 +114,16 @@ class HostStates:
                 state = state.model_copy(update={"failed_checks": checks})
                 runner = self._readers[name].runner
                 risks = read_lockout_risks(runner, name, state) if name in nodes else ()
-                self._records[name] = HostRecord(state, lockout_risks=risks, peers=peers)
+                self._records[name] = HostStatesAroundFault(state, lockout_risks=risks, peers=peers)
             else:
                 is_optional = name in (self.site.guest_readers or {})
-                self._records[name] = HostRecord(None, error=str(state), is_optional=is_optional)
+                self._records[name] = HostStatesAroundFault(
+                    None, error=str(state), is_optional=is_optional
+                )
         self._save()
 
     def _reuse_last_reads(
-        self, previous: LastReads
+        self, previous: PreviousDrillReads
     ) -> tuple[dict[str, HostState], dict[str, HostState]]:
         """Return the baselines that need no further read, and the states that count as a first.
 
@@ -186,7 +196,9 @@ class HostStates:
         waits = self._begin_waits(deadlines)
         for name, wait in waits.items():
             wait.announce = partial(self._announce, name)
-        while due_at := {k: it.step.at for k, it in waits.items() if isinstance(it.step, Read)}:
+        while due_at := {
+            k: it.step.at for k, it in waits.items() if isinstance(it.step, PollAgain)
+        }:
             wake_at = max(min(due_at.values()), clock.monotonic())
             clock.sleep(max(wake_at - clock.monotonic(), 0.0))
             self._read({name: waits[name] for name, at in due_at.items() if at <= wake_at})
@@ -194,7 +206,7 @@ class HostStates:
                 report(text)
         self.has_waited = any(sample.problems for wait in waits.values() for sample in wait.samples)
         for name, wait in waits.items():
-            if isinstance(result := wait.outcome, Assessment):
+            if isinstance(result := wait.outcome, RecoveryAssessment):
                 logs = read_logs(wait.reader.runner, name, result.owners, result.before)
                 self._save_logs(name, logs)
                 races = read_lost_races(wait.reader.runner, result.with_logs(logs))
@@ -210,22 +222,22 @@ class HostStates:
 
     def _announce(self, host: str, text: str, fix: str) -> None:
         fix = for_login_of(host, self.site.inventory, fix)
-        self.log.note(Note(append_fix(text, fix), NoteKind.NOTICE))
+        self.log.note(ProgressMessage(append_fix(text, fix), ProgressMessageKind.NOTICE))
 
-    def _begin_waits(self, deadlines: Mapping[str, float]) -> dict[str, HostWait]:
+    def _begin_waits(self, deadlines: Mapping[str, float]) -> dict[str, HostRecoveryWaiter]:
         inventory, clock = self.site.inventory, self.site.clock
         today = datetime.fromtimestamp(clock.wall(), UTC).date()
 
-        def compare(name: str, before: HostState, after: HostState) -> Assessment:
+        def compare(name: str, before: HostState, after: HostState) -> RecoveryAssessment:
             rules = self._records[name].rules(inventory, name)
             return assess(name, before, after, rules, tolerate=inventory.tolerate, today=today)
 
         return {
-            name: HostWait(
+            name: HostRecoveryWaiter(
                 self._readers[name],
                 record.before,
                 partial(compare, name, record.before),
-                Policy(deadlines.get(name, 0.0), inventory.hold, inventory.settle),
+                RecoveryWaitPolicy(deadlines.get(name, 0.0), inventory.hold, inventory.settle),
                 clock.monotonic,
             )
             for name, record in self._records.items()
@@ -248,7 +260,7 @@ class HostStates:
             if record.before is not None and record.after is None:
                 yield from judge_unreadable(name, record, twin=self.site.twin)[0]
 
-    def watch_failover(self, plan: FaultPlan, hosts: ProbeSession) -> FailoverWatch:
+    def watch_failover(self, plan: FaultPlan, hosts: ProbeSession) -> FailoverObserver:
         """Return the observer of the clusters that the baselines have shown."""
         views = self.site.cluster_views
         machines: dict[str, HostState] = {}
@@ -263,12 +275,12 @@ class HostStates:
         if views is not None:
             down |= {guest for node in plan.nodes_down for guest in views.inventory.guests_of(node)}
         down &= {*machines, *self.site.inventory.nodes, *self.site.inventory.guests}
-        return FailoverWatch(
+        return FailoverObserver(
             self.site, clusters, machines, plan.target, down, plan.stopped_services, hosts
         )
 
     @property
-    def records(self) -> Mapping[str, HostRecord]:
+    def records(self) -> Mapping[str, HostStatesAroundFault]:
         """Return what was recorded; nothing on a simulated site, which has no host to read."""
         return self._records
 
@@ -276,14 +288,14 @@ class HostStates:
         batches = -(-len(reads) // AT_ONCE)
         return dict(gather(reads, workers=AT_ONCE, timeout_s=2 * READ_S * max(batches, 1)))
 
-    def _read(self, waits: Mapping[str, HostWait]) -> None:
+    def _read(self, waits: Mapping[str, HostRecoveryWaiter]) -> None:
         for name, reading in self._each({name: wait.read for name, wait in waits.items()}).items():
             if isinstance(reading, TimedState):
                 self._offsets[name] = clock_offset(reading, self._offsets.get(name))
                 self._update_window(name)
             wait, record = waits[name], self._records[name]
             wait.add(reading)
-            if isinstance(wait.outcome, Assessment):
+            if isinstance(wait.outcome, RecoveryAssessment):
                 self._records[name] = replace(record, after=wait.outcome.after, error="")
             else:
                 self._records[name] = replace(record, after=None, error=str(wait.outcome))

@@ -5,7 +5,7 @@ Dual-stack clients prefer these records, so they must survive a fault although n
 
 from __future__ import annotations
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.network.ipv6_records import compare_records
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.collect.dns_queries import PAUSE_S, SILENT_AFTER
@@ -14,7 +14,7 @@ RETRY_S = 2.0
 Answers = dict[str, Observed[tuple[str, ...]]]
 
 
-def with_ipv6_records_before(site: Site, facts: SiteFacts) -> SiteFacts:
+def with_ipv6_records_before(site: SiteDrivers, facts: SiteFacts) -> SiteFacts:
     """Return the facts with each DNS server's AAAA records for those names."""
     dns = site.inventory.dns
     if dns is None:
@@ -34,7 +34,7 @@ def with_ipv6_records_before(site: Site, facts: SiteFacts) -> SiteFacts:
     return facts.model_copy(update={"ipv6_records": found})
 
 
-def with_ipv6_records_after(site: Site, before: SiteFacts, after: SiteFacts) -> SiteFacts:
+def with_ipv6_records_after(site: SiteDrivers, before: SiteFacts, after: SiteFacts) -> SiteFacts:
     """Return ``after`` with the same records, giving lost ones the ``settle`` time to return."""
     deadline = site.clock.monotonic() + site.inventory.settle
     was, found = before.ipv6_records, Answers()
@@ -51,7 +51,7 @@ def with_ipv6_records_after(site: Site, before: SiteFacts, after: SiteFacts) -> 
         site.clock.sleep(RETRY_S)
 
 
-def _query(site: Site, key: str) -> Observed[tuple[str, ...]]:
+def _query(site: SiteDrivers, key: str) -> Observed[tuple[str, ...]]:
     dns = site.inventory.dns
     assert dns is not None
     server, _, name = key.partition("/")

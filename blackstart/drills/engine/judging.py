@@ -7,15 +7,15 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 
-from blackstart.drills.engine.host_states import HostStates
+from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.log import DrillLog
 from blackstart.drills.engine.undeclared import wait_for_undeclared, with_undeclared_guests_after
 from blackstart.drills.invariants.base import ComparingInvariant, DrillEvidence, Invariant
 from blackstart.drills.invariants.blast_radius import outages_outside_radius
-from blackstart.drills.invariants.came_back import HostRecord, judge_hosts
+from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_hosts
 from blackstart.drills.invariants.findings import explain_missing_targets
 from blackstart.drills.invariants.never_down import never_all_down
-from blackstart.drills.invariants.no_oom_kills import NobodyKilled
+from blackstart.drills.invariants.no_oom_kills import NoOomKills
 from blackstart.drills.invariants.nothing_else_changed import (
     differences_after_drill,
     is_start_of_guest,
@@ -27,14 +27,14 @@ from blackstart.drills.invariants.rows import (
     hosts_in_row,
     judge_row,
 )
-from blackstart.drills.safety.options import Note, NoteKind
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import describe_error
 from blackstart.model.results.host_comparison import STEP, HostComparison
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.virtual_addresses import without_virtual
-from blackstart.model.snapshots.differences import Difference, apply_tolerances, compare
+from blackstart.model.snapshots.differences import FactDifference, apply_tolerances, compare
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.durations import format_duration, format_time_left
 
@@ -47,7 +47,7 @@ MOST_TOLD = 6
 class _WaitReporter:
     """Reports what the drill is waiting for, immediately and then every 30 s."""
 
-    site: Site
+    site: SiteDrivers
     log: DrillLog
     _reported_at: float | None = None
 
@@ -55,17 +55,17 @@ class _WaitReporter:
         now = self.site.clock.monotonic()
         if self._reported_at is None or now - self._reported_at >= TELL_S:
             self._reported_at = now
-            self.log.note(Note(f"still waiting for {what}", NoteKind.WAITING))
+            self.log.note(ProgressMessage(f"still waiting for {what}", ProgressMessageKind.WAITING))
 
 
 @dataclass(frozen=True, slots=True)
 class InvariantEvaluator:
     """Evaluates the invariants of one drill and logs the results."""
 
-    site: Site
+    site: SiteDrivers
     log: DrillLog
 
-    def wait_for_hosts(self, states: HostStates, deadlines: Mapping[str, float]) -> None:
+    def wait_for_hosts(self, states: DrillHostStates, deadlines: Mapping[str, float]) -> None:
         """Wait for the hosts to return to their earlier states, and report what is missing.
 
         Listening for DHCP offers begins meanwhile. It counts only if every host was already back,
@@ -81,7 +81,7 @@ class InvariantEvaluator:
             if listener is not None and not is_valid:
                 listener.discard()
 
-    def judge_hosts_after_early_end(self, states: HostStates) -> None:
+    def judge_hosts_after_early_end(self, states: DrillHostStates) -> None:
         """Report damaged file systems and, if the drill has failed anyway, lost logins."""
         has_failed = any(item.verdict is Verdict.FAIL for item in self.log.verdicts)
         states.read_once()
@@ -127,19 +127,21 @@ class InvariantEvaluator:
         self,
         invariants: Sequence[Invariant],
         evidence: DrillEvidence,
-        hosts: Mapping[str, HostRecord],
+        hosts: Mapping[str, HostStatesAroundFault],
     ) -> None:
         """Evaluate the invariants, the ``never_down`` groups, the hosts and all other changes."""
         if not invariants:
             self.log.record_unproven(
-                Reason.NO_INVARIANTS, evidence.target, "the scenario declares no invariant"
+                EngineVerdictReason.NO_INVARIANTS,
+                evidence.target,
+                "the scenario declares no invariant",
             )
         elif any(hosts_in_row(invariant, hosts) for invariant in invariants) and (
             reason := explain_nothing_to_judge(
                 invariants, evidence.inventory, evidence.target, hosts
             )
         ):
-            self.log.record_unproven(Reason.NO_INVARIANTS, evidence.target, reason)
+            self.log.record_unproven(EngineVerdictReason.NO_INVARIANTS, evidence.target, reason)
         today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
         found = differences_after_drill(evidence)
         noted = apply_tolerances(found, evidence.inventory.tolerate, today)
@@ -178,7 +180,7 @@ class InvariantEvaluator:
                 "did not respond for "
                 f"{format_duration(seconds)} during {evidence.fault} on {evidence.target}"
             )
-            self.log.record_unproven(Reason.OUTSIDE_RADIUS, name, reason)
+            self.log.record_unproven(EngineVerdictReason.OUTSIDE_RADIUS, name, reason)
 
     def _evaluate_invariant(
         self, invariant: Invariant, evidence: DrillEvidence
@@ -204,7 +206,7 @@ class InvariantEvaluator:
         a hypervisor that runs out of memory may not renew its dead-man timer, which aborts the
         drill.
         """
-        lasting: list[Invariant] = [it for it in invariants if isinstance(it, NobodyKilled)]
+        lasting: list[Invariant] = [it for it in invariants if isinstance(it, NoOomKills)]
         for invariant in (*lasting, never_all_down()):
             for judgement in invariant.judge(evidence):
                 if judgement.verdict is Verdict.FAIL:
@@ -217,7 +219,7 @@ class InvariantEvaluator:
         )
 
 
-def _may_settle(difference: Difference, awaited_hosts: Collection[str]) -> bool:
+def _may_settle(difference: FactDifference, awaited_hosts: Collection[str]) -> bool:
     return difference.klass == "converging" and not any(
         (difference.path, difference.after) == (f"hosts/{host}/system_state", "degraded")
         or difference.path.startswith(f"undeclared/{host}/containers/")
@@ -225,10 +227,10 @@ def _may_settle(difference: Difference, awaited_hosts: Collection[str]) -> bool:
     )
 
 
-def _as_differences(table: HostComparison) -> list[Difference]:
+def _as_differences(table: HostComparison) -> list[FactDifference]:
     """Return a host's losses in the form in which a drill lists the site's other changes."""
     return [
-        Difference(
+        FactDifference(
             path=row.path,
             before=row.before,
             after=row.after,

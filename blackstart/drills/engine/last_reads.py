@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.waiting import TimedState
@@ -25,7 +25,7 @@ class RecoveredHost(NamedTuple):
 
 
 @dataclass
-class LastReads:
+class PreviousDrillReads:
     """The last reads of the previous drill.
 
     Attributes:
@@ -38,9 +38,9 @@ class LastReads:
     hosts: dict[str, RecoveredHost] = field(default_factory=dict)
     facts: SiteFacts | None = None
 
-    def take(self) -> LastReads:
+    def take(self) -> PreviousDrillReads:
         """Return the contents and clear them, because the caller's fault will outdate them."""
-        taken = LastReads(self.is_exclusive, self.hosts, self.facts)
+        taken = PreviousDrillReads(self.is_exclusive, self.hosts, self.facts)
         self.hosts, self.facts = {}, None
         return taken
 
@@ -51,13 +51,13 @@ class LastReads:
 
 
 @dataclass
-class RecentFacts:
+class CachedFactsSource:
     """A ``FactsSource`` that repeats its last snapshot while that is recent.
 
     Planning and the guards use it, so that they share one read.
     """
 
-    site: Site
+    site: SiteDrivers
     latest: SiteFacts | None = None
 
     def __call__(self) -> SiteFacts:

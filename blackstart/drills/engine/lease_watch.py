@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.invariants.addresses_return import judge_clients
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, MAAS_SNAP
-from blackstart.model.network.dhcp_clients import ClientRecord, HostAddresses
+from blackstart.model.network.dhcp_clients import DhcpClientRecord, HostAddresses
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.hosting import dhcp_hosts, running_hosts
 from blackstart.model.site.inventory import Inventory
@@ -31,10 +31,10 @@ def stops_dhcp(inventory: Inventory, plan: FaultPlan) -> bool:
 
 
 @dataclass
-class LeaseWatch:
+class DhcpLeaseObserver:
     """Collects the evidence for ``addresses-return``; does nothing unless the plan stops DHCP."""
 
-    site: Site
+    site: SiteDrivers
     plan: FaultPlan
     _at_start: dict[str, HostAddresses] = field(default_factory=dict)
     _without_address: dict[str, str] = field(default_factory=dict)
@@ -71,7 +71,7 @@ class LeaseWatch:
         after = read_addresses(self.site)
         losses = read_lease_losses(self.site, after)
         records = {
-            host: ClientRecord(
+            host: DhcpClientRecord(
                 self._at_start.get(host),
                 after.get(host),
                 losses.get(host, ()),

@@ -15,9 +15,9 @@ from traceback import format_exception
 from typing import Any
 
 from blackstart.drills.safety.journal import Journal
-from blackstart.drills.safety.options import DrillObserver, Note
+from blackstart.drills.safety.options import DrillObserver, ProgressMessage
 from blackstart.errors import BlackstartError, JournalError, describe_error
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import MEASURED, Judgement, Verdict, worst
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.runtime.invocation import blackstart_command
@@ -98,9 +98,9 @@ class DrillLog:
 
     def note(self, text: str) -> None:
         """Display a progress message, with secrets masked."""
-        note = Note.of(text)
+        note = ProgressMessage.of(text)
         self._notify_observer(
-            lambda: self.observer.note(Note(mask(str(note)), note.kind, **note.data))
+            lambda: self.observer.note(ProgressMessage(mask(str(note)), note.kind, **note.data))
         )
 
     def note_traceback(self, error: BaseException) -> None:
@@ -111,19 +111,19 @@ class DrillLog:
     def record_judgement(self, judgement: Judgement) -> None:
         """Record a judgement; the drill's verdict is the worst of them."""
         self.verdicts.append(judgement)
-        if judgement.name == Reason.NOT_RECORDED:
+        if judgement.name == EngineVerdictReason.NOT_RECORDED:
             self._reported_losses = len(self.lost)
         self.write("judgement", **judgement.model_dump(mode="json"))
         if (seconds := judgement.measured_s) is not None:
             self.write(MEASURED, name=judgement.name, target=judgement.target, seconds=seconds)
 
-    def record_unproven(self, name: Reason, target: str, reason: str) -> None:
+    def record_unproven(self, name: EngineVerdictReason, target: str, reason: str) -> None:
         """Record an unproven judgement."""
         self.record_judgement(
             Judgement(name=name, target=target, verdict=Verdict.UNPROVEN, reason=reason)
         )
 
-    def record_failure(self, name: Reason, target: str, reason: str) -> None:
+    def record_failure(self, name: EngineVerdictReason, target: str, reason: str) -> None:
         """Record a failed judgement."""
         self.record_judgement(
             Judgement(name=name, target=target, verdict=Verdict.FAIL, reason=reason)
@@ -161,4 +161,4 @@ class DrillLog:
     def _judge_lost_output(self) -> None:
         reason = self.describe_lost_output()
         if reason is not None:
-            self.record_unproven(Reason.NOT_RECORDED, self.directory.name, reason)
+            self.record_unproven(EngineVerdictReason.NOT_RECORDED, self.directory.name, reason)

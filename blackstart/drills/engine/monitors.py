@@ -8,11 +8,11 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.engine.silences import Silences
+from blackstart.drills.engine.silences import AlertSilences
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.invariants.came_back import HostRecord
-from blackstart.drills.safety.options import Note, NoteKind
-from blackstart.drivers.base import Site
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.impact import impact
 from blackstart.model.results.monitor_results import INVARIANT, STEP, MonitorResults
@@ -20,10 +20,10 @@ from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.text import join_with_and
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.monitors.alerting import Downtime, judge_alerting
-from blackstart.observe.monitors.baseline import Baseline, take_baseline
-from blackstart.observe.monitors.compare import HostLoss, Outage
-from blackstart.observe.monitors.model import Snapshot
+from blackstart.observe.monitors.alerting import OutageScope, judge_alerting
+from blackstart.observe.monitors.baseline import MonitoringBaseline, take_baseline
+from blackstart.observe.monitors.compare import HostRegression, OutageTimes
+from blackstart.observe.monitors.model import MonitorSnapshot
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.observe.monitors.waiting import wait_for_monitors
 
@@ -32,7 +32,7 @@ SILENCE_MARGIN_S = 300.0
 
 
 def monitors_of(
-    site: Site, log: DrillLog, plans: Sequence[FaultPlan], facts: SiteFacts
+    site: SiteDrivers, log: DrillLog, plans: Sequence[FaultPlan], facts: SiteFacts
 ) -> DrillMonitors | None:
     """Return a drill's monitors, and say what the drill means for them; ``None`` without any."""
     reader: MonitorReader | None = site.monitors
@@ -50,10 +50,10 @@ def monitors_of(
     stopped = {(plan.target, key) for plan in plans for key in plan.stopped_services}
     lost = [own for own in servers if own.machine in down or (own.machine, own.unit) in stopped]
     services = sorted(key for _, key in stopped)
-    downtime = Downtime([*affected] or [plans[0].target], [*down], services, servers=lost)
+    downtime = OutageScope([*affected] or [plans[0].target], [*down], services, servers=lost)
     monitors = DrillMonitors(site, reader, log, downtime)
     for text in monitors.describe_plan():
-        log.note(Note(text, NoteKind.NOTICE))
+        log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
     return monitors
 
 
@@ -61,14 +61,14 @@ class DrillMonitors:
     """Reads the monitors before, during and after one fault."""
 
     def __init__(
-        self, site: Site, reader: MonitorReader, log: DrillLog, downtime: Downtime
+        self, site: SiteDrivers, reader: MonitorReader, log: DrillLog, downtime: OutageScope
     ) -> None:
         self._site, self._reader, self._log, self.downtime = site, reader, log, downtime
         self._servers = reader.servers()
-        self._baseline: Baseline | None = None
-        self._reads: list[Snapshot] = []
+        self._baseline: MonitoringBaseline | None = None
+        self._reads: list[MonitorSnapshot] = []
         self._polling = ExitStack()
-        self.silences = Silences(reader, log)
+        self.silences = AlertSilences(reader, log)
         self.results = MonitorResults()
 
     def describe_plan(self) -> Iterator[str]:
@@ -85,7 +85,7 @@ class DrillMonitors:
         if lost := join_with_and(map(str, self.downtime.servers)):
             yield f"{lost} will go down too, and can send no alert meanwhile"
 
-    def start(self, hosts: Mapping[str, HostRecord], longest_s: float) -> None:
+    def start(self, hosts: Mapping[str, HostStatesAroundFault], longest_s: float) -> None:
         """Take the baseline, create any silence, and begin to poll. Raises ``Refusal``."""
         reader, affected = self._reader, self.downtime.affected
         reader.states = {name: record.before for name, record in hosts.items() if record.before}
@@ -114,7 +114,7 @@ class DrillMonitors:
 
         self._polling.enter_context(self._site.every(POLL_S, poll))
 
-    def wait(self, outage: Outage, hosts: Mapping[str, HostRecord]) -> None:
+    def wait(self, outage: OutageTimes, hosts: Mapping[str, HostStatesAroundFault]) -> None:
         """Wait for the monitors to agree, and set ``results``. Raises ``DrillAborted``."""
         assert self._baseline is not None
         clock = self._site.clock
@@ -128,7 +128,7 @@ class DrillMonitors:
             self._baseline,
             outage,
             clock=clock,
-            report=lambda text: self._log.note(Note(text, NoteKind.WAITING)),
+            report=lambda text: self._log.note(ProgressMessage(text, ProgressMessageKind.WAITING)),
             previous=[*self._reads],
         )
         self._reads.extend(snapshots)
@@ -153,14 +153,14 @@ class DrillMonitors:
         now = self._site.clock.wall()
         servers = (server for server in self._servers if server not in self.downtime.servers)
         self._reads.extend(self._reader.read(servers, [*self._reads], began_at))
-        self._record(MonitorResults(), Outage(began_at, began_at, now, now))
+        self._record(MonitorResults(), OutageTimes(began_at, began_at, now, now))
 
-    def _record(self, results: MonitorResults, outage: Outage) -> None:
+    def _record(self, results: MonitorResults, outage: OutageTimes) -> None:
         alerting, _ = judge_alerting([*self._reads], self.downtime, outage)
         self.results = results.model_copy(update={"alerting": alerting})
         self._log.write(STEP, **self.results.model_dump(mode="json"))
 
-    def _losses(self, hosts: Mapping[str, HostRecord]) -> Iterator[HostLoss]:
+    def _losses(self, hosts: Mapping[str, HostStatesAroundFault]) -> Iterator[HostRegression]:
         today = datetime.fromtimestamp(self._site.clock.wall(), UTC).date()
         for name, record in hosts.items():
             assessment = record.assess(self._site.inventory, name, today)
@@ -170,9 +170,11 @@ class DrillMonitors:
                     key for own in problems if not own.inner for key in (own.subject, owner_of(own))
                 }
                 if loss.status.verdict(Verdict.FAIL) is Verdict.FAIL:
-                    yield HostLoss(name, loss.path, keys)
+                    yield HostRegression(name, loss.path, keys)
 
-    def with_results(self, hosts: Mapping[str, HostRecord]) -> dict[str, HostRecord]:
+    def with_results(
+        self, hosts: Mapping[str, HostStatesAroundFault]
+    ) -> dict[str, HostStatesAroundFault]:
         """Return the hosts' records, so that each loss names the probes that it explains."""
         return {name: replace(record, monitors=self.results) for name, record in hosts.items()}
 

@@ -14,7 +14,7 @@ from blackstart.model.values.durations import format_duration
 
 
 @dataclass
-class Progress:
+class ProgressPrinter:
     """Prints each phase and message of a drill, with the elapsed time."""
 
     clock: Clock
@@ -45,20 +45,20 @@ class Progress:
 
 
 @dataclass(frozen=True)
-class Uncaptured:
+class UncapturedObserver:
     """Forwards only ``drill_end`` to another observer, with pytest's output capture suspended."""
 
     inner: DrillObserver
     uncaptured: Callable[[], AbstractContextManager[None]]
 
     def phase_begin(self, phase: str, detail: str) -> None:
-        """Do nothing; ``Progress`` prints the start of a phase."""
+        """Do nothing; ``ProgressPrinter`` prints the start of a phase."""
 
     def phase_end(self, phase: str, detail: str) -> None:
-        """Do nothing; ``Progress`` prints the end of a phase."""
+        """Do nothing; ``ProgressPrinter`` prints the end of a phase."""
 
     def note(self, text: str) -> None:
-        """Do nothing; ``Progress`` prints messages."""
+        """Do nothing; ``ProgressPrinter`` prints messages."""
 
     def drill_end(self, directory: Path) -> None:
         """Notify the wrapped observer with output capture suspended."""

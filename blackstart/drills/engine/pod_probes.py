@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from blackstart.drills.engine.floating_addresses import Request
-from blackstart.drivers.base import Site
-from blackstart.model.outages.samples import Series
+from blackstart.drills.engine.floating_addresses import FloatingAddressRequest
+from blackstart.drivers.base import SiteDrivers
+from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.observe.hoststate.comparison import display_name
-from blackstart.observe.hoststate.model import HostState, Question
+from blackstart.observe.hoststate.model import HostState, ServiceRequest
 from blackstart.observe.hoststate.subjects.answers import is_comparable
 from blackstart.observe.probes.jump import BlockingProbe
 from blackstart.observe.probes.runner import ProbeRunner
@@ -25,7 +25,7 @@ REQUESTS_HZ = 20.0
 """The rate that all probes share; each sends at most one request a second."""
 
 
-def _questions(states: Mapping[str, HostState]) -> Iterator[tuple[str, Question]]:
+def _questions(states: Mapping[str, HostState]) -> Iterator[tuple[str, ServiceRequest]]:
     """Yield, with its host, one request for each of the pods' addresses that answered from here."""
     seen = set()
     for host, state in states.items():
@@ -44,10 +44,10 @@ def _questions(states: Mapping[str, HostState]) -> Iterator[tuple[str, Question]
 class PodProbes:
     """Times the pods of the hosts that had these ``states`` before a fault."""
 
-    site: Site
+    site: SiteDrivers
     states: Mapping[str, HostState]
     _runner: ProbeRunner | None = None
-    _series: tuple[Series, ...] = ()
+    _series: tuple[ProbeSeries, ...] = ()
 
     def start(self) -> None:
         """Begin to send requests. This does nothing on a site without pods, or on twins."""
@@ -57,7 +57,7 @@ class PodProbes:
                 f"{host} {question.id}",
                 f"{host} {display_name(question.owner)}",
                 question.protocol,
-                Request(question, frozenset(), timeout_s).send,
+                FloatingAddressRequest(question, frozenset(), timeout_s).send,
                 timeout_s + 1,
             )
             for host, question in [*_questions(self.states)][:MOST_PROBES]
@@ -78,7 +78,7 @@ class PodProbes:
 
 
 def with_probed_times(
-    hosts: Sequence[HostOutages], probed: Iterable[Series], began_at: float
+    hosts: Sequence[HostOutages], probed: Iterable[ProbeSeries], began_at: float
 ) -> Iterator[HostOutages]:
     """Yield the hosts' outages. A series' subject is ``HOST SERVICE``."""
     timed: dict[str, tuple[str, ServiceOutage]] = {}
@@ -104,7 +104,7 @@ def with_probed_times(
         yield outages.model_copy(update={"services": tuple(services), "untimed": untimed})
 
 
-def _last_outage(service: str, series: Series, began_at: float) -> ServiceOutage | None:
+def _last_outage(service: str, series: ProbeSeries, began_at: float) -> ServiceOutage | None:
     """Return when a probe got an answer again for good; ``None`` unless it failed and then did."""
     failed = [sample for sample in series.samples if sample.at >= began_at and not sample.ok]
     later = [sample for sample in series.samples if failed and sample.at > failed[-1].at]

@@ -20,33 +20,33 @@ from blackstart.drills.engine.forecasting import (
     describe_drill_for_forecast,
     record_forecast,
 )
-from blackstart.drills.engine.host_states import HostStates
+from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.ipv6_records import with_ipv6_records_before
-from blackstart.drills.engine.last_reads import LastReads, RecentFacts
+from blackstart.drills.engine.last_reads import CachedFactsSource, PreviousDrillReads
 from blackstart.drills.engine.log import DrillLog
 from blackstart.drills.engine.monitors import DrillMonitors, monitors_of
-from blackstart.drills.engine.steady_state import RecoveryWait
-from blackstart.drills.engine.strength import BlockHolds, TunedFault, tune
+from blackstart.drills.engine.steady_state import RecoveryWaiter
+from blackstart.drills.engine.strength import FaultBlockDuration, TunedFault, tune
 from blackstart.drills.engine.suites import DrillSuites
 from blackstart.drills.engine.undeclared import (
     add_running_guests_to_plan,
     with_undeclared_guests_before,
 )
 from blackstart.drills.faults.base import Fault, FaultPlan, Reversibility
-from blackstart.drills.invariants.came_back import HostRecord
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.safety.chain import next_chain_link
 from blackstart.drills.safety.etc_pve import save_copies
-from blackstart.drills.safety.guard import Request, run_guards
-from blackstart.drills.safety.guards.consent import NothingOpen, describe_open_faults
+from blackstart.drills.safety.guard import GuardContext, run_guards
+from blackstart.drills.safety.guards.consent import NoOpenFaults, describe_open_faults
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.journal import site_fields
 from blackstart.drills.safety.open_drills import register_open_drill
-from blackstart.drills.safety.options import Note, NoteKind, Terms
+from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
 from blackstart.drills.safety.state_directory import user_at_host
-from blackstart.drivers.base import ProbeSession, Site
+from blackstart.drivers.base import ProbeSession, SiteDrivers
 from blackstart.errors import BlackstartError, DriverError, Refusal
 from blackstart.model.faults import strength
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, proxmox_cluster_members
 from blackstart.model.hypervisors.proxmox_facts import Volume
 from blackstart.model.hypervisors.restore_points import (
@@ -55,9 +55,9 @@ from blackstart.model.hypervisors.restore_points import (
     backup_damage,
     restorable_backups,
 )
-from blackstart.model.outages.samples import Series
+from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.subjects import subjects_of
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.placement import with_placement
@@ -71,7 +71,7 @@ from blackstart.runtime.invocation import inventory_file
 from blackstart.runtime.permissions import private_directory
 
 
-def with_present_placement(site: Site) -> Site:
+def with_present_placement(site: SiteDrivers) -> SiteDrivers:
     """Return the site with each guest on its present node; an earlier drill may have moved it."""
     if site.locate_guests is None or len(proxmox_cluster_members(site.inventory)) < 2:
         return site
@@ -81,7 +81,7 @@ def with_present_placement(site: Site) -> Site:
         return site
 
 
-def with_test_leases(site: Site, log: DrillLog, facts: SiteFacts) -> SiteFacts:
+def with_test_leases(site: SiteDrivers, log: DrillLog, facts: SiteFacts) -> SiteFacts:
     """Return the facts with the result of a test lease from each DHCP server that allows one.
 
     Only the snapshots before and after a fault do this, because a lease changes the server's state.
@@ -104,7 +104,7 @@ def with_test_leases(site: Site, log: DrillLog, facts: SiteFacts) -> SiteFacts:
 ETC_PVE = "/etc/pve"
 
 
-def known_backups(site: Site) -> Iterator[KnownBackup]:
+def known_backups(site: SiteDrivers) -> Iterator[KnownBackup]:
     """Yield the newest backup of ``/etc/pve`` and of each declared guest. Never raises.
 
     They are recorded so that the user knows what could be restored if the drill goes wrong. Guards
@@ -126,7 +126,7 @@ def known_backups(site: Site) -> Iterator[KnownBackup]:
 
 
 def _newest_guest_backups(
-    site: Site, lists: Mapping[str, Observed[tuple[Volume, ...]]]
+    site: SiteDrivers, lists: Mapping[str, Observed[tuple[Volume, ...]]]
 ) -> Iterator[KnownBackup]:
     now = site.clock.wall()
     unread = [f"{place} ({seen.error})" for place, seen in lists.items() if not seen.known]
@@ -173,7 +173,7 @@ class ProbeRecording:
     session: ProbeSession
     log: DrillLog
     stopped: bool = False
-    series: tuple[Series, ...] = ()
+    series: tuple[ProbeSeries, ...] = ()
 
     def stop(self) -> None:
         """Stop the probes and save their samples. Later calls do nothing."""
@@ -185,7 +185,7 @@ class ProbeRecording:
 
 
 @dataclass(frozen=True, slots=True)
-class Admitted:
+class AdmittedDrill:
     """Everything needed to run a drill that passed its guards; ``then`` are follow-up faults."""
 
     fault: Fault
@@ -193,29 +193,29 @@ class Admitted:
     then: FollowUpFaults
     before: SiteFacts
     watch: ProbeRecording
-    states: HostStates
+    states: DrillHostStates
     forecaster: Forecaster | None = None
     suites: DrillSuites | None = None
     hold_s: float = 0.0
     monitors: DrillMonitors | None = None
 
 
-def stop_conditions(site: Site, terms: Terms, log: DrillLog) -> tuple[Condition, ...]:
+def stop_conditions(site: SiteDrivers, terms: DrillOptions, log: DrillLog) -> tuple[Condition, ...]:
     """Return the abort conditions of every drill: ``blackstart halt``, and lost output."""
     name = site.qualified_name
 
     def abort_if_halted() -> DrillAborted | None:
         reason = halt_reason(terms.leases, name)
-        return DrillAborted(Reason.HALTED, name, reason) if reason else None
+        return DrillAborted(EngineVerdictReason.HALTED, name, reason) if reason else None
 
     def abort_if_output_lost() -> DrillAborted | None:
         reason = log.describe_lost_output()
-        return DrillAborted(Reason.NOT_RECORDED, name, reason) if reason else None
+        return DrillAborted(EngineVerdictReason.NOT_RECORDED, name, reason) if reason else None
 
     return abort_if_halted, abort_if_output_lost
 
 
-def _plan_fault(site: Site, fault: Fault) -> FaultPlan:
+def _plan_fault(site: SiteDrivers, fault: Fault) -> FaultPlan:
     """Plan one fault. On twins, omit the instructions that address the real machines."""
     plan = add_running_guests_to_plan(site, fault.plan(site))
     if not site.twin:
@@ -240,18 +240,18 @@ def _unresponsive_subjects(inventory: Inventory, facts: SiteFacts) -> Iterator[s
 
 
 @dataclass(frozen=True, slots=True)
-class Admission:
+class DrillPreflight:
     """Decides whether a drill may start, and records the site's state before the fault."""
 
-    site: Site
-    terms: Terms
+    site: SiteDrivers
+    terms: DrillOptions
     faults: Sequence[Fault]
     log: DrillLog
     forecaster: Forecaster | None = None
     suites: Sequence[Suite] = ()
-    holds: BlockHolds = field(default_factory=BlockHolds)
-    previous: LastReads = field(default_factory=LastReads)
-    check_baselines: Callable[[Mapping[str, HostRecord]], None] = lambda _: None
+    holds: FaultBlockDuration = field(default_factory=FaultBlockDuration)
+    previous: PreviousDrillReads = field(default_factory=PreviousDrillReads)
+    check_baselines: Callable[[Mapping[str, HostStatesAroundFault]], None] = lambda _: None
 
     def plan(self) -> tuple[FaultPlan, SiteFacts]:
         """Run the guards without probing, and return the first fault's plan and the site's facts.
@@ -264,11 +264,13 @@ class Admission:
             self._begin_forecast(plans[0], before)()
             for suite in self.suites:
                 text = f"the testinfra suite {suite.name} must pass before and after the fault"
-                self.log.note(Note(f"{text}; a plan does not run it", NoteKind.NOTICE))
+                self.log.note(
+                    ProgressMessage(f"{text}; a plan does not run it", ProgressMessageKind.NOTICE)
+                )
         self.log.write("drill.end", verdict=Verdict.UNPROVEN, plan_only=True)
         return plans[0], before
 
-    def admit(self, clock: InterruptibleClock) -> Admitted:
+    def admit(self, clock: InterruptibleClock) -> AdmittedDrill:
         """Run the guards, start the probes and wait for a steady state.
 
         Raises ``Refusal`` before anything is changed.
@@ -279,7 +281,7 @@ class Admission:
             others = self.faults[1:]
             then = FollowUpFaults(self.site, self.log, tuple(zip(others, plans, strict=True)))
             end_forecast = self._begin_forecast(plan, before)
-            states = HostStates(self.site, self.log, self.terms.known_failures())
+            states = DrillHostStates(self.site, self.log, self.terms.known_failures())
             states.read_baselines(self.previous)  # before the probes, which its load could disturb
             self.check_baselines(states.records)
             suites = DrillSuites(self.site, self.log, clock, self.suites, self.faults)
@@ -305,7 +307,7 @@ class Admission:
                 if monitors is not None:
                     monitors.close()
                 raise
-        return Admitted(
+        return AdmittedDrill(
             tuned.fault,
             plan,
             then,
@@ -373,7 +375,7 @@ class Admission:
         """
         asked = ", ".join(f"{fault.name} {fault.target}" for fault in self.faults)
         with self.log.phase("guard", asked):
-            facts = RecentFacts(
+            facts = CachedFactsSource(
                 self.site, self.previous.facts if self.previous.is_current else None
             )
             tuned, plans = self._plan_faults(replace(self.site, facts=facts))
@@ -385,7 +387,7 @@ class Admission:
                 self.site.inventory, self._retry_if_silent(facts()), plans
             )
             self.log.save_facts("facts-before.json", before)
-            requests = [Request(self.site, self.terms, plan, before) for plan in plans]
+            requests = [GuardContext(self.site, self.terms, plan, before) for plan in plans]
             refusals = [refusal for request in requests for refusal in self._run_guards(request)]
             if refusals:
                 raise Refusal(list(dict.fromkeys(refusals)))
@@ -402,7 +404,7 @@ class Admission:
         terms = self.terms
         blockers = dict.fromkeys(it for plan in plans for it in terms.blockers(plan))
         for text in blockers:
-            self.log.note(Note(f"known NO-GO: {text}", NoteKind.NOTICE))
+            self.log.note(ProgressMessage(f"known NO-GO: {text}", ProgressMessageKind.NOTICE))
         will_run = not terms.plan_only and terms.armed == self.site.inventory.site
         is_decided = terms.refuse_blockers or "blockers" in terms.waive
         if blockers and will_run and not is_decided and terms.confirm is not None:
@@ -410,7 +412,7 @@ class Admission:
             if not terms.confirm(question):
                 raise Refusal(["blockers: the drill was not confirmed, so nothing was changed"])
 
-    def _prepare_for_recovery(self, requests: Sequence[Request]) -> None:
+    def _prepare_for_recovery(self, requests: Sequence[GuardContext]) -> None:
         """Record what ``recover`` or a person would need to repair the site after this drill."""
         plans = [request.plan for request in requests]
         register_open_drill(
@@ -428,7 +430,7 @@ class Admission:
         self.log.note(f"no response from {', '.join(silent)}; trying once more")
         return self.site.facts()
 
-    def _plan_faults(self, site: Site) -> tuple[TunedFault, tuple[FaultPlan, ...]]:
+    def _plan_faults(self, site: SiteDrivers) -> tuple[TunedFault, tuple[FaultPlan, ...]]:
         """Plan each fault. The first gets its strength and a dead-man timer.
 
         If planning fails while an earlier fault is still open, raises ``Refusal`` naming that fault
@@ -441,7 +443,7 @@ class Admission:
             earlier = None if self.site.twin else describe_open_faults(self.site, self.terms)
             if earlier is None:
                 raise
-            raise Refusal([f"{NothingOpen.name}: {earlier}", str(error)]) from error
+            raise Refusal([f"{NoOpenFaults.name}: {earlier}", str(error)]) from error
         if tuned.strength.values or tuned.strength.open_ended:
             recorded = {strength.KEY: tuned.strength.model_dump(mode="json")}
             first = replace(first, parameters={**first.parameters, **recorded})
@@ -453,15 +455,19 @@ class Admission:
         fault = tuned.fault
         if tuned.strength.values:
             self.log.write(strength.STEP, **tuned.strength.model_dump(mode="json"))
-            self.log.note(Note(tuned.strength.describe(), NoteKind.STRENGTH))
+            self.log.note(ProgressMessage(tuned.strength.describe(), ProgressMessageKind.STRENGTH))
         for aspect in tuned.strength.untested:
-            self.log.note(Note(aspect, NoteKind.UNTESTED))
+            self.log.note(ProgressMessage(aspect, ProgressMessageKind.UNTESTED))
         for name in tuned.ignored:
-            self.log.note(Note(f"--set {name} does not apply to this drill", NoteKind.NOTICE))
+            self.log.note(
+                ProgressMessage(
+                    f"--set {name} does not apply to this drill", ProgressMessageKind.NOTICE
+                )
+            )
         if tuned.unconsented:
             self.terms.want_consent(fault.target, fault.name, tuned.unconsented)
 
-    def _run_guards(self, request: Request) -> Iterator[str]:
+    def _run_guards(self, request: GuardContext) -> Iterator[str]:
         """Run the guards on one plan, journal every answer, and yield the refusals."""
         for answer in run_guards(request):
             self.log.write(
@@ -471,14 +477,20 @@ class Admission:
                 waived=answer.waived,
                 because=answer.because,
             )
-            kind = NoteKind.GUARD_REFUSED if answer.blocks_drill else NoteKind.DETAIL
+            kind = (
+                ProgressMessageKind.GUARD_REFUSED
+                if answer.blocks_drill
+                else ProgressMessageKind.DETAIL
+            )
             if answer.refusal is None:
-                kind = NoteKind.GUARD_PASSED
-            self.log.note(Note(f"{answer.guard}: {answer.display_text}", kind, guard=answer.guard))
+                kind = ProgressMessageKind.GUARD_PASSED
+            self.log.note(
+                ProgressMessage(f"{answer.guard}: {answer.display_text}", kind, guard=answer.guard)
+            )
             if answer.blocks_drill:
                 yield f"{answer.guard}: {answer.refusal}"
 
-    def _save_rescue_files(self, requests: Sequence[Request]) -> None:
+    def _save_rescue_files(self, requests: Sequence[GuardContext]) -> None:
         """Save each affected host's configuration for manual recovery, or raise ``Refusal``."""
         inventory = self.site.inventory
         wanted: dict[str, tuple[str, ...]] = {}
@@ -514,22 +526,26 @@ class Admission:
             return plan
         name = re.sub(r"[^a-z0-9]+", "-", self.terms.directory.name.lower()).strip("-")
         lease_s = round(max(self.site.inventory.dead_man, plan.unreachable_s))
-        return replace(plan, deadman=DeadMan(name[:60], plan.undo_host or plan.target, lease_s))
+        return replace(
+            plan, deadman=DeadManTimer(name[:60], plan.undo_host or plan.target, lease_s)
+        )
 
     def _show_plan(self, plan: FaultPlan) -> None:
         """Display a plan's blast radius, ending, predictions, timer and rescue commands."""
         radius = ", ".join(plan.blast_radius) or "nothing"
         data = {"fault": plan.fault, "target": plan.target, "radius": radius}
-        self.log.note(Note(f"blast radius: {radius}", NoteKind.BLAST_RADIUS, **data))
+        self.log.note(
+            ProgressMessage(f"blast radius: {radius}", ProgressMessageKind.BLAST_RADIUS, **data)
+        )
         if self.terms.plan_only:
             readers = describe_share_readers(self.site, self.terms, plan)
             for text in (*describe_clients(self.site, plan), *readers):
-                self.log.note(Note(text, NoteKind.NOTICE))
+                self.log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
         self.log.note(f"how the fault ends: {ENDINGS[plan.reversibility]}")
         for line in plan.parameters.get("foretold", ()):
             self.log.note(line)
         for line in plan.parameters.get("notices", ()):
-            self.log.note(Note(line, NoteKind.NOTICE))
+            self.log.note(ProgressMessage(line, ProgressMessageKind.NOTICE))
         if plan.deadman is not None:
             self.log.note(
                 f"dead-man timer: {plan.deadman.host} undoes the fault itself if it does not hear "
@@ -541,7 +557,7 @@ class Admission:
     def wait_for_steady_baseline(self, probes: ProbeSession) -> None:
         """Wait until all probes succeed steadily. Raises ``Refusal`` if they do not."""
         with self.log.phase("baseline", "steady state before the fault"):
-            wait = RecoveryWait(self.site, probes, STEADY_S, self.log.note)
+            wait = RecoveryWaiter(self.site, probes, STEADY_S, self.log.note)
             if isinstance(probes, ProbeRunner):
                 wait.run(STEADY_S)  # every probe has sent its first request by then
                 if errors := probes.local_errors():

@@ -11,9 +11,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from blackstart.drills.engine.clock import InterruptibleClock
-from blackstart.drivers.base import CommandResult, CommandRunner, GuestControl, Site
+from blackstart.drivers.base import CommandResult, CommandRunner, GuestControl, SiteDrivers
 from blackstart.model.snapshots.facts import GuestFacts
-from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 
 
 @contextmanager
@@ -26,7 +26,7 @@ def _counting_as_progress(clock: InterruptibleClock, bound_s: float) -> Iterator
 
 
 @dataclass(frozen=True)
-class MarkedRunner:
+class ProgressReportingRunner:
     """A ``CommandRunner`` that reports each command to the drill's clock as progress."""
 
     inner: CommandRunner
@@ -45,7 +45,7 @@ class MarkedRunner:
 
 
 @dataclass(frozen=True)
-class MarkedGuests:
+class ProgressReportingGuests:
     """A ``GuestControl`` that reports a reboot, its only long call, as progress."""
 
     inner: GuestControl
@@ -64,7 +64,7 @@ class MarkedGuests:
         """Return a guest's status from the wrapped driver."""
         return self.inner.status(guest)
 
-    def uptime_and_memory(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> GuestRuntimeStatus:
         """Return a guest's uptime and memory use from the wrapped driver."""
         return self.inner.uptime_and_memory(guest)
 
@@ -73,7 +73,10 @@ class MarkedGuests:
         return self.inner.has_finished_autostart(node, since_wall)
 
 
-def with_progress_marks(site: Site, clock: InterruptibleClock) -> Site:
+def with_progress_marks(site: SiteDrivers, clock: InterruptibleClock) -> SiteDrivers:
     """Return a copy of the site that uses the drill's clock and reports long calls to it."""
-    runner, guests = MarkedRunner(site.runner, clock), MarkedGuests(site.guests, clock)
+    runner, guests = (
+        ProgressReportingRunner(site.runner, clock),
+        ProgressReportingGuests(site.guests, clock),
+    )
     return replace(site, clock=clock, runner=runner, guests=guests)

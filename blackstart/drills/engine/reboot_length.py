@@ -7,10 +7,14 @@ from dataclasses import replace
 from itertools import pairwise
 
 from blackstart.drills.faults.nas_servers import NFS_UNITS, SMB_UNITS
-from blackstart.drills.safety.options import Terms
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.parameters import DURATION
-from blackstart.model.faults.strength import RealEvent, Requirement, duration_beyond
+from blackstart.model.faults.strength import (
+    ParameterRequirement,
+    RealEventRequirements,
+    duration_beyond,
+)
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast.model import PastDrill
 from blackstart.predict.forecast.past_boots import PastBoots
@@ -20,7 +24,9 @@ MIN_OUTAGE_S = 120.0
 """The shortest realistic outage, in which a job that runs every minute runs at least once."""
 
 
-def with_reboot_requirements(site: Site, options: Terms, event: RealEvent) -> RealEvent:
+def with_reboot_requirements(
+    site: SiteDrivers, options: DrillOptions, event: RealEventRequirements
+) -> RealEventRequirements:
     """Return the event with the durations that the reboots of its ``servers`` require."""
     if not event.servers:
         return event
@@ -30,18 +36,20 @@ def with_reboot_requirements(site: Site, options: Terms, event: RealEvent) -> Re
         node, seconds = max(measured.items(), key=lambda item: item[1])
         length = format_duration(seconds)
         text = f"an outage as long as a reboot of {node} ({length})"
-        requirements.append(Requirement(DURATION.name, duration_beyond(seconds), text))
+        requirements.append(ParameterRequirement(DURATION.name, duration_beyond(seconds), text))
         context = f"{node} takes {length} to reboot"
     if unknown := ", ".join(node for node in event.servers if node not in measured):
         text = f"an outage as long as a reboot of {unknown} (never measured; 2m assumed)"
-        requirements.append(Requirement(DURATION.name, MIN_OUTAGE_S, text))
+        requirements.append(ParameterRequirement(DURATION.name, MIN_OUTAGE_S, text))
     elif duration_beyond(max(measured.values())) < MIN_OUTAGE_S:
         text = "an outage that a job which runs every minute is sure to meet (2m)"
-        requirements.append(Requirement(DURATION.name, MIN_OUTAGE_S, text))
+        requirements.append(ParameterRequirement(DURATION.name, MIN_OUTAGE_S, text))
     return replace(event, requirements=(*event.requirements, *requirements), context=context)
 
 
-def _measure_reboots(site: Site, options: Terms, nodes: tuple[str, ...]) -> dict[str, float]:
+def _measure_reboots(
+    site: SiteDrivers, options: DrillOptions, nodes: tuple[str, ...]
+) -> dict[str, float]:
     """Return each node's last reboot time in its journal or in a drill, whichever is longer."""
     if site.simulated:  # a simulated drill must be repeatable
         return {}

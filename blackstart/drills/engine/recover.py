@@ -18,12 +18,12 @@ from typing import Any
 
 from blackstart.drills.engine.rollback import Rollback
 from blackstart.drills.engine.silences import end_silences
-from blackstart.drills.faults.base import FaultPlan, Proof, adapt_to_target
+from blackstart.drills.faults.base import Confirmation, FaultPlan, adapt_to_target
 from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.drills.faults.restore.status import reset_attempts
 from blackstart.drills.faults.restore.steps import restore_steps
-from blackstart.drills.safety.journal import Entry, Journal
+from blackstart.drills.safety.journal import Journal, JournalEntry
 from blackstart.drills.safety.open_faults import (
     PUT_BACK,
     OpenFault,
@@ -31,7 +31,7 @@ from blackstart.drills.safety.open_faults import (
     unregister_closed_drills,
 )
 from blackstart.drills.safety.site_lock import can_lock_site, hold_site_lock
-from blackstart.drivers.base import Clock, Site
+from blackstart.drivers.base import Clock, SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, JournalError
 from blackstart.pace import paced
@@ -44,14 +44,14 @@ TRACES_S = paced(25.0)
 
 
 @dataclass(frozen=True, slots=True)
-class Recovered:
+class FaultRevertResult:
     """The result of reverting one open fault.
 
     ``unwritten`` is the error that kept the result out of the journal, or empty.
     """
 
     fault: OpenFault
-    proof: Proof
+    proof: Confirmation
     unwritten: str = ""
 
 
@@ -67,14 +67,14 @@ class BestEffortJournal(Journal):
         except (JournalError, OSError) as error:
             self.lost = str(error)
 
-    def write(self, step: str, **data: Any) -> Entry:
+    def write(self, step: str, **data: Any) -> JournalEntry:
         """Append one entry, unless an earlier write has failed."""
         if not self.lost:
             try:
                 return super().write(step, **data)
             except (JournalError, OSError) as error:
                 self.lost = str(error)
-        return Entry(seq=-1, wall=0.0, at=0.0, step=step, data=data, hash="")
+        return JournalEntry(seq=-1, wall=0.0, at=0.0, step=step, data=data, hash="")
 
     def close(self) -> None:
         """Close the file if it was opened."""
@@ -83,7 +83,7 @@ class BestEffortJournal(Journal):
 
 
 @dataclass(frozen=True, slots=True)
-class Recovering:
+class OpenFaultReverter:
     """Reverts the faults that are still active on one site, for ``blackstart recover``.
 
     - ``drills``: the directory of journals.
@@ -92,13 +92,13 @@ class Recovering:
     - ``owner``: the uid of the inventory's owner, whose drills are trusted.
     """
 
-    site: Site
+    site: SiteDrivers
     drills: Path
     leases: Path
     note: Callable[[str], None]
     owner: int | None = None
 
-    def run(self) -> tuple[Recovered, ...]:
+    def run(self) -> tuple[FaultRevertResult, ...]:
         """Revert and confirm every open fault; a failure does not stop the next one.
 
         A damaged journal is skipped, and ``find_open_faults`` reports it. Raises ``Refusal`` while
@@ -121,7 +121,7 @@ class Recovering:
                 if text:
                     self._show_message(text)
 
-    def _recover_fault(self, fault: OpenFault) -> Recovered:
+    def _recover_fault(self, fault: OpenFault) -> FaultRevertResult:
         """Revert one fault, and record the result in its journal.
 
         A fault that an untrusted user registered is refused, because its undo would run commands on
@@ -134,13 +134,13 @@ class Recovering:
                 "the inventory's owner; if you trust that user, run: "
                 f"{blackstart_command('recover', drills=drills)}"
             )
-            return Recovered(fault, Proof(False, why))
+            return FaultRevertResult(fault, Confirmation(False, why))
         with closing(BestEffortJournal(fault.journal.parent, self.site.clock)) as journal:
             self._show_message(f"reverting {fault.plan.fault} on {fault.plan.target}")
             journal.write(PUT_BACK, fault=fault.plan.fault, target=fault.plan.target)
             proof = self._revert_plan(fault.plan, journal)
             journal.write("recover.ended", holds=proof.holds, detail=proof.detail)
-        return Recovered(fault, proof, journal.lost)
+        return FaultRevertResult(fault, proof, journal.lost)
 
     def _is_trusted_user(self, user: int | None) -> bool:
         who = sudo_caller()
@@ -150,19 +150,19 @@ class Recovering:
         with suppress(OSError):  # a closed pipe or terminal
             self.note(text)
 
-    def _revert_plan(self, plan: FaultPlan, journal: Journal) -> Proof:
+    def _revert_plan(self, plan: FaultPlan, journal: Journal) -> Confirmation:
         try:
             reverter = adapt_to_target(reverter_of(plan), self.site)
             if restore_steps(plan.undo):  # the owner may have repaired what did not start
                 reset_attempts(self.site, undo_host(plan))
             return Rollback(self.site, journal, self._show_message).revert(plan, reverter)
         except (LookupError, TypeError, ValueError) as error:  # a plan written by another version
-            return Proof(
+            return Confirmation(
                 False,
                 f"the plan in the drill journal lacks data needed to undo the fault ({error!r})",
             )
         except Exception as error:  # the next fault must still be reverted
-            return Proof(False, f"{type(error).__name__}: {error}")
+            return Confirmation(False, f"{type(error).__name__}: {error}")
 
     def leftover_deadman_files(self) -> dict[str, tuple[str, ...]]:
         """Return the dead-man timer files and units that are left on each host.

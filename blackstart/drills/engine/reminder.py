@@ -11,7 +11,7 @@ EVERY_S = 30.0
 
 
 @runtime_checkable
-class Awaited(Protocol):
+class HoldCondition(Protocol):
     """An object that supplies a ``Drill.hold_until`` condition and can describe its progress."""
 
     def waiting_for(self) -> str:
@@ -21,13 +21,13 @@ class Awaited(Protocol):
 def describe_wait_condition(condition: Callable[[], object]) -> str:
     """Describe what a ``hold_until`` condition is waiting for, or else give its name."""
     owner = getattr(condition, "__self__", condition)
-    if isinstance(owner, Awaited) and (described := owner.waiting_for()):
+    if isinstance(owner, HoldCondition) and (described := owner.waiting_for()):
         return described
     name = getattr(condition, "__name__", "")
     return f"{name}()" if name.isidentifier() else "the scenario's condition"
 
 
-class Reminder:
+class MessageThrottle:
     """Rate-limits messages to one every ``EVERY_S`` seconds, starting after the first interval."""
 
     def __init__(self, clock: Clock, show: Callable[[str], None]) -> None:

@@ -12,18 +12,18 @@ from datetime import UTC, datetime
 from functools import cached_property
 
 from blackstart.drills.engine.pod_probes import with_probed_times
-from blackstart.drills.invariants.came_back import HostRecord
-from blackstart.drivers.base import Site
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.network.address_map import AddressMap
 from blackstart.model.outages.samples import (
-    Series,
+    ProbeSeries,
     longest_silence_s,
     outages,
     why_samples_are_unreliable,
 )
 from blackstart.model.outages.service_outages import HostOutages, ResolverOutage
 from blackstart.model.outages.subjects import behind_jump_hosts
-from blackstart.model.results.questions import RESOLVER, Question
+from blackstart.model.results.questions import RESOLVER, VerdictCategory
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.differences import tolerates
@@ -97,10 +97,10 @@ async def _responding(probes: Sequence[ResolverProbe]) -> list[ResolverProbe]:
 class ResolverProbes:
     """Times the resolvers that the hosts with these ``states`` run or use, and this computer's."""
 
-    site: Site
+    site: SiteDrivers
     states: Mapping[str, HostState]
     _runner: ProbeRunner | None = None
-    _series: tuple[Series, ...] = ()
+    _series: tuple[ProbeSeries, ...] = ()
     _addresses: Collection[str] = ()
     _lost: list[str] = field(default_factory=list)
 
@@ -140,7 +140,9 @@ class ResolverProbes:
                 return silent
             clock.sleep(0.1)
 
-    def wait(self, records: Mapping[str, HostRecord], deadlines: Mapping[str, float]) -> None:
+    def wait(
+        self, records: Mapping[str, HostStatesAroundFault], deadlines: Mapping[str, float]
+    ) -> None:
         """Wait for the resolvers whose loss no host reports, until their machines' deadlines."""
         if self._runner is None:
             return
@@ -163,7 +165,7 @@ class ResolverProbes:
         broken = {series.subject for series in self._series if series.broken}
         self._lost = sorted({*self._lost} - broken)
 
-    def _explained_machines(self, records: Mapping[str, HostRecord]) -> Iterator[str]:
+    def _explained_machines(self, records: Mapping[str, HostStatesAroundFault]) -> Iterator[str]:
         """Yield the machines whose DNS a comparison has found down, even if that is tolerated."""
         today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
         for host, record in records.items():
@@ -174,9 +176,9 @@ class ResolverProbes:
                     *(name for name, node in self._machines.nodes.items() if node == host),
                 )
             for entry in result.coverage.missing if result else ():
-                if entry.question is Question.GUESTS or entry.name.startswith(RESOLVER):
+                if entry.question is VerdictCategory.GUESTS or entry.name.startswith(RESOLVER):
                     yield entry.name.removeprefix(RESOLVER)
-                elif entry.question is Question.DNS:
+                elif entry.question is VerdictCategory.DNS:
                     yield entry.guest or host
 
     def stop(self) -> None:
@@ -222,7 +224,7 @@ class ResolverProbes:
             yield record
 
 
-def _without_lost_datagrams(series: Series) -> Series:
+def _without_lost_datagrams(series: ProbeSeries) -> ProbeSeries:
     """Remove each single failure between two responses, because UDP may lose a query."""
     flags = [False, *(sample.ok for sample in series.samples), False]
     neighbours = zip(flags, series.samples, flags[2:], strict=False)
@@ -232,7 +234,7 @@ def _without_lost_datagrams(series: Series) -> Series:
     return series.model_copy(update={"samples": samples, "asked": None})
 
 
-def _with_times(record: ResolverOutage, series: Series, counted_from: float) -> ResolverOutage:
+def _with_times(record: ResolverOutage, series: ProbeSeries, counted_from: float) -> ResolverOutage:
     samples = series.samples
     if not (samples and samples[-1].ok) or series.broken:
         return record

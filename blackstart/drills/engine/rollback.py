@@ -12,14 +12,14 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from blackstart.drills.faults.base import FaultPlan, Proof, Reverter
+from blackstart.drills.faults.base import Confirmation, FaultPlan, Reverter
 from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drills.faults.restore.judge import side_effects
 from blackstart.drills.faults.restore.status import describe_started
 from blackstart.drills.faults.restore.steps import restore_steps
 from blackstart.drills.safety.open_faults import CLOSED
-from blackstart.drills.safety.options import Note, NoteKind
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import JournalError, Unreachable, describe_error
 
 RESTORED = "fault.restored"
@@ -27,7 +27,7 @@ REVERT_ATTEMPTS = 3
 REVERT_PAUSE_S = 2.0
 
 
-class Steps(Protocol):
+class JournalWriter(Protocol):
     """Anything that records journal entries: a ``Journal`` or a ``DrillLog``."""
 
     def write(self, step: str, **data: Any) -> object:
@@ -38,11 +38,11 @@ class Steps(Protocol):
 class Rollback:
     """Reverts the fault of one plan, and records every step."""
 
-    site: Site
-    journal: Steps
+    site: SiteDrivers
+    journal: JournalWriter
     note: Callable[[str], None]
 
-    def revert(self, plan: FaultPlan, reverter: Reverter) -> Proof:
+    def revert(self, plan: FaultPlan, reverter: Reverter) -> Confirmation:
         """Send the undo, confirm that it worked, and close the fault."""
         return self.confirm_and_close(plan, reverter, self.send(plan, reverter))
 
@@ -68,7 +68,7 @@ class Rollback:
                 return ""
         return wrong
 
-    def confirm_and_close(self, plan: FaultPlan, reverter: Reverter, wrong: str) -> Proof:
+    def confirm_and_close(self, plan: FaultPlan, reverter: Reverter, wrong: str) -> Confirmation:
         """Confirm that the undo worked, repeating it at most twice, and close the fault.
 
         ``wrong`` is the error message that ``send`` returned. Raises ``JournalError`` if the fault
@@ -87,9 +87,9 @@ class Rollback:
                 break
             if attempt < REVERT_ATTEMPTS:
                 self._try_show(
-                    Note(
+                    ProgressMessage(
                         f"the revert is not confirmed yet, retrying: {last.detail}",
-                        NoteKind.REVERT_PENDING,
+                        ProgressMessageKind.REVERT_PENDING,
                     )
                 )
         self._try_show(last.detail)
@@ -106,16 +106,20 @@ class Rollback:
         steps = side_effects(plan) if is_expected else restore_steps(plan.undo)
         if started := describe_started(self.site, undo_host(plan), steps):
             self._try_write(RESTORED, services=started)
-            self._try_show(Note(f"the undo has restarted {', '.join(started)}", NoteKind.NOTICE))
+            self._try_show(
+                ProgressMessage(
+                    f"the undo has restarted {', '.join(started)}", ProgressMessageKind.NOTICE
+                )
+            )
 
-    def _check_reverted(self, plan: FaultPlan, reverter: Reverter, wrong: str) -> Proof:
+    def _check_reverted(self, plan: FaultPlan, reverter: Reverter, wrong: str) -> Confirmation:
         try:
             proof = reverter.prove_reverted(self.site, plan)
         except Exception as error:
-            return Proof(False, f"{describe_error(error)}{wrong}")
-        return proof if proof.holds else Proof(False, f"{proof.detail}{wrong}")
+            return Confirmation(False, f"{describe_error(error)}{wrong}")
+        return proof if proof.holds else Confirmation(False, f"{proof.detail}{wrong}")
 
-    def disarm_and_close(self, plan: FaultPlan, how: str) -> Proof:
+    def disarm_and_close(self, plan: FaultPlan, how: str) -> Confirmation:
         """Remove the dead-man timer and close the fault in the journal.
 
         ``how`` is ``reverted`` or ``untouched``. Raises ``JournalError`` if only the closing entry
@@ -130,14 +134,16 @@ class Rollback:
             self._try_write("deadman.disarmed", id=plan.deadman.id, left=left)
             if left:
                 where = plan.deadman.host
-                return Proof(
+                return Confirmation(
                     False,
                     f"{where}: the dead-man timer was not fully removed; remaining: "
                     f"{', '.join(left)}",
                 )
         self.journal.write(CLOSED, **named, how=how)
         outcome = "was never injected" if how == "untouched" else "was reverted"
-        return Proof(True, f"{plan.fault} on {plan.target} {outcome}, and nothing is left behind")
+        return Confirmation(
+            True, f"{plan.fault} on {plan.target} {outcome}, and nothing is left behind"
+        )
 
     def _try_write(self, step: str, **data: Any) -> None:
         """Write a journal entry, ignoring errors so that the undo continues."""

@@ -21,56 +21,56 @@ from blackstart.drills.engine.clock import (
     NeverDownCondition,
     SingleRetryClock,
 )
-from blackstart.drills.engine.consoles import Consoles
+from blackstart.drills.engine.consoles import ConsoleRecorder
 from blackstart.drills.engine.floating_addresses import with_floating_addresses
 from blackstart.drills.engine.forecasting import score_forecast
 from blackstart.drills.engine.ipv6_records import with_ipv6_records_after
 from blackstart.drills.engine.judging import InvariantEvaluator
-from blackstart.drills.engine.last_reads import LastReads
-from blackstart.drills.engine.lease_watch import LeaseWatch
+from blackstart.drills.engine.last_reads import PreviousDrillReads
+from blackstart.drills.engine.lease_watch import DhcpLeaseObserver
 from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.engine.memory_watch import MemoryWatch
+from blackstart.drills.engine.memory_watch import MemorySampler
 from blackstart.drills.engine.pod_probes import PodProbes
-from blackstart.drills.engine.preflight import Admitted, stop_conditions, with_test_leases
-from blackstart.drills.engine.reminder import Reminder, describe_wait_condition
+from blackstart.drills.engine.preflight import AdmittedDrill, stop_conditions, with_test_leases
+from blackstart.drills.engine.reminder import MessageThrottle, describe_wait_condition
 from blackstart.drills.engine.resolver_probes import ResolverProbes
 from blackstart.drills.engine.rollback import Rollback
 from blackstart.drills.engine.scenario_lint import call_condition
-from blackstart.drills.engine.steady_state import RecoveryWait, find_guests_left_stopped
+from blackstart.drills.engine.steady_state import RecoveryWaiter, find_guests_left_stopped
 from blackstart.drills.engine.undeclared import compared_guests, migrated_guests
 from blackstart.drills.faults.base import (
     AFFECTED,
     PLAN,
+    Confirmation,
     FaultPlan,
-    Healing,
-    Lasting,
-    Proof,
+    PersistentFault,
     Reversibility,
-    Stop,
-    Unobserved,
+    SelfHealingFault,
+    ShutdownResult,
+    UnobservedFaultResult,
 )
-from blackstart.drills.faults.power_loss import PowerLoss
+from blackstart.drills.faults.power_loss import PowerCutConfirmation
 from blackstart.drills.faults.restore.judge import (
-    NotReturned,
+    ServicesNotRecovered,
     prove_side_effects_ended,
     require_still_running,
     side_effects,
 )
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.invariants.base import DrillEvidence, Invariant
-from blackstart.drills.safety.deadman import RETRY_S, Renewal
+from blackstart.drills.safety.deadman import RETRY_S, DeadManRenewer
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drills.safety.options import Note, NoteKind, Terms
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages import service_outages
 from blackstart.model.outages.subjects import subjects_of
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.durations import format_duration
-from blackstart.observe.monitors.compare import Outage
+from blackstart.observe.monitors.compare import OutageTimes
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 
@@ -81,7 +81,7 @@ TWIN_GRACE_S = paced(90.0)
 """Added to each budget on twins, so that a tight objective does not fail a slow copy."""
 
 
-class Run:
+class DrillExecutor:
     """Executes one admitted drill, from recording its undo to the final journal entry.
 
     ``clock`` must be the clock that ``site`` uses.
@@ -89,10 +89,10 @@ class Run:
 
     def __init__(
         self,
-        site: Site,
-        terms: Terms,
+        site: SiteDrivers,
+        terms: DrillOptions,
         clock: InterruptibleClock,
-        admitted: Admitted,
+        admitted: AdmittedDrill,
         log: DrillLog,
     ) -> None:
         self._clock = clock
@@ -101,7 +101,7 @@ class Run:
         self._site = replace(site, inventory=inventory)
         self._terms = terms
         self._fault, self._plan = admitted.fault, admitted.plan
-        self._leases = LeaseWatch(site, admitted.plan)
+        self._leases = DhcpLeaseObserver(site, admitted.plan)
         self._follow_ups = admitted.then
         self._before, self._watch = admitted.before, admitted.watch
         self._automounts = AutomountProbes(admitted.watch.session, admitted.plan)
@@ -126,8 +126,8 @@ class Run:
         self._missing: tuple[str, ...] = ()
         self._stopped_guests: tuple[str, ...] = ()
         self._fault_context = ExitStack()
-        self._consoles = Consoles(site, log, clock.inner)
-        self._memory = MemoryWatch(site, admitted.plan, log)
+        self._consoles = ConsoleRecorder(site, log, clock.inner)
+        self._memory = MemorySampler(site, admitted.plan, log)
         records = admitted.states.records.items()
         baselines = {name: record.before for name, record in records if record.before}
         self._pods, self._resolvers = PodProbes(site, baselines), ResolverProbes(site, baselines)
@@ -158,21 +158,28 @@ class Run:
             self._active_at = self._clock.monotonic()
             step = "fault.active" if proof.holds else "fault.inactive"
             self._log.write(step, **named, proof=proof.detail)
-            is_urgent = isinstance(proof, PowerLoss) and proof.reason is not None
-            self._log.note(Note(proof.detail, NoteKind.NOTICE if is_urgent else NoteKind.DETAIL))
-            if isinstance(proof, PowerLoss):
+            is_urgent = isinstance(proof, PowerCutConfirmation) and proof.reason is not None
+            self._log.note(
+                ProgressMessage(
+                    proof.detail,
+                    ProgressMessageKind.NOTICE if is_urgent else ProgressMessageKind.DETAIL,
+                )
+            )
+            if isinstance(proof, PowerCutConfirmation):
                 self._off_s = proof.off_s
-            if isinstance(proof, PowerLoss) and proof.reason is not None:
+            if isinstance(proof, PowerCutConfirmation) and proof.reason is not None:
                 is_failure = proof.reason.verdict == Verdict.FAIL
                 record = self._log.record_failure if is_failure else self._log.record_unproven
                 record(proof.reason, plan.target, proof.detail)
             elif not proof.holds:
-                start = "" if isinstance(proof, Unobserved) else "the fault had no effect: "
+                start = (
+                    "" if isinstance(proof, UnobservedFaultResult) else "the fault had no effect: "
+                )
                 reason = start + proof.detail
-                self._log.record_unproven(Reason.NO_EFFECT, self._fault.target, reason)
-            elif isinstance(proof, Stop) and proof.stop_s is None:
-                self._log.record_failure(Reason.NOT_OFF, plan.target, proof.detail)
-            elif isinstance(proof, Stop):
+                self._log.record_unproven(EngineVerdictReason.NO_EFFECT, self._fault.target, reason)
+            elif isinstance(proof, ShutdownResult) and proof.stop_s is None:
+                self._log.record_failure(EngineVerdictReason.NOT_OFF, plan.target, proof.detail)
+            elif isinstance(proof, ShutdownResult):
                 self._log.write("fault.stopped", **named, stop_s=proof.stop_s)
             if proof.holds:
                 self._leases.read_leases()
@@ -182,7 +189,7 @@ class Run:
             with self._log.phase("follow", then):
                 active_at = self._clock.monotonic()
                 # A server that is yet to restart would answer from its old state.
-                if not isinstance(fault, Healing) or self._judge_healing(fault):
+                if not isinstance(fault, SelfHealingFault) or self._judge_healing(fault):
                     self._follow_ups.inject(self._watch.session, active_at)
         self._block_began_at = self._clock.monotonic()
 
@@ -218,13 +225,17 @@ class Run:
         self._site.deadmen.arm(deadman, own)
         self._log.write("deadman.armed", id=deadman.id, lease_s=deadman.lease_s)
         clock = self._clock
-        renewal = Renewal(self._site.deadmen, deadman, clock.inner, clock.is_hung)
+        renewal = DeadManRenewer(self._site.deadmen, deadman, clock.inner, clock.is_hung)
         self._fault_context.enter_context(self._site.every(renewal.period_s, renewal.renew))
         self._fault_context.enter_context(self._site.every(RETRY_S, renewal.retry))
 
         def abort_if_fired() -> DrillAborted | None:
             trouble = renewal.trouble()
-            return DrillAborted(Reason.DEAD_MAN, deadman.host, trouble) if trouble else None
+            return (
+                DrillAborted(EngineVerdictReason.DEAD_MAN, deadman.host, trouble)
+                if trouble
+                else None
+            )
 
         return abort_if_fired
 
@@ -256,7 +267,7 @@ class Run:
             f"the scenario would keep {self._plan.fault} active for longer than {target} allows; "
             "raise `max_duration:` in its consent"
         )
-        return DrillAborted(Reason.SCENARIO, target, reason)
+        return DrillAborted(EngineVerdictReason.SCENARIO, target, reason)
 
     def check_fault_still_active(self) -> None:
         """At the end of the ``fault`` block, check that the fault was still active.
@@ -267,23 +278,23 @@ class Run:
         self._clock.raise_if_aborted()
         if self._log.verdicts:
             return
-        if isinstance(self._fault, Healing):
+        if isinstance(self._fault, SelfHealingFault):
             self._judge_healing(self._fault)
         self._leases.read_guests()
         proof = self._check_still_active(self._plan)
         if proof is None:
             return
-        is_judged = isinstance(self._fault, Healing) or not side_effects(self._plan)
+        is_judged = isinstance(self._fault, SelfHealingFault) or not side_effects(self._plan)
         self._must_judge_side_effects = proof.holds and not is_judged
         self._log.write("fault.lasted", holds=proof.holds, proof=proof.detail)
         if not proof.holds:
             reason = f"the fault ended earlier than planned: {proof.detail}"
-            self._log.record_unproven(Reason.DID_NOT_LAST, self._fault.target, reason)
+            self._log.record_unproven(EngineVerdictReason.DID_NOT_LAST, self._fault.target, reason)
 
-    def _judge_healing(self, fault: Healing) -> bool:
+    def _judge_healing(self, fault: SelfHealingFault) -> bool:
         """Wait for the target to recover by itself, and return whether it did."""
         waiting = f"waiting for {self._fault.target} to recover by itself, before the undo"
-        self._log.note(Note(waiting, NoteKind.WAITING))
+        self._log.note(ProgressMessage(waiting, ProgressMessageKind.WAITING))
         proof = fault.prove_healed(self._site, self._plan)
         if proof.holds and side_effects(self._plan):
             others = prove_side_effects_ended(self._site, self._plan)
@@ -293,15 +304,17 @@ class Run:
         self._log.write("fault.healed", holds=proof.holds, proof=proof.detail)
         return self._record_healing(proof)
 
-    def _record_healing(self, proof: Proof) -> bool:
+    def _record_healing(self, proof: Confirmation) -> bool:
         self._log.note(proof.detail)
-        if isinstance(proof, Unobserved):
-            self._log.record_unproven(Reason.NOT_RECOVERED, self._fault.target, proof.detail)
-        elif isinstance(proof, NotReturned):
+        if isinstance(proof, UnobservedFaultResult):
+            self._log.record_unproven(
+                EngineVerdictReason.NOT_RECOVERED, self._fault.target, proof.detail
+            )
+        elif isinstance(proof, ServicesNotRecovered):
             for key, reason in proof.causes.items():
                 self._log.record_judgement(
                     Judgement(
-                        name=Reason.NOT_HEALED,
+                        name=EngineVerdictReason.NOT_HEALED,
                         target=self._fault.target,
                         verdict=Verdict.FAIL,
                         reason=reason,
@@ -310,13 +323,13 @@ class Run:
                 )
         elif not proof.holds:
             reason = f"the target did not recover by itself: {proof.detail}"
-            self._log.record_failure(Reason.NOT_HEALED, self._fault.target, reason)
+            self._log.record_failure(EngineVerdictReason.NOT_HEALED, self._fault.target, reason)
         return proof.holds
 
-    def _check_still_active(self, plan: FaultPlan) -> Proof | None:
+    def _check_still_active(self, plan: FaultPlan) -> Confirmation | None:
         """Check that the fault is still active; return ``None`` for one that ends by itself."""
         twice = replace(self._site, clock=SingleRetryClock(self._clock))
-        if isinstance(self._fault, Lasting):
+        if isinstance(self._fault, PersistentFault):
             return self._fault.prove_lasting(twice, plan)
         if plan.reversibility is not Reversibility.REVERSIBLE:
             return None
@@ -336,7 +349,7 @@ class Run:
             del self._errors[0]
 
     def _judgement_for_error(self, error: BaseException) -> Judgement:
-        name, target, verdict = Reason.SCENARIO, self._fault.target, Verdict.UNPROVEN
+        name, target, verdict = EngineVerdictReason.SCENARIO, self._fault.target, Verdict.UNPROVEN
         reason = f"{type(error).__name__}: {error}"
         if isinstance(error, AssertionError):
             verdict, reason = Verdict.FAIL, str(error) or "an assertion of the scenario failed"
@@ -380,7 +393,7 @@ class Run:
                 "the revert could not be confirmed, so the fault stays open in the drill "
                 f"journal: {proof.detail}"
             )
-            log.record_failure(Reason.NOT_REVERTED, plan.target, reason)
+            log.record_failure(EngineVerdictReason.NOT_REVERTED, plan.target, reason)
 
     def _judge_side_effects_of_stop(self, rollback: Rollback) -> None:
         """Start only what the fault stopped on purpose, and wait for the rest to follow."""
@@ -391,7 +404,7 @@ class Run:
         try:
             rollback.send(own, self._fault)
             waiting = "waiting for the service to start, and for what stopped with it to follow"
-            self._log.note(Note(waiting, NoteKind.WAITING))
+            self._log.note(ProgressMessage(waiting, ProgressMessageKind.WAITING))
             if self._fault.prove_reverted(self._site, own).holds:
                 with self._clock.watching_abort_conditions(self._halted):
                     self._record_healing(prove_side_effects_ended(self._site, self._plan))
@@ -416,14 +429,19 @@ class Run:
 
         Raises ``DrillAborted`` if an abort condition is met.
         """
-        remind = Reminder(self._clock, self._log.note)
+        remind = MessageThrottle(self._clock, self._log.note)
 
         def poll() -> bool | None:
             if call_condition(over):
                 return True
             if self._consented_time_left_s() < 0:
                 raise self._beyond_consent()
-            remind(Note(f"still waiting for {describe_wait_condition(over)}", NoteKind.WAITING))
+            remind(
+                ProgressMessage(
+                    f"still waiting for {describe_wait_condition(over)}",
+                    ProgressMessageKind.WAITING,
+                )
+            )
             return None
 
         limit = f"at most {format_duration(seconds)}" if math.isfinite(seconds) else "no timeout"
@@ -433,7 +451,7 @@ class Run:
     def note(self, text: str, data: Mapping[str, object]) -> None:
         """Display a scenario's message and write it to the journal."""
         self._log.write(NOTE, **data, text=text)
-        self._log.note(Note(text, NoteKind.SCENARIO))
+        self._log.note(ProgressMessage(text, ProgressMessageKind.SCENARIO))
 
     def report_forced_exit(self) -> None:
         """Report the unreverted fault and its rescue commands on a forced exit."""
@@ -465,7 +483,7 @@ class Run:
     # -- afterwards -----------------------------------------------------------------
 
     def await_recovery_and_judge(
-        self, invariants: tuple[Invariant, ...], last_reads: LastReads
+        self, invariants: tuple[Invariant, ...], last_reads: PreviousDrillReads
     ) -> None:
         """Wait for recovery, evaluate the invariants, and close the journal.
 
@@ -559,7 +577,7 @@ class Run:
         probes_back_at = self._ended_at - self._site.inventory.hold
         recovered_at = max(counted_from, probes_back_at, self._began_at + self._services_back_s)
         to_wall = self._began_wall - self._began_at
-        outage = Outage(
+        outage = OutageTimes(
             began_at=self._began_wall,
             origin=counted_from + to_wall,
             recovered_at=recovered_at + to_wall,
@@ -601,7 +619,7 @@ class Run:
         if worst(item.verdict for item in self._log.verdicts) is Verdict.PASS:
             for name in self._missing:
                 self._log.record_unproven(
-                    Reason.NOT_RECOVERED,
+                    EngineVerdictReason.NOT_RECOVERED,
                     name,
                     f"{name} had not been healthy for the required time when the drill stopped "
                     "waiting",
@@ -621,7 +639,7 @@ class Run:
         self._log.close()
 
     def _wait_for_recovery(self) -> float | None:
-        """Wait for the probed targets, and return ``Recovery.confirmed_at``."""
+        """Wait for the probed targets, and return ``RecoveryWaitResult.confirmed_at``."""
         plan, clock = self._plan, self._clock
         counted_from = self._began_at + (self._fault_duration_s or 0.0)
         left = self._terms.budget_s - (clock.monotonic() - counted_from)
@@ -633,7 +651,7 @@ class Run:
             self._log.note(text)
 
         with self._log.phase("recover", f"waiting up to {max(left, 0):.0f} s for recovery"):
-            wait = RecoveryWait(
+            wait = RecoveryWaiter(
                 self._site,
                 self._watch.session,
                 self._site.inventory.hold,
@@ -646,7 +664,7 @@ class Run:
                     + self._site.inventory.hold
                     for item in subjects_of(self._site.inventory)
                 },
-                Reminder(clock, self._log.note),
+                MessageThrottle(clock, self._log.note),
                 lambda: self._states.read_during_hold(self._targets),
                 self._began_at,
             )

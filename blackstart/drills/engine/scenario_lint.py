@@ -15,9 +15,9 @@ from blackstart.drills.engine.source import (
     PLAIN,
     Function,
     Mistake,
-    Place,
+    ScenarioScope,
+    StaticEvaluator,
     Unknown,
-    Values,
     names_bound_in,
 )
 from blackstart.drills.faults.base import Fault
@@ -187,7 +187,7 @@ Problem = tuple[int, str]
 
 
 @dataclass(frozen=True, slots=True)
-class BlockSource:
+class FaultBlockSource:
     """The syntax tree of a ``with drill.fault(...)`` block and of the statements after it."""
 
     function: Function
@@ -195,18 +195,18 @@ class BlockSource:
     after: Sequence[ast.stmt]
 
 
-def find_fault_blocks(function: Function) -> Iterator[BlockSource]:
+def find_fault_blocks(function: Function) -> Iterator[FaultBlockSource]:
     """Yield every ``with ....fault(...)`` block of a function."""
     waiting = list(_nested_bodies(function))
     for statements in waiting:  # grows during the loop
         for number, statement in enumerate(statements, start=1):
             if isinstance(statement, ast.With) and any(map(_is_fault_call, statement.items)):
-                yield BlockSource(function, statement, statements[number:])
+                yield FaultBlockSource(function, statement, statements[number:])
             if not isinstance(statement, Function | ast.ClassDef):
                 waiting += _nested_bodies(statement)
 
 
-def find_fault_block_at(place: Place) -> BlockSource | None:
+def find_fault_block_at(place: ScenarioScope) -> FaultBlockSource | None:
     """Return the block whose ``fault`` call is at ``place``, or ``None`` if not in a ``with``."""
     function = place.function_syntax_tree()
     for written in find_fault_blocks(function) if function is not None else ():
@@ -237,7 +237,7 @@ def _line_range(node: ast.expr) -> range:
 
 
 @dataclass
-class BlockLinter:
+class FaultBlockLinter:
     """Lints one ``drill.fault`` block without running it.
 
     ``drill`` is the drill object, or its placeholder in ``place.names``, and ``kind`` is its class.
@@ -251,8 +251,8 @@ class BlockLinter:
       they are certain.
     """
 
-    place: Place
-    written: BlockSource
+    place: ScenarioScope
+    written: FaultBlockSource
     drill: object
     kind: type
     inventory: Inventory
@@ -260,11 +260,11 @@ class BlockLinter:
     invariants: list[Invariant] = field(default_factory=list)
     complete: bool = True
     holds_s: list[float | None] = field(default_factory=list)
-    _values: Values = field(init=False)
+    _values: StaticEvaluator = field(init=False)
 
     def __post_init__(self) -> None:
         bound = frozenset(names_bound_in(self.written.function))
-        self._values = Values(self.place, self.drill, self.inventory, bound)
+        self._values = StaticEvaluator(self.place, self.drill, self.inventory, bound)
         for item in self.written.block.items:
             if item.optional_vars is not None:
                 self._values.mark_names_unknown(item.optional_vars)
@@ -477,7 +477,7 @@ def lint_scenario(
     """
     drill, code = object(), function.__code__
     names = {**function.__globals__, **params, "drill": drill}
-    place = Place(code, code.co_firstlineno, names)
+    place = ScenarioScope(code, code.co_firstlineno, names)
     source = place.function_syntax_tree()
     if source is None or not place.is_local("drill"):
         return ()
@@ -485,7 +485,7 @@ def lint_scenario(
     attributes = (it for it in ast.walk(source) if isinstance(it, ast.Attribute))
     calls = [it for it in attributes if it.attr == "recovers"]
     for written in find_fault_blocks(source):
-        foresight = BlockLinter(place, written, drill, kind, inventory)
+        foresight = FaultBlockLinter(place, written, drill, kind, inventory)
         before = promised or any(it.lineno < written.block.lineno for it in calls)
         found += [*foresight.fault_argument_errors(), *foresight.mistakes(promised=before)]
     return tuple(found)

@@ -6,15 +6,15 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.service_outages import HostOutages
 from blackstart.model.outages.subjects import AT_ONCE, subject
 from blackstart.observe.hoststate.comparison import display_name
-from blackstart.observe.hoststate.outages import Reading, has_open_outage, time_fault
+from blackstart.observe.hoststate.outages import TimedHostRead, has_open_outage, time_fault
 from blackstart.observe.hoststate.read import READ_S
-from blackstart.observe.hoststate.waiting import HostWait, boot_budget_s
+from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s
 
 PAUSE_S = 2.0
 QUICK_READ_S = 10.0
@@ -25,11 +25,11 @@ QUICK_READ_S = 10.0
 class ServiceTimer:
     """Times the services of a site's hosts. ``read_s`` is how long each host's read takes."""
 
-    site: Site
+    site: SiteDrivers
     read_s: dict[str, float] = field(default_factory=dict)
-    readings: dict[str, list[Reading]] = field(default_factory=lambda: defaultdict(list))
+    readings: dict[str, list[TimedHostRead]] = field(default_factory=lambda: defaultdict(list))
 
-    def read_early(self, waits: Mapping[str, HostWait]) -> None:
+    def read_early(self, waits: Mapping[str, HostRecoveryWaiter]) -> None:
         """Read the hosts whose services may still be down. These reads decide no verdict."""
         reads = {host: wait.read for host, wait in waits.items() if self._is_due(host)}
         if not reads:
@@ -41,7 +41,7 @@ class ServiceTimer:
             else:
                 self.read_s[host] = read.at - read.began
                 result = waits[host].assess(read.state)
-                self.readings[host].append(Reading(read.began, read.at, result))
+                self.readings[host].append(TimedHostRead(read.began, read.at, result))
 
     def _is_due(self, host: str) -> bool:
         if self.site.twin or self.read_s[host] > QUICK_READ_S:

@@ -6,11 +6,11 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.safety.options import Note, NoteKind
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.errors import DriverError, Refusal
 from blackstart.observe.monitors import alertmanager
 from blackstart.observe.monitors.client import parsing
-from blackstart.observe.monitors.model import Server, Snapshot
+from blackstart.observe.monitors.model import MonitoringServer, MonitorSnapshot
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.runtime.invocation import blackstart_command
 
@@ -20,15 +20,15 @@ def _author(reader: MonitorReader) -> str:
 
 
 @dataclass
-class Silences:
+class AlertSilences:
     """The silences of one drill."""
 
     reader: MonitorReader
     log: DrillLog
-    _servers: list[Server] = field(default_factory=list)
+    _servers: list[MonitoringServer] = field(default_factory=list)
 
     def create(
-        self, snapshots: Sequence[Snapshot], machines: Collection[str], ends_at: float
+        self, snapshots: Sequence[MonitorSnapshot], machines: Collection[str], ends_at: float
     ) -> None:
         """Silence the instances that only these machines have. Raises ``Refusal``."""
         checks = [check for snapshot in snapshots for check in snapshot.checks.values()]
@@ -63,7 +63,7 @@ class Silences:
             if has_ended:
                 self._servers.remove(server)
             if text:
-                self.log.note(Note(text, NoteKind.NOTICE))
+                self.log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
 
 
 def _refusal(problem: str) -> Refusal:
@@ -71,8 +71,8 @@ def _refusal(problem: str) -> Refusal:
 
 
 def end_silences(
-    reader: MonitorReader, servers: Iterable[Server]
-) -> Iterator[tuple[Server, bool, str]]:
+    reader: MonitorReader, servers: Iterable[MonitoringServer]
+) -> Iterator[tuple[MonitoringServer, bool, str]]:
     """End the site's silences; yield each Alertmanager, whether none is left, and any message."""
     for server in (server for server in servers if server.kind == "alertmanager"):
         try:

@@ -13,8 +13,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 
-from blackstart.drills.safety.options import Note, NoteKind
-from blackstart.drivers.base import ProbeSession, Site
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
+from blackstart.drivers.base import ProbeSession, SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
 from blackstart.model.outages.subjects import guest_hosting_subject
@@ -30,7 +30,7 @@ FIRST_REQUEST_S = paced(120.0)
 
 
 @dataclass(frozen=True, slots=True)
-class Recovery:
+class RecoveryWaitResult:
     """The result of waiting for recovery.
 
     ``missing`` has the subjects that did not recover, and ``lost`` maps each guest that will not
@@ -44,7 +44,7 @@ class Recovery:
 
 
 @dataclass
-class RecoveryWait:
+class RecoveryWaiter:
     """Waits until every probed subject has been healthy for ``hold_s`` seconds.
 
     ``deadlines`` maps a subject to the monotonic time at which the wait gives up on it.
@@ -53,7 +53,7 @@ class RecoveryWait:
     begins no earlier than ``fault_began_at``.
     """
 
-    site: Site
+    site: SiteDrivers
     probes: ProbeSession
     hold_s: float
     progress: Callable[[str], None]
@@ -66,7 +66,7 @@ class RecoveryWait:
     _last_status: str = ""
     _refreshed_at: float | None = None
 
-    def run(self, bound_s: float, reverted_at: float = -math.inf) -> Recovery:
+    def run(self, bound_s: float, reverted_at: float = -math.inf) -> RecoveryWaitResult:
         """Wait for recovery for at most ``bound_s`` seconds, and return what did not recover.
 
         A short fault can fall between two requests, so every probe must first send one after
@@ -83,15 +83,15 @@ class RecoveryWait:
                 missing = self._add_pending_failures(missing)
             waiting = [name for name in missing if self._may_still_return(name)]
             if not waiting and not unprobed:
-                return Recovery(missing, self._lost, now)
+                return RecoveryWaitResult(missing, self._lost, now)
             if not waiting and now >= deadline + FIRST_REQUEST_S:
-                return Recovery(tuple(sorted({*missing, *unprobed})), self._lost)
+                return RecoveryWaitResult(tuple(sorted({*missing, *unprobed})), self._lost)
             if not waiting:
                 clock.sleep(self.site.poll_s)
                 continue
             self._report_progress(waiting)
             if clock.monotonic() >= deadline:
-                return Recovery(self._unrecovered_subjects(), self._lost)
+                return RecoveryWaitResult(self._unrecovered_subjects(), self._lost)
             if all(self._has_been_healthy_for(name, 0.0) for name in waiting):
                 self.during_hold()
             nearly = all(
@@ -142,10 +142,10 @@ class RecoveryWait:
             f"{len(subjects) - len(down)} of {len(subjects)} probed targets respond; waiting for "
             f"{said}"
         )
-        show(Note(text, NoteKind.PROGRESS))
+        show(ProgressMessage(text, ProgressMessageKind.PROGRESS))
 
 
-def make_ha_start_predicate(site: Site) -> Callable[[str, str], bool]:
+def make_ha_start_predicate(site: SiteDrivers) -> Callable[[str, str], bool]:
     """Return a function ``(node, guest id)`` that says whether HA may still start that guest.
 
     Proxmox VE's high availability starts its guests only after the node's ``startall`` task
@@ -170,7 +170,7 @@ def make_ha_start_predicate(site: Site) -> Callable[[str, str], bool]:
 
 
 def find_guests_left_stopped(
-    site: Site, nodes: tuple[str, ...], since_wall: float
+    site: SiteDrivers, nodes: tuple[str, ...], since_wall: float
 ) -> dict[str, str]:
     """Return the guests that are still stopped although their node has finished starting guests.
 

@@ -10,27 +10,33 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.engine.reboot_length import with_reboot_requirements
-from blackstart.drills.faults.base import Fault, Realistic, Reversibility, Sparing, Tunable
+from blackstart.drills.faults.base import (
+    Fault,
+    FileCorruptingFault,
+    RealisticStrengthFault,
+    Reversibility,
+    TunableFault,
+)
 from blackstart.drills.safety.guards.open_writes import NoOpenWrites
-from blackstart.drills.safety.options import AUTO, Terms
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import AUTO, DrillOptions
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import UsageError
 from blackstart.model.faults.parameters import (
     DURATION,
     UNITS,
-    Parameter,
+    FaultParameter,
     Value,
     is_at_least,
     limited_to,
     strongest,
 )
 from blackstart.model.faults.settings import settings_for
-from blackstart.model.faults.strength import RealEvent, Strength
+from blackstart.model.faults.strength import FaultStrength, RealEventRequirements
 from blackstart.model.faults.table import kind_of
 
 
 @dataclass(frozen=True, slots=True)
-class BlockHolds:
+class FaultBlockDuration:
     """What the source of a ``drill.fault`` block shows about its length.
 
     ``certain_s`` is the sum of its unconditional ``drill.hold`` calls with known arguments.
@@ -51,23 +57,33 @@ class TunedFault:
     """
 
     fault: Fault
-    strength: Strength
+    strength: FaultStrength
     hold_s: float
     unconsented: Mapping[str, Value]
     ignored: tuple[str, ...]
 
 
-def tune(site: Site, terms: Terms, fault: Fault, holds: BlockHolds) -> TunedFault:
+def tune(
+    site: SiteDrivers, terms: DrillOptions, fault: Fault, holds: FaultBlockDuration
+) -> TunedFault:
     """Resolve the parameters of a fault. Raises ``UsageError`` or ``DriverError``."""
     try:
         settings = settings_for(fault.name, terms.settings)
     except ValueError as error:
         raise UsageError(str(error)) from None
-    if isinstance(fault, Sparing) and NoOpenWrites.name in terms.waive and not site.twin:
+    if (
+        isinstance(fault, FileCorruptingFault)
+        and NoOpenWrites.name in terms.waive
+        and not site.twin
+    ):
         fault = fault.without_certain_damage(site)
-    event = fault.real_event(site) if isinstance(fault, Realistic) else RealEvent()
+    event = (
+        fault.real_event(site)
+        if isinstance(fault, RealisticStrengthFault)
+        else RealEventRequirements()
+    )
     event = with_reboot_requirements(site, terms, event)
-    own = dict(fault.parameter_values(site)) if isinstance(fault, Tunable) else {}
+    own = dict(fault.parameter_values(site)) if isinstance(fault, TunableFault) else {}
     is_held = DURATION.name not in own and (terms.duration is not None or _stays_active(fault))
     given = dict(own)
     if is_held and terms.duration != AUTO and (terms.duration or holds.certain_s):
@@ -104,14 +120,14 @@ def tune(site: Site, terms: Terms, fault: Fault, holds: BlockHolds) -> TunedFaul
         and item.applies_to(values)
         and not is_at_least(values[item.parameter], item.value)
     )
-    strength = Strength(
+    strength = FaultStrength(
         values=dict(sorted(values.items(), key=lambda item: item[0] != DURATION.name)),
         defaults=defaults,
         untested=tuple(dict.fromkeys((*untested, *event.untested))),
         context=event.context,
         open_ended=is_held and holds.open_ended,
     )
-    if isinstance(fault, Tunable) and not values.items() <= own.items():
+    if isinstance(fault, TunableFault) and not values.items() <= own.items():
         fault = fault.with_parameters(values)
     ignored = tuple(name for name in terms.settings if name not in {*values, UNITS.name})
     return TunedFault(
@@ -119,14 +135,14 @@ def tune(site: Site, terms: Terms, fault: Fault, holds: BlockHolds) -> TunedFaul
     )
 
 
-def _required(event: RealEvent, name: str, values: Mapping[str, Value]) -> Value | None:
+def _required(event: RealEventRequirements, name: str, values: Mapping[str, Value]) -> Value | None:
     """Return what the real event requires of a parameter, given the values of the others."""
     applying = (item for item in event.requirements if item.applies_to(values))
     required = [item.value for item in applying if item.parameter == name]
     return strongest(required) if required else None
 
 
-def _is_duration(parameter: Parameter) -> bool:
+def _is_duration(parameter: FaultParameter) -> bool:
     return parameter.name == DURATION.name
 
 
@@ -136,7 +152,7 @@ def _stays_active(fault: Fault) -> bool:
     return ending is Reversibility.REVERSIBLE and kind_of(fault.name).reverted_by is None
 
 
-def _consented(site: Site, fault: Fault, parameter: Parameter) -> Value | None:
+def _consented(site: SiteDrivers, fault: Fault, parameter: FaultParameter) -> Value | None:
     """Return the lowest limit that the fault's targets have set for a parameter, if any."""
     inventory = site.inventory
     hosts = inventory.nodes if kind_of(fault.name).takes_all_down else (fault.target,)

@@ -7,16 +7,16 @@ from dataclasses import dataclass, field
 
 from blackstart.drills.engine.clock import InterruptibleClock
 from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.engine.reminder import Reminder
+from blackstart.drills.engine.reminder import MessageThrottle
 from blackstart.drills.faults.base import Fault
-from blackstart.drills.safety.options import Note, NoteKind
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Refusal
 from blackstart.model.faults.table import kind_of
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.suites.judge import NAME, judge_recovery, steady_state_problems
-from blackstart.observe.suites.model import Hosts, Outcome, Suite, SuiteRun
+from blackstart.observe.suites.model import Suite, SuiteHosts, SuiteRun, SuiteTestOutcome
 from blackstart.observe.suites.run import run_suite
 
 RETRY_S = 3.0
@@ -27,7 +27,7 @@ LONGEST_RETRY_S = 15.0
 class DrillSuites:
     """The suites of one drill. Tests that name no host run on the targets of ``faults``."""
 
-    site: Site
+    site: SiteDrivers
     log: DrillLog
     clock: InterruptibleClock
     suites: Sequence[Suite]
@@ -40,10 +40,14 @@ class DrillSuites:
         for suite in self.suites:
             if self.site.simulated:
                 text = f"the testinfra suite {suite.name} does not run on a simulated site"
-                self.log.note(Note(text, NoteKind.NOTICE))
+                self.log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
                 continue
             with self.log.phase(NAME, suite.name):
-                self.log.note(Note(f"running the testinfra suite {suite.name}", NoteKind.WAITING))
+                self.log.note(
+                    ProgressMessage(
+                        f"running the testinfra suite {suite.name}", ProgressMessageKind.WAITING
+                    )
+                )
                 run = self._before[suite] = self._run(suite)
                 self._report(run, "before")
                 if problems := steady_state_problems(run):
@@ -60,7 +64,7 @@ class DrillSuites:
             self.judgements += judge_recovery(before, after, suite.selected_by)
 
     def _run_until_passing(self, suite: Suite, before: SuiteRun, deadline: float) -> SuiteRun:
-        remind, pause_s = Reminder(self.clock, self.log.note), RETRY_S
+        remind, pause_s = MessageThrottle(self.clock, self.log.note), RETRY_S
         while True:
             run = self._run(suite)
             pending = [it for it in judge_recovery(before, run) if it.verdict is not Verdict.PASS]
@@ -68,7 +72,9 @@ class DrillSuites:
             if not pending or left_s <= 0:
                 return run
             text = f"waiting for {pending[0].target} to pass (at most {format_duration(left_s)})"
-            (self.log.note if pause_s == RETRY_S else remind)(Note(text, NoteKind.WAITING))
+            (self.log.note if pause_s == RETRY_S else remind)(
+                ProgressMessage(text, ProgressMessageKind.WAITING)
+            )
             self.clock.sleep(min(pause_s, left_s))
             pause_s = min(pause_s * 1.5, LONGEST_RETRY_S)
 
@@ -76,7 +82,7 @@ class DrillSuites:
         inventory = self.site.inventory
         is_whole_site = any(kind_of(it.name).takes_all_down for it in self.faults)
         targets = inventory.nodes if is_whole_site else [it.target for it in self.faults]
-        hosts = Hosts.from_inventory(inventory, targets)
+        hosts = SuiteHosts.from_inventory(inventory, targets)
         return run_suite(self.site.runner, suite, hosts, poll=self.clock.raise_if_aborted)
 
     def _report(self, run: SuiteRun, when: str) -> None:
@@ -85,7 +91,7 @@ class DrillSuites:
         self.log.write("suite.ran", suite=run.suite, when=when, results=results, error=run.error)
         for it in run.results:
             text = f"{it.test} {when} the fault: {it.outcome}"
-            self.log.note(Note(text, outcome=it.outcome, message=it.message))
-        totals = ", ".join(f"{run.count(it)} {it}" for it in Outcome if run.count(it))
+            self.log.note(ProgressMessage(text, outcome=it.outcome, message=it.message))
+        totals = ", ".join(f"{run.count(it)} {it}" for it in SuiteTestOutcome if run.count(it))
         text = f"testinfra suite {run.suite} {when} the fault: {totals or 'no results'}"
-        self.log.note(Note(text, NoteKind.NOTICE))
+        self.log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))

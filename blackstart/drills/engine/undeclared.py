@@ -13,8 +13,8 @@ from blackstart.drills.engine.steady_state import make_ha_start_predicate
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
-from blackstart.drills.invariants.came_back import HostRecord
-from blackstart.drivers.base import Site
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
 from blackstart.model.faults.undo import StartGuest
@@ -39,7 +39,7 @@ UNDECLARED = "undeclared"
 """The key in ``FaultPlan.state_before`` that lists the undeclared guests, each as ``NODE/ID``."""
 
 
-def add_running_guests_to_plan(site: Site, plan: FaultPlan) -> FaultPlan:
+def add_running_guests_to_plan(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
     """Return the plan with the guests that may go down added to its blast radius.
 
     These are the running guests of the nodes in ``nodes_down``, and the guests that the undo
@@ -77,7 +77,9 @@ def with_undeclared_guests_before(
     return facts.model_copy(update={"undeclared_guest_states": seen})
 
 
-def with_undeclared_guests_after(site: Site, before: SiteFacts, after: SiteFacts) -> SiteFacts:
+def with_undeclared_guests_after(
+    site: SiteDrivers, before: SiteFacts, after: SiteFacts
+) -> SiteFacts:
     """Return ``after`` with the current state of the undeclared guests that ran before."""
     if not before.undeclared_guest_states:
         return after
@@ -86,7 +88,7 @@ def with_undeclared_guests_after(site: Site, before: SiteFacts, after: SiteFacts
     )
 
 
-def compared_guests(hosts: Mapping[str, HostRecord]) -> frozenset[str]:
+def compared_guests(hosts: Mapping[str, HostStatesAroundFault]) -> frozenset[str]:
     """Return the guests that are judged with the state of their host, each as ``NODE/ID``."""
     return frozenset(
         f"{host}/{guest_id}"
@@ -95,7 +97,7 @@ def compared_guests(hosts: Mapping[str, HostRecord]) -> frozenset[str]:
     )
 
 
-def migrated_guests(hosts: Mapping[str, HostRecord]) -> frozenset[str]:
+def migrated_guests(hosts: Mapping[str, HostStatesAroundFault]) -> frozenset[str]:
     """Return the declared guests that were migrated live, and so may have had no outage."""
     states = (record.after for record in hosts.values() if record.after is not None)
     guests = (guest for state in states for guest in guests_of(state).values())
@@ -107,7 +109,7 @@ def migrated_guests(hosts: Mapping[str, HostRecord]) -> frozenset[str]:
 
 
 def wait_for_undeclared(
-    site: Site,
+    site: SiteDrivers,
     before: SiteFacts,
     tell: Callable[[str], None] = lambda _: None,
     compared: Collection[str] = (),
@@ -155,7 +157,7 @@ def _still_booting(before: SiteFacts, now: SiteFacts) -> list[str]:
     ]
 
 
-def _is_starting_guests(site: Site, node: str, since_wall: float) -> bool:
+def _is_starting_guests(site: SiteDrivers, node: str, since_wall: float) -> bool:
     """Return whether a node is still starting its guests; assume so if its API is down."""
     try:
         return not site.guests.has_finished_autostart(node, since_wall)
@@ -163,7 +165,7 @@ def _is_starting_guests(site: Site, node: str, since_wall: float) -> bool:
         return True
 
 
-def _read_guest_states(site: Site, keys: Iterable[str]) -> Mapping[str, Observed[str]]:
+def _read_guest_states(site: SiteDrivers, keys: Iterable[str]) -> Mapping[str, Observed[str]]:
     """Return whether each guest runs on any node of its cluster, since HA may have moved it."""
     inventory = site.inventory
     running: set[tuple[str, str]] = set()

@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.faults.steps import Undo
+from blackstart.model.faults.steps import UndoStep
 
 _IPV4 = r"[0-9]{1,3}(\.[0-9]{1,3}){3}"
 Device = Annotated[str, Field(pattern=r"^[A-Za-z0-9_][A-Za-z0-9_.@-]{0,14}$")]
@@ -18,7 +18,7 @@ ROUTE_AND_BOOT = "cat /proc/sys/kernel/random/boot_id && ip -4 route show defaul
 """A command that prints what the undo needs besides the address."""
 
 
-class RestoreAddress(Undo):
+class RestoreAddress(UndoStep):
     """Undo step: add an address and its default route again, if the interface has lost them.
 
     The address is static, so that the owner can log in until the DHCP server is fixed. The step

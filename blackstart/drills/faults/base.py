@@ -15,15 +15,15 @@ from typing import Annotated, Any, ClassVar, Protocol, TypeVar, runtime_checkabl
 from pydantic import BeforeValidator, ConfigDict, SerializeAsAny, TypeAdapter
 
 from blackstart.drills.faults.steps import read_undo
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.faults.parameters import Value
 from blackstart.model.faults.service_target import ServiceTarget
-from blackstart.model.faults.steps import Undo
+from blackstart.model.faults.steps import UndoStep
 from blackstart.model.faults.strength import KEY as STRENGTH
-from blackstart.model.faults.strength import RealEvent, Strength
+from blackstart.model.faults.strength import FaultStrength, RealEventRequirements
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import ssh_command
 from blackstart.model.values.observed import stored_keys
@@ -73,11 +73,11 @@ class FaultPlan:
     """The changes to make, and any other data that the fault needs."""
     state_before: Mapping[str, Any] = field(default_factory=dict)
     """The state before the fault, used to confirm that the fault took effect."""
-    undo: tuple[Annotated[SerializeAsAny[Undo], BeforeValidator(read_undo)], ...] = ()
+    undo: tuple[Annotated[SerializeAsAny[UndoStep], BeforeValidator(read_undo)], ...] = ()
     """The actions that undo the fault, in order."""
     undo_host: str | None = None
     """The host on which the undo runs; ``None`` means the target."""
-    deadman: DeadMan | None = None
+    deadman: DeadManTimer | None = None
     """The timer that runs the undo if blackstart dies."""
     planned_downtime_s: float = 0.0
     """Planned downtime in seconds of a fault that ends by itself. Budgets do not count this time.
@@ -91,9 +91,9 @@ class FaultPlan:
     """For a follow-up fault, the subjects (such as ``dhcp/lan``) that must respond first."""
 
     @property
-    def strength(self) -> Strength:
+    def strength(self) -> FaultStrength:
         """The values of the fault's parameters, such as its duration."""
-        return Strength.model_validate(self.parameters.get(STRENGTH, {}))
+        return FaultStrength.model_validate(self.parameters.get(STRENGTH, {}))
 
     @property
     def stopped_units(self) -> frozenset[str]:
@@ -125,37 +125,37 @@ PLAN: TypeAdapter[FaultPlan] = TypeAdapter(FaultPlan)
 
 
 @dataclass(frozen=True, slots=True)
-class Proof:
+class Confirmation:
     """The result of confirming a fault or its revert: whether it ``holds``, and the evidence."""
 
     holds: bool
     detail: str
 
 
-class Final(Proof):
-    """A ``Proof`` that is final: ``poll_until_proven`` stops polling even if it is negative."""
+class FinalConfirmation(Confirmation):
+    """A final ``Confirmation``: ``poll_until_proven`` stops polling even if it is negative."""
 
 
-class Unobserved(Proof):
-    """A negative ``Proof`` of a fault that may have taken effect, on a host that stays silent."""
+class UnobservedFaultResult(Confirmation):
+    """A negative ``Confirmation`` of a fault that may have taken effect on a silent host."""
 
 
 @dataclass(frozen=True, slots=True)
-class Stop(Proof):
+class ShutdownResult(Confirmation):
     """The result of a shutdown: the node was off after ``stop_s`` seconds, or hung if ``None``."""
 
     stop_s: float | None
 
 
 def poll_until_proven(  # noqa: PLR0913
-    site: Site,
-    ask: Callable[[], Proof],
+    site: SiteDrivers,
+    ask: Callable[[], Confirmation],
     *,
     bound_s: float,
     host: str | None = None,
     otherwise: str = "",
-    on_timeout: type[Proof] = Proof,
-) -> Proof:
+    on_timeout: type[Confirmation] = Confirmation,
+) -> Confirmation:
     """Call ``ask`` every second until it returns a positive proof, for up to ``bound_s`` seconds.
 
     A ``DriverError`` counts as a negative proof, and drops the connection to ``host``. On a
@@ -163,16 +163,20 @@ def poll_until_proven(  # noqa: PLR0913
     """
     last = ""
 
-    def poll_once() -> Proof | None:
+    def poll_once() -> Confirmation | None:
         nonlocal last
         try:
             proof = ask()
         except DriverError as error:
             if host is not None:
                 site.runner.forget(host)
-            proof = Proof(False, str(error))
+            proof = Confirmation(False, str(error))
         last = proof.detail
-        return Proof(proof.holds, last) if proof.holds or isinstance(proof, Final) else None
+        return (
+            Confirmation(proof.holds, last)
+            if proof.holds or isinstance(proof, FinalConfirmation)
+            else None
+        )
 
     proof = wait_for(site.clock, poll_once, bound_s=bound_s)
     return proof or on_timeout(False, f"{otherwise}: {last}" if otherwise else last)
@@ -197,10 +201,10 @@ def manual_command(inventory: Inventory, host: str, command: str) -> str:
 class Reverter(Protocol):
     """Reverts a fault, also from a process that did not inject it."""
 
-    def revert(self, site: Site, plan: FaultPlan) -> None:
+    def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Undo the fault's own changes and nothing else. Safe to repeat."""
 
-    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the target is back in its state before the fault."""
 
 
@@ -215,43 +219,43 @@ class Fault(Reverter, Protocol):
     def target(self) -> str:
         """The target's name in the inventory."""
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Read the state that the undo needs and return the plan, without changing anything.
 
         Raises ``DriverError``.
         """
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Inject the fault. Raises ``DriverError`` if a command is rejected."""
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm by observation that the fault took effect; an accepted command is not enough."""
 
 
 @runtime_checkable
-class Adapting(Protocol):
+class TargetDependentFault(Protocol):
     """A fault that works differently on a node and on a guest, or with and without guests."""
 
-    def adapt_to_target(self, site: Site) -> Fault:
+    def adapt_to_target(self, site: SiteDrivers) -> Fault:
         """Return the variant of the fault that fits its target. Does not raise."""
 
 
 R = TypeVar("R", bound=Reverter)
 
 
-def adapt_to_target(fault: R, site: Site) -> R | Fault:
+def adapt_to_target(fault: R, site: SiteDrivers) -> R | Fault:
     """Return the variant of a fault that fits its target; most faults have only one."""
-    return fault.adapt_to_target(site) if isinstance(fault, Adapting) else fault
+    return fault.adapt_to_target(site) if isinstance(fault, TargetDependentFault) else fault
 
 
 @runtime_checkable
-class Tunable(Protocol):
+class TunableFault(Protocol):
     """A fault that applies parameters of its row in the fault table itself.
 
     The engine applies ``duration``, unless the fault returns a value for it.
     """
 
-    def parameter_values(self, site: Site) -> Mapping[str, Value]:
+    def parameter_values(self, site: SiteDrivers) -> Mapping[str, Value]:
         """Return the values that the scenario gave to the fault. Does not raise."""
 
     def with_parameters(self, values: Mapping[str, Value]) -> Fault:
@@ -259,42 +263,42 @@ class Tunable(Protocol):
 
 
 @runtime_checkable
-class Realistic(Protocol):
+class RealisticStrengthFault(Protocol):
     """A fault that can read from the site how strong the real event would be."""
 
-    def real_event(self, site: Site) -> RealEvent:
+    def real_event(self, site: SiteDrivers) -> RealEventRequirements:
         """Return the requirements, which become the defaults. Raises ``DriverError``."""
 
 
 @runtime_checkable
-class Sparing(Protocol):
+class FileCorruptingFault(Protocol):
     """A fault that is certain to corrupt open files, where a waiver accepts only a risk."""
 
-    def without_certain_damage(self, site: Site) -> Fault:
+    def without_certain_damage(self, site: SiteDrivers) -> Fault:
         """Return the fault without the parts that would corrupt them. Raises ``DriverError``."""
 
 
 @runtime_checkable
-class Lasting(Protocol):
+class PersistentFault(Protocol):
     """A fault with its own test of whether it is still active at the end of the hold.
 
     For other reversible faults, ``prove_active`` is called again instead.
     """
 
-    def prove_lasting(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the fault is still active. Raises ``DriverError``."""
 
 
 @runtime_checkable
-class Healing(Protocol):
+class SelfHealingFault(Protocol):
     """A fault from which the site must recover by itself, before the drill's undo runs."""
 
-    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Wait for the site to recover without help; a negative result fails the drill."""
 
 
 @runtime_checkable
-class Restoring(Protocol):
+class BackupRestoreFault(Protocol):
     """A fault that breaks nothing, but restores copies of guests beside the running site."""
 
     @property

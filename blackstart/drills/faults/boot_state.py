@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.pace import paced
 
@@ -15,7 +15,7 @@ BITE_WINDOW_S = paced(30.0)
 
 
 @dataclass(frozen=True, slots=True)
-class Sighting:
+class BootStatus:
     """A node's boot ID, and the system state that ``systemctl is-system-running`` reports."""
 
     boot_id: str
@@ -27,16 +27,16 @@ class Sighting:
         return self.state in {"running", "degraded"}
 
 
-def read_boot(site: Site, node: str) -> Sighting:
+def read_boot(site: SiteDrivers, node: str) -> BootStatus:
     """Read a node's boot ID and system state over ssh. Raises ``DriverError`` if that fails."""
     result = site.runner.run(node, LOOK, timeout_s=COMMAND_TIMEOUT_S)
     lines = result.stdout.split()
     if len(lines) != 2:
         raise Rejected(f"{node}: {LOOK!r} exited {result.exit_code}: {result.stderr.strip()}")
-    return Sighting(boot_id=lines[0], state=lines[1])
+    return BootStatus(boot_id=lines[0], state=lines[1])
 
 
-def try_read_boot(site: Site, node: str) -> Sighting | None:
+def try_read_boot(site: SiteDrivers, node: str) -> BootStatus | None:
     """Read a node's boot ID and system state, or drop its connection and return ``None``."""
     try:
         return read_boot(site, node)

@@ -12,14 +12,14 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import Field
 
-from blackstart.drills.faults.base import FaultPlan, Proof
+from blackstart.drills.faults.base import Confirmation, FaultPlan
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S, HostFault
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, scenario_error
 from blackstart.linux.virtualisation import SHARES_KERNEL
 from blackstart.model.faults.changes import StopUnit
 from blackstart.model.faults.parameters import Value, number
-from blackstart.model.faults.steps import Answers, Change, Undo
+from blackstart.model.faults.steps import Answers, FaultStep, UndoStep
 
 _TIME_DAEMONS = (
     ("chrony.service", "chronyd.service", "chronyd-restricted.service"),
@@ -48,7 +48,7 @@ _NONE_PAUSED = (
 )
 
 
-class ResumeSnapChronyd(Undo):
+class ResumeSnapChronyd(UndoStep):
     """Undo step: let a snap's chronyd continue."""
 
     kind: Literal["resume-snap-chronyd"] = "resume-snap-chronyd"
@@ -60,7 +60,7 @@ class ResumeSnapChronyd(Undo):
         return _NONE_PAUSED
 
 
-class PauseSnapChronyd(Change):
+class PauseSnapChronyd(FaultStep):
     """Suspend a snap's chronyd with a signal; stopping its unit would stop all of MAAS."""
 
     kind: Literal["pause-snap-chronyd"] = "pause-snap-chronyd"
@@ -75,11 +75,11 @@ class PauseSnapChronyd(Change):
     def command(self) -> str:
         return f"kill -STOP $({SNAP_CHRONYD})"
 
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         return (ResumeSnapChronyd(),)
 
 
-class SetClockRight(Undo):
+class RestoreClock(UndoStep):
     """Undo step: restore a shifted clock from the saved boot time plus the uptime (date(1))."""
 
     kind: Literal["set-clock-right"] = "set-clock-right"
@@ -96,7 +96,7 @@ class SetClockRight(Undo):
         return f"! [ -e {CLOCK_FILE} ]"
 
 
-class ShiftClock(Change):
+class ShiftClock(FaultStep):
     """Set the clock ``by_s`` seconds ahead of the true time, or behind it (date(1))."""
 
     kind: Literal["shift-clock"] = "shift-clock"
@@ -116,8 +116,8 @@ class ShiftClock(Change):
             f"date -s '{self.by_s:+d} seconds' >/dev/null"
         )
 
-    def undo(self) -> tuple[Undo, ...]:
-        return (SetClockRight(),)
+    def undo(self) -> tuple[UndoStep, ...]:
+        return (RestoreClock(),)
 
 
 @dataclass(frozen=True)
@@ -128,7 +128,7 @@ class ClockStep(HostFault):
     by_s: int
     name: str = "clock-step"
 
-    def parameter_values(self, site: Site) -> Mapping[str, Value]:
+    def parameter_values(self, site: SiteDrivers) -> Mapping[str, Value]:
         """Return the size of the step."""
         return {"step": float(abs(self.by_s))}
 
@@ -137,9 +137,9 @@ class ClockStep(HostFault):
         size_s = round(number(values["step"]))
         return replace(self, by_s=size_s if self.by_s > 0 else -size_s)
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the steps that stop time synchronisation and then shift the clock."""
-        paused: list[Change] = []
+        paused: list[FaultStep] = []
         for names in _TIME_DAEMONS:
             stops = (StopUnit(unit=unit) for unit in names)
             active = (stop for stop in stops if self.command_succeeds(site, stop.possible()))
@@ -148,23 +148,23 @@ class ClockStep(HostFault):
             paused.append(PauseSnapChronyd())
         return (*paused, ShiftClock(by_s=self.by_s))
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return only the target. Nothing goes down, but timers that become due will run."""
         return (self.target,)
 
-    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Record the host's boot time according to its clock before the fault."""
         return {"booted_at": self._read_boot_time(site)}
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the host's apparent boot time has moved by the size of the step."""
         by_s = self._read_boot_time(site) - float(plan.state_before["booted_at"])
         said = (
             f"the clock of {self.target} is {abs(by_s):.0f} s {'ahead' if by_s >= 0 else 'behind'}"
         )
-        return Proof(abs(by_s - self.by_s) <= CLOSE_S, said)
+        return Confirmation(abs(by_s - self.by_s) <= CLOSE_S, said)
 
-    def _read_boot_time(self, site: Site) -> float:
+    def _read_boot_time(self, site: SiteDrivers) -> float:
         result = site.runner.run(self.target, BOOTED_AT, timeout_s=LOOK_TIMEOUT_S)
         try:
             return float(result.stdout)

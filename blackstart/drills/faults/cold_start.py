@@ -12,11 +12,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Self
 
-from blackstart.drills.faults.base import FaultPlan, Proof, Reversibility
-from blackstart.drills.faults.boot_state import BITE_WINDOW_S, Sighting, read_boot
+from blackstart.drills.faults.base import Confirmation, FaultPlan, Reversibility
+from blackstart.drills.faults.boot_state import BITE_WINDOW_S, BootStatus, read_boot
 from blackstart.drills.faults.outlets import add_switches, uses_switches
-from blackstart.drills.faults.switched_cut import SwitchedCut
-from blackstart.drivers.base import Site
+from blackstart.drills.faults.switched_cut import SwitchedPowerCut
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.parameters import Value, number
@@ -31,7 +31,7 @@ LATE_S = paced(30.0)
 
 
 @dataclass
-class PowerLossWatch:
+class PowerLossObserver:
     """Confirms that the machines in ``plan.nodes_down`` lose power and boot again.
 
     Only a new boot ID counts as proof; an accepted command or a BMC's reported state does not. If a
@@ -39,7 +39,7 @@ class PowerLossWatch:
     adds it to ``switched_on``.
     """
 
-    site: Site
+    site: SiteDrivers
     plan: FaultPlan
     switched_on: set[str]
     _began: float = 0.0
@@ -47,7 +47,7 @@ class PowerLossWatch:
     _power_restored: set[str] = field(default_factory=set)
     _confirmed: dict[str, str] = field(default_factory=dict)
 
-    def wait_for_reboots(self) -> Proof:
+    def wait_for_reboots(self) -> Confirmation:
         """Wait until every machine has rebooted or one has definitely failed to; return the result.
 
         Raises ``DriverError`` if blackstart cannot switch on a machine that has no timer.
@@ -57,17 +57,17 @@ class PowerLossWatch:
         timeout_s = max(self._planned_off_s(host) + budgets[host] for host in self.plan.nodes_down)
         proof = wait_for(self.site.clock, self._poll, bound_s=timeout_s, poll_s=POLL_S)
         left = ", ".join(host for host in self.plan.nodes_down if host not in self._confirmed)
-        return proof or Proof(False, f"no new boot within {timeout_s:.0f} s: {left}")
+        return proof or Confirmation(False, f"no new boot within {timeout_s:.0f} s: {left}")
 
-    def _poll(self) -> Proof | None:
+    def _poll(self) -> Confirmation | None:
         problems = [
             self._find_problem(host) for host in self.plan.nodes_down if host not in self._confirmed
         ]
         if detail := "; ".join(text for text in problems if text is not None):
-            return Proof(False, detail)
+            return Confirmation(False, detail)
         if len(self._confirmed) < len(self.plan.nodes_down):
             return None
-        return Proof(True, "; ".join(self._confirmed.values()))
+        return Confirmation(True, "; ".join(self._confirmed.values()))
 
     def _find_problem(self, host: str) -> str | None:
         """Return why a machine's power cut has failed, or ``None`` if it has not (yet) failed."""
@@ -143,9 +143,9 @@ class ColdStart:
     off_s: float = 30.0
     nas_later_s: float = 120.0
     switched_on: set[str] = field(default_factory=set, init=False)
-    _switched: SwitchedCut = field(default_factory=SwitchedCut, init=False, repr=False)
+    _switched: SwitchedPowerCut = field(default_factory=SwitchedPowerCut, init=False, repr=False)
 
-    def parameter_values(self, site: Site) -> Mapping[str, Value]:
+    def parameter_values(self, site: SiteDrivers) -> Mapping[str, Value]:
         """Return the time without power."""
         return {"duration": float(self.off_s)}
 
@@ -158,7 +158,7 @@ class ColdStart:
         """The fault's name. Every machine must consent to it."""
         return "cold-start"
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the power cut: record each machine's boot ID and how it will be switched on again.
 
         Raises ``DriverError`` if a machine cannot be read. If a machine cannot be switched on
@@ -204,7 +204,7 @@ class ColdStart:
         late += [name for name, mount in _mounts(inventory).items() if mount.server in servers]
         return dict.fromkeys(late, self.nas_later_s)
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Cut the power of each machine with one command.
 
         If blackstart dies midway, timers restore the machines that were cut, and the others stay
@@ -231,13 +231,13 @@ class ColdStart:
                 "before the last one was off, which is not a cold start"
             )
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Wait until every machine has a new boot ID, within its off time plus its boot budget."""
         if uses_switches(plan):
             return self._switched.prove_active()
-        return PowerLossWatch(site, plan, self.switched_on).wait_for_reboots()
+        return PowerLossObserver(site, plan, self.switched_on).wait_for_reboots()
 
-    def revert(self, site: Site, plan: FaultPlan) -> None:
+    def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Switch on every machine that is still off, storage first.
 
         A failure does not stop the next machine. Raises ``Rejected`` with all failures.
@@ -256,11 +256,11 @@ class ColdStart:
         if errors:
             raise Rejected("; ".join(errors))
 
-    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Wait until every machine is on and has booted, within the longest boot budget."""
         if uses_switches(plan):
             return self._switched.prove_reverted(site, plan)
-        booted: dict[str, Sighting] = {}
+        booted: dict[str, BootStatus] = {}
         waits: dict[str, str] = {}
 
         def all_booted() -> tuple[()] | None:
@@ -281,11 +281,13 @@ class ColdStart:
         timeout_s = max(plan.parameters["boot_budget_s"].values())
         if wait_for(site.clock, all_booted, bound_s=timeout_s, poll_s=POLL_S) is None:
             left = "; ".join(waits[host] for host in plan.nodes_down if host not in booted)
-            return Proof(False, f"not every machine had booted after {timeout_s:.0f} s: {left}")
+            return Confirmation(
+                False, f"not every machine had booted after {timeout_s:.0f} s: {left}"
+            )
         restarts = self._describe_restarts(plan, booted)
-        return Proof(True, f"every machine is on and has booted; {restarts}")
+        return Confirmation(True, f"every machine is on and has booted; {restarts}")
 
-    def _describe_restarts(self, plan: FaultPlan, booted: Mapping[str, Sighting]) -> str:
+    def _describe_restarts(self, plan: FaultPlan, booted: Mapping[str, BootStatus]) -> str:
         """Describe what switched each machine on: its BMC's timer, blackstart or something else."""
         by: dict[str, list[str]] = {}
         for host in plan.nodes_down:
@@ -321,7 +323,9 @@ def nodes_storage_last(inventory: Inventory) -> tuple[str, ...]:
     return tuple(sorted(inventory.nodes, key=lambda host: _is_storage(inventory, host)))
 
 
-def _find_restorers(site: Site, machines: tuple[str, ...]) -> tuple[dict[str, str], dict[str, str]]:
+def _find_restorers(
+    site: SiteDrivers, machines: tuple[str, ...]
+) -> tuple[dict[str, str], dict[str, str]]:
     """Ask each machine's BMC whether a timer or a command would switch it on again.
 
     Returns the answers by host, and the errors of the hosts for which neither is possible.
@@ -336,7 +340,7 @@ def _find_restorers(site: Site, machines: tuple[str, ...]) -> tuple[dict[str, st
     return back_on_by, unwitnessed
 
 
-def _read_restore_policy(site: Site, host: str) -> str:
+def _read_restore_policy(site: SiteDrivers, host: str) -> str:
     try:
         return site.power.restore_policy(host)
     except DriverError:

@@ -11,7 +11,7 @@ from blackstart.drills.faults.service_reference import ServiceReference
 from blackstart.linux.systemd import quote_units
 from blackstart.model.faults.deadman import RUN
 from blackstart.model.faults.service_target import Namespace
-from blackstart.model.faults.steps import PATIENCE_S, Change, Undo
+from blackstart.model.faults.steps import PATIENCE_S, FaultStep, UndoStep
 from blackstart.model.faults.undo import Unit
 
 CONTAINER_NAME = r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,254}$"
@@ -26,7 +26,7 @@ def inspect_command(container: str, template: str) -> str:
     return f"docker inspect --type container --format '{template}' '{container}'"
 
 
-class StartContainer(Undo):
+class StartContainer(UndoStep):
     """Start a container, which also puts its restart policy back into effect."""
 
     kind: Literal["start-container"] = "start-container"
@@ -50,7 +50,7 @@ class StartContainer(Undo):
         return f'{is_settled} && [ "$({status})" = running ]'
 
 
-class _ContainerChange(Change):
+class _ContainerChange(FaultStep):
     container: ContainerName
 
     def cuts_network(self) -> bool:
@@ -60,7 +60,7 @@ class _ContainerChange(Change):
         """Return a shell test that succeeds if the container is running."""
         return StartContainer(container=self.container).proof()
 
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         return (StartContainer(container=self.container),)
 
 
@@ -93,7 +93,7 @@ class KillContainer(_ContainerChange):
         return f'pid=$({pid}) && [ "$pid" -gt 1 ] && kill -KILL "$pid"'
 
 
-class RestoreContainer(Undo):
+class RestoreContainer(UndoStep):
     """Start a container that stopped with something else, or restart a sidecar.
 
     A sidecar keeps running in the old namespace of a container that has restarted.

@@ -14,24 +14,24 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from blackstart.drills.faults.base import (
+    Confirmation,
     Fault,
     FaultPlan,
-    Proof,
     Reversibility,
     manual_command,
     poll_until_proven,
 )
 from blackstart.drills.faults.guest_stop import REDEPLOY_S, GuestStop, wipe_command
 from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
-from blackstart.drills.faults.planned_undo import PlannedUndo, run_undo_actions
+from blackstart.drills.faults.planned_undo import PlannedUndoReverter, run_undo_actions
 from blackstart.drills.faults.redeploying import plan_redeployment, run_on_guest
 from blackstart.drills.faults.service import BITE_S
 from blackstart.drills.faults.units import first_active_unit, read_invocation_id
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.linux.systemd import parse_blocks, quote_units
 from blackstart.model.faults.changes import RestartUnit
-from blackstart.model.faults.undo import Redeploy, StartUnit
+from blackstart.model.faults.undo import RedeployComposeProject, StartUnit
 from blackstart.model.hosts.service_units import DOCKER_UNITS
 from blackstart.model.outages.subjects import subjects_on
 from blackstart.model.site.inventory import Inventory
@@ -52,19 +52,19 @@ _IRREVERSIBLE = {
 
 
 @dataclass(frozen=True)
-class ContainersLost(PlannedUndo):
+class ComposeContainerRemoval(PlannedUndoReverter):
     """Remove the containers of every declared Compose project on ``target``."""
 
     target: str
     name: str = "containers-lost"
 
-    def adapt_to_target(self, site: Site) -> Fault:
+    def adapt_to_target(self, site: SiteDrivers) -> Fault:
         """Return this fault for a node, and the hard stop with a wipe for a guest."""
         if self.target in site.inventory.nodes:
             return self
         return GuestStop(self.target, _projects_on(site.inventory, self.target))
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the removal, with an undo that starts Docker and redeploys the projects.
 
         Raises ``Rejected`` if a project is not running, could not be redeployed unchanged, keeps
@@ -102,7 +102,7 @@ class ContainersLost(PlannedUndo):
             undo_host=host,
         )
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Remove the containers, then restart Docker and the units that deploy them.
 
         Raises ``Rejected`` if a container is left, or the dead-man timer has fired.
@@ -112,14 +112,14 @@ class ContainersLost(PlannedUndo):
         restarts = (RestartUnit(unit=unit).command() for unit in plan.parameters["restart"])
         run_guarded(site, plan, " && ".join(restarts), "restarting Docker")
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that Docker has restarted; the removal has already seen that none was left."""
         engine, names = plan.parameters["restart"][0], ", ".join(plan.parameters["projects"])
 
-        def check_restarted() -> Proof:
+        def check_restarted() -> Confirmation:
             if read_invocation_id(site, self.target, engine) == plan.state_before["invocation"]:
-                return Proof(False, f"{engine} has not restarted")
-            return Proof(
+                return Confirmation(False, f"{engine} has not restarted")
+            return Confirmation(
                 True, f"{self.target}: {names} had no container left, and {engine} has restarted"
             )
 
@@ -128,11 +128,11 @@ class ContainersLost(PlannedUndo):
             site, check_restarted, bound_s=BITE_S, host=self.target, otherwise=late
         )
 
-    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the host redeploys every project within 120 s, before the undo does."""
         projects = dict(zip(plan.parameters["projects"], _projects_of(plan), strict=True))
 
-        def check_redeployed() -> Proof:
+        def check_redeployed() -> Confirmation:
             missing = [
                 name
                 for name, project in projects.items()
@@ -140,14 +140,14 @@ class ContainersLost(PlannedUndo):
             ]
             if missing:
                 first = projects[missing[0]]
-                return Proof(
+                return Confirmation(
                     False,
                     f"{', '.join(missing)} was not redeployed; restart policies do not bring back "
                     f"a lost container, so run `{first.command()}` from an enabled systemd service "
                     "with Type=oneshot, RemainAfterExit=yes, Requires=docker.service and "
                     "After=docker.service",
                 )
-            return Proof(
+            return Confirmation(
                 True, f"{self.target}: {', '.join(projects)} was redeployed by the host itself"
             )
 
@@ -156,7 +156,7 @@ class ContainersLost(PlannedUndo):
             site, check_redeployed, bound_s=REDEPLOY_S, host=self.target, otherwise=late
         )
 
-    def revert(self, site: Site, plan: FaultPlan) -> None:
+    def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Start Docker and redeploy the projects, leaving alone what the host has brought back."""
         run_undo_actions(
             site,
@@ -169,11 +169,11 @@ def _projects_on(inventory: Inventory, host: str) -> tuple[str, ...]:
     return tuple(name for name, project in inventory.compose.items() if project.host == host)
 
 
-def _projects_of(plan: FaultPlan) -> Iterator[Redeploy]:
-    return (action for action in plan.undo if isinstance(action, Redeploy))
+def _projects_of(plan: FaultPlan) -> Iterator[RedeployComposeProject]:
+    return (action for action in plan.undo if isinstance(action, RedeployComposeProject))
 
 
-def find_deployers(jobs: str, project: Redeploy) -> list[str]:
+def find_deployers(jobs: str, project: RedeployComposeProject) -> list[str]:
     """Return the enabled services that run ``compose up`` for a project, given ``BOOT_JOBS``.
 
     Raises ``Rejected`` if only cron does that: the drill would fail a host that recovers at boot.
@@ -197,7 +197,9 @@ def find_deployers(jobs: str, project: Redeploy) -> list[str]:
     return units
 
 
-def _require_safe_restart(unit: str, settings: list[tuple[str, str]], project: Redeploy) -> None:
+def _require_safe_restart(
+    unit: str, settings: list[tuple[str, str]], project: RedeployComposeProject
+) -> None:
     for key, command in settings:
         for pattern, effect in _IRREVERSIBLE.items():
             if key.startswith("Exec") and re.search(pattern, command):
@@ -208,7 +210,7 @@ def _require_safe_restart(unit: str, settings: list[tuple[str, str]], project: R
                 )
 
 
-def _deploys(command: str, project: Redeploy) -> bool:
+def _deploys(command: str, project: RedeployComposeProject) -> bool:
     """Return whether a command line runs ``compose up`` in a project's directory or on its file."""
     places = "|".join(map(re.escape, (project.directory, *project.files)))
     return bool(
@@ -217,9 +219,9 @@ def _deploys(command: str, project: Redeploy) -> bool:
     )
 
 
-def remove_compose_containers(host: str) -> ContainersLost:
+def remove_compose_containers(host: str) -> ComposeContainerRemoval:
     """Remove the containers of a host's Compose projects; the host must redeploy them by itself.
 
     A guest is also stopped hard and started again. A node stays up, and Docker is restarted.
     """
-    return ContainersLost(host)
+    return ComposeContainerRemoval(host)

@@ -10,12 +10,12 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.drills.faults.base import FaultPlan, Proof, poll_until_proven
+from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.on_host import HostFault
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, scenario_error
-from blackstart.model.faults.steps import Answers, Change, Simulated, Undo
-from blackstart.model.faults.undo import EndOwnUnit
+from blackstart.model.faults.steps import Answers, FaultStep, SimulatedHostProtocol, UndoStep
+from blackstart.model.faults.undo import StopTransientUnit
 from blackstart.pace import paced
 
 UNIT = "blackstart-cpu-load.service"
@@ -31,7 +31,7 @@ USAGE = f"grep -c '^cpu[0-9]' /proc/stat && {_READING} && sleep 0.5 && {_READING
 """A command that prints the CPU count, then two samples of /proc/stat and the unit's CPU time."""
 
 
-class SpinLoops(Change):
+class StartBusyLoops(FaultStep):
     """Run ``count`` busy shell loops in a transient unit (systemd-run(1))."""
 
     kind: Literal["spin-loops"] = "spin-loops"
@@ -42,7 +42,7 @@ class SpinLoops(Change):
 
     def possible(self) -> str:
         """Return a test that the load unit is not running yet and that systemd-run exists."""
-        return f"{EndOwnUnit(unit=UNIT).proof()} && command -v systemd-run >/dev/null"
+        return f"{StopTransientUnit(unit=UNIT).proof()} && command -v systemd-run >/dev/null"
 
     def command(self) -> str:
         """Return the command that starts the loops in the background. systemd reads ``$$`` as
@@ -54,8 +54,8 @@ class SpinLoops(Change):
             f"sh -c '{loops}'"
         )
 
-    def undo(self) -> tuple[Undo, ...]:
-        return (EndOwnUnit(unit=UNIT),)
+    def undo(self) -> tuple[UndoStep, ...]:
+        return (StopTransientUnit(unit=UNIT),)
 
 
 @dataclass(frozen=True)
@@ -66,34 +66,34 @@ class CpuLoad(HostFault):
     processors: int | None = None
     name: str = "cpu-load"
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return a step with one busy loop per processor. Raises ``Rejected`` if too few exist."""
         answer = self.read(site, PROCESSORS).strip()
         if not answer.isdecimal() or int(answer) < (self.processors or 1):
             raise Rejected(f"{self.target} has too few processors: {PROCESSORS} prints {answer!r}")
-        return (SpinLoops(count=self.processors or int(answer)),)
+        return (StartBusyLoops(count=self.processors or int(answer)),)
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return only the target, which becomes slow but stays up."""
         return (self.target,)
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm within 30 s that enough processors are busy and that the load unit uses CPU."""
         count = int(plan.parameters["changes"][0]["count"])
 
-        def check_cpus_busy() -> Proof:
+        def check_cpus_busy() -> Confirmation:
             try:
                 total, first, ours_first, second, ours = self.read(site, USAGE).splitlines()
                 busy, grew = int(total) * _busy_share(first, second), int(ours) > int(ours_first)
             except (ValueError, ZeroDivisionError):
-                return Proof(False, f"systemd reports no CPU time for {UNIT}")
+                return Confirmation(False, f"systemd reports no CPU time for {UNIT}")
             if not grew:
-                return Proof(False, f"{UNIT} is not using any CPU time")
+                return Confirmation(False, f"{UNIT} is not using any CPU time")
             detail = (
                 f"{self.target}: {busy:.1f} of {total} processors are busy (the fault loads "
                 f"{count})"
             )
-            return Proof(busy >= LEAST_BUSY * count, detail)
+            return Confirmation(busy >= LEAST_BUSY * count, detail)
 
         late = f"{self.target}: the requested CPU load was not reached within {EFFECT_S:.0f} s"
         return poll_until_proven(
@@ -122,10 +122,10 @@ def load_cpu(host: str, processors: int | None = None) -> CpuLoad:
     return CpuLoad(host, processors)
 
 
-def _simulated_usage(host: Simulated) -> str:
-    busy = 50 * sum(loops.count for loops in host.in_effect(SpinLoops))
+def _simulated_usage(host: SimulatedHostProtocol) -> str:
+    busy = 50 * sum(loops.count for loops in host.in_effect(StartBusyLoops))
     return f"4\ncpu 0 0 0 0 0 0 0 0\n0\ncpu {busy} 0 0 {200 - busy} 0 0 0 0\n{busy * 10**7}\n"
 
 
-CHANGES = (SpinLoops(count=735),)
+CHANGES = (StartBusyLoops(count=735),)
 ANSWERS: Answers = {PROCESSORS: lambda _: "4\n", USAGE: _simulated_usage}

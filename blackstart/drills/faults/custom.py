@@ -13,12 +13,12 @@ from typing import Any, Literal
 
 from pydantic import ValidationError
 
-from blackstart.drills.faults.base import FaultPlan, Proof, poll_until_proven
+from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S, HostFault
-from blackstart.drivers.base import Site
-from blackstart.model.faults.changes import RunOwn
+from blackstart.drivers.base import SiteDrivers
+from blackstart.model.faults.changes import RunCustomCommand
 from blackstart.model.faults.parameters import DURATION
-from blackstart.model.faults.steps import Change
+from blackstart.model.faults.steps import FaultStep
 from blackstart.model.faults.table import FaultKind, Kind, add
 from blackstart.pace import paced
 
@@ -27,35 +27,35 @@ _KINDS: Mapping[str, Kind] = {"node": "nodes", "guest": "guests"}
 
 
 @dataclass(frozen=True)
-class OwnFault(HostFault):
+class CustomFault(HostFault):
     """A user-defined fault, made by ``custom_fault``, applied to one target."""
 
     target: str
     name: str
-    step: RunOwn
+    step: RunCustomCommand
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the step that runs the user's ``inject`` command."""
         return (self.step,)
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return only the target, which stays up although its services may fail."""
         return (self.target,)
 
-    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Record nothing; the user's ``active_if`` test needs no earlier state."""
         return {}
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the user's ``active_if`` command exits with 0 within 60 s."""
 
-        def check_active() -> Proof:
+        def check_active() -> Confirmation:
             result = site.runner.run(self.target, self.step.active(), timeout_s=LOOK_TIMEOUT_S)
             if result.ok:
-                return Proof(
+                return Confirmation(
                     True, f"{self.target}: the fault's active_if test passed: {self.step.active_if}"
                 )
-            return Proof(False, f"{self.step.active_if!r} exited with {result.exit_code}")
+            return Confirmation(False, f"{self.step.active_if!r} exited with {result.exit_code}")
 
         late = f"{self.target}: the fault did not take effect within {BITE_S:.0f} s"
         return poll_until_proven(
@@ -73,7 +73,7 @@ def custom_fault(  # noqa: PLR0913 - one argument per shell command
     possible_if: str | None = None,
     on: Sequence[Literal["node", "guest"]] = ("node", "guest"),
     cuts_network: bool = False,
-) -> Callable[[str], OwnFault]:
+) -> Callable[[str], CustomFault]:
     """Define a custom fault, and return a function that applies it to a named target.
 
     Each command is one line of shell that terminates by itself, run as the inventory's login user.
@@ -98,7 +98,7 @@ def custom_fault(  # noqa: PLR0913 - one argument per shell command
             f"{name}: on={on!r} is invalid; write on=['node'], on=['guest'] or on=['node', 'guest']"
         )
     try:
-        step = RunOwn(
+        step = RunCustomCommand(
             line=inject,
             possible_if=possible_if or undone_if,
             active_if=active_if,
@@ -118,9 +118,9 @@ def custom_fault(  # noqa: PLR0913 - one argument per shell command
         ),
     )
 
-    def make(target: str) -> OwnFault:
+    def make(target: str) -> CustomFault:
         """Return this custom fault for the given node or guest."""
-        return OwnFault(target, name, step)
+        return CustomFault(target, name, step)
 
     make.__name__ = name.replace("-", "_")
     return make

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
 from blackstart.drills.faults.units import RUNS, STOPPED, read_unit_states
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hosts.service_units import MAAS_CONTROLLERS, MAAS_SNAP
 from blackstart.observe.hoststate.logs import best_line, clean_lines, messages
@@ -40,7 +40,7 @@ _PLACE_IN_FILE = re.compile(r"(dhcpd|named|sh): /\S+( line |:)\d+: (?!.*(depreca
 
 
 @dataclass(frozen=True, slots=True)
-class Daemon:
+class DaemonState:
     """The state of a unit, or of a program in the MAAS snap, in systemd's terms.
 
     ``ids`` are its invocation id or process ids, which change at every start.
@@ -54,16 +54,16 @@ class Daemon:
         return self.state not in STOPPED and not {*self.ids}.isdisjoint(old_ids)
 
 
-def running_maas_units(site: Site, host: str) -> tuple[str, ...]:
+def running_maas_units(site: SiteDrivers, host: str) -> tuple[str, ...]:
     """Return the units of MAAS's deb packages that run on a host. Raises ``DriverError``."""
     states = read_unit_states(site, host, MAAS_DEB_UNITS)
     return tuple(name for name, it in states.items() if it.state in RUNS)
 
 
-def read_daemons(site: Site, host: str, units: Sequence[str]) -> dict[str, Daemon]:
+def read_daemons(site: SiteDrivers, host: str, units: Sequence[str]) -> dict[str, DaemonState]:
     """Read these units, and the daemons inside that of the MAAS snap. Raises ``DriverError``."""
     daemons = {
-        name: Daemon(it.state, (it.invocation,) if it.invocation else ())
+        name: DaemonState(it.state, (it.invocation,) if it.invocation else ())
         for name, it in read_unit_states(site, host, units).items()
     }
     if not {*units}.isdisjoint(MAAS_SNAP):
@@ -71,11 +71,11 @@ def read_daemons(site: Site, host: str, units: Sequence[str]) -> dict[str, Daemo
         if not result.ok:
             raise Rejected(f"{host}: MAAS's processes could not be listed: {result.stderr.strip()}")
         for name, _, pid in (line.partition(" ") for line in result.stdout.splitlines()):
-            daemons[name] = Daemon("active", (*daemons.get(name, Daemon()).ids, pid))
+            daemons[name] = DaemonState("active", (*daemons.get(name, DaemonState()).ids, pid))
     return daemons
 
 
-def logged_error(site: Site, host: str, unit: str, within_s: float) -> str:
+def logged_error(site: SiteDrivers, host: str, unit: str, within_s: float) -> str:
     """Return the recent log line that best explains a unit's failure, or an empty string."""
     command = (
         "journalctl --quiet --no-pager --no-hostname --output=short-monotonic --lines=200 "

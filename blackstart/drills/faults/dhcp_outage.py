@@ -6,10 +6,10 @@ from dataclasses import dataclass
 
 from blackstart.drills.faults.service_stop import ServiceStop
 from blackstart.drills.faults.units import full_unit_names
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.parameters import DURATION
-from blackstart.model.faults.strength import RealEvent, Requirement
+from blackstart.model.faults.strength import ParameterRequirement, RealEventRequirements
 from blackstart.model.network.lease_time import lease_to_outlast_s
 from blackstart.model.values.durations import format_duration
 
@@ -21,15 +21,16 @@ MARGIN_S = 30.0
 class DhcpOutage(ServiceStop):
     """Stop the first active one of ``units`` for longer than the leases that ``target`` grants."""
 
-    def real_event(self, site: Site) -> RealEvent:
+    def real_event(self, site: SiteDrivers) -> RealEventRequirements:
         """Derive the duration from the lease time. Raises ``Rejected`` if that is unusable."""
         try:
             lease_s = lease_to_outlast_s(site.facts(), self.target)
         except ValueError as error:
             raise Rejected(f"the outage cannot be made longer than a lease: {error}") from None
         expiry = f"the expiry of every lease; a lease lasts up to {format_duration(lease_s)}"
-        return RealEvent(
-            (Requirement(DURATION.name, float(lease_s), expiry),), duration_s=lease_s + MARGIN_S
+        return RealEventRequirements(
+            (ParameterRequirement(DURATION.name, float(lease_s), expiry),),
+            duration_s=lease_s + MARGIN_S,
         )
 
 

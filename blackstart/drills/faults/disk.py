@@ -9,13 +9,13 @@ from typing import Annotated, Any, ClassVar, Literal, Self
 
 from pydantic import Field
 
-from blackstart.drills.faults.base import FaultPlan, Proof
+from blackstart.drills.faults.base import Confirmation, FaultPlan
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S, HostFault
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Rejected, scenario_error
 from blackstart.model.faults.parameters import Value, number
-from blackstart.model.faults.steps import ANY, Answers, Change, Simulated, Undo
+from blackstart.model.faults.steps import ANY, Answers, FaultStep, SimulatedHostProtocol, UndoStep
 
 FILL = ".blackstart-fill"
 LEAST_SEEN = 0.9
@@ -25,7 +25,7 @@ _SH = ShellFile(__file__)
 FillPath = Annotated[str, Field(pattern=r"^/([A-Za-z0-9_-][A-Za-z0-9._-]*/)*\.blackstart-fill$")]
 
 
-class RemoveFill(Undo):
+class RemoveFillerFile(UndoStep):
     """Undo step: delete the filler file, whose fixed name identifies it as blackstart's."""
 
     kind: Literal["remove-fill"] = "remove-fill"
@@ -39,7 +39,7 @@ class RemoveFill(Undo):
         return f"! [ -e '{self.path}' ]"
 
 
-class FillDisk(Change):
+class FillDisk(FaultStep):
     """Occupy ``mib`` MiB of a file system with a filler file (fallocate(1)).
 
     If that does not fit, the last part is written with ``head``, since metadata needs space too.
@@ -76,8 +76,8 @@ class FillDisk(Change):
             f"|| ! rm -f '{self.path}'"
         )
 
-    def undo(self) -> tuple[Undo, ...]:
-        return (RemoveFill(path=self.path),)
+    def undo(self) -> tuple[UndoStep, ...]:
+        return (RemoveFillerFile(path=self.path),)
 
 
 @dataclass(frozen=True)
@@ -89,7 +89,7 @@ class DiskFill(HostFault):
     share: float
     name: str = "disk-fill"
 
-    def parameter_values(self, site: Site) -> Mapping[str, Value]:
+    def parameter_values(self, site: SiteDrivers) -> Mapping[str, Value]:
         """Return the share in percent."""
         return {"share": float(round(self.share * 100))}
 
@@ -97,7 +97,7 @@ class DiskFill(HostFault):
         """Return the fault with another share."""
         return replace(self, share=number(values["share"]) / 100)
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the step that creates the filler.
 
         Raises ``Rejected`` if the file system is already that full, or a kubelet uses it.
@@ -111,15 +111,15 @@ class DiskFill(HostFault):
             )
         return (FillDisk(path=f"{self.directory.rstrip('/')}/{FILL}", mib=missing_mib),)
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return only the target, which stays up although its services may fail."""
         return (self.target,)
 
-    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Record the free space before the fault."""
         return {"free_mib": self._read_space_mib(site)[1]}
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that free space has dropped by about the filler's size.
 
         This is measured because some file systems do not reserve space for empty blocks.
@@ -130,9 +130,9 @@ class DiskFill(HostFault):
             f"{self.target}: free space in {self.directory} went from {before_mib} MiB to "
             f"{free_mib} MiB"
         )
-        return Proof(before_mib - free_mib >= LEAST_SEEN * int(fill["mib"]), said)
+        return Confirmation(before_mib - free_mib >= LEAST_SEEN * int(fill["mib"]), said)
 
-    def _reject_kubelet_file_system(self, site: Site) -> None:
+    def _reject_kubelet_file_system(self, site: SiteDrivers) -> None:
         """Raise ``Rejected`` if a kubelet would react to the full disk, which no undo reverts.
 
         Any share is rejected, because the eviction thresholds are configurable.
@@ -153,7 +153,7 @@ class DiskFill(HostFault):
             "their local data, which no undo restores"
         )
 
-    def _read_space_mib(self, site: Site) -> tuple[int, int]:
+    def _read_space_mib(self, site: SiteDrivers) -> tuple[int, int]:
         """Return the used and free space in MiB. Raises ``DriverError``."""
         result = site.runner.run(self.target, df_command(self.directory), timeout_s=LOOK_TIMEOUT_S)
         figures = result.stdout.split()[-2:]
@@ -194,12 +194,12 @@ def fill_disk(host: str, share: str, directory: str = "/") -> DiskFill:
     return DiskFill(host, directory, int(match[1]) / 100)
 
 
-def _simulated_space(host: Simulated) -> str:
+def _simulated_space(host: SimulatedHostProtocol) -> str:
     used_mib = 1000 + sum(fill.mib for fill in host.in_effect(FillDisk))
     return f" Used Avail\n{used_mib} {4000 - used_mib}\n"
 
 
-def _simulated_kubelet(host: Simulated) -> str:
+def _simulated_kubelet(host: SimulatedHostProtocol) -> str:
     k3s = host.inventory.k3s
     return "/var/lib/kubelet\n" if k3s is not None and host.name in k3s.servers else ""
 

@@ -9,13 +9,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from blackstart.drills.faults.base import (
+    Confirmation,
     FaultPlan,
-    Proof,
     Reversibility,
     manual_command,
     poll_until_proven,
 )
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.pace import paced
@@ -33,7 +33,7 @@ class GuestReboot:
     target: str
     name: str = "guest-reboot"
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Record the guest's start time in a plan. Raises ``Rejected`` if it is not running."""
         guest = site.inventory.guests[self.target]
         vitals = site.guests.uptime_and_memory(self.target)
@@ -53,11 +53,11 @@ class GuestReboot:
             state_before={"started_at": site.clock.monotonic() - vitals.uptime_s},
         )
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Request the reboot and wait for the hypervisor's task. Raises ``DriverError``."""
         site.guests.reboot(self.target, timeout_s=REBOOT_S)
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm, within the guest's recovery budget, that the reboot happened.
 
         It did if the guest has a new start time. It also did if the guest shut down and stays off;
@@ -67,41 +67,41 @@ class GuestReboot:
         bound_s = float(plan.parameters["budget_s"])
         off = False
 
-        def check_restarted() -> Proof:
+        def check_restarted() -> Confirmation:
             nonlocal off
             off = False  # if the query fails, the guest is not known to be off
             vitals = site.guests.uptime_and_memory(self.target)
             if off := not vitals.running:
-                return Proof(False, "the guest is off")
+                return Confirmation(False, "the guest is off")
             if site.clock.monotonic() - vitals.uptime_s - before < LATER_S:
-                return Proof(
+                return Confirmation(
                     False,
                     f"the guest has been running for {vitals.uptime_s:.0f} s, since before the "
                     "reboot",
                 )
-            return Proof(True, f"{self.target} was started {vitals.uptime_s:.0f} s ago")
+            return Confirmation(True, f"{self.target} was started {vitals.uptime_s:.0f} s ago")
 
         late = f"{self.target} did not restart within {bound_s:.0f} s"
         proof = poll_until_proven(site, check_restarted, bound_s=bound_s, otherwise=late)
         if off:
-            return Proof(
+            return Confirmation(
                 True, f"{self.target} was shut down and is still off {bound_s:.0f} s later"
             )
         return proof
 
-    def revert(self, site: Site, plan: FaultPlan) -> None:
+    def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Do nothing: the drill tests whether the guest comes back by itself."""
 
-    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm within the guest's budget that it is running and has booted."""
         bound_s = float(plan.parameters["budget_s"])
 
-        def check_booted() -> Proof:
+        def check_booted() -> Confirmation:
             guest = site.guests.observe()[self.target]
             if guest.status.value == "running" and guest.booted.value is True:
-                return Proof(True, f"{self.target} is running and has booted")
+                return Confirmation(True, f"{self.target} is running and has booted")
             status = guest.status.value or guest.status.error
-            return Proof(
+            return Confirmation(
                 False, f"the guest is {status}, booted: {guest.booted.value or guest.booted.error}"
             )
 

@@ -10,16 +10,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from blackstart.drills.faults.base import FaultPlan, Proof, manual_command, poll_until_proven
+from blackstart.drills.faults.base import Confirmation, FaultPlan, manual_command, poll_until_proven
 from blackstart.drills.faults.on_host import HostFault
-from blackstart.drills.faults.planned_undo import PlannedUndo, run_undo_actions
+from blackstart.drills.faults.planned_undo import PlannedUndoReverter, run_undo_actions
 from blackstart.drills.faults.redeploying import plan_redeployment
 from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.changes import StopGuest
-from blackstart.model.faults.steps import Change
-from blackstart.model.faults.undo import COMPOSE, Redeploy
+from blackstart.model.faults.steps import FaultStep
+from blackstart.model.faults.undo import COMPOSE, RedeployComposeProject
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
@@ -51,11 +51,11 @@ class GuestStop(HostFault):
     def _projects(self) -> tuple[str, ...]:
         return (self.wipe,) if isinstance(self.wipe, str) else self.wipe or ()
 
-    def host(self, site: Site) -> str:
+    def host(self, site: SiteDrivers) -> str:
         """Return the guest's hypervisor, where the stop and the dead-man timer run."""
         return site.inventory.guests[self.target].node
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the step that stops the guest, found by its declared id on its declared node.
 
         The ``guest-identity`` guard checks that this is the intended guest. Later steps identify it
@@ -70,11 +70,11 @@ class GuestStop(HostFault):
                 return (StopGuest(vmid=own.id, tool=seen.tool, mac=mac),)
         raise Rejected(f"{self.target} ({own}) is not running on {node}")
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return only the guest."""
         return (self.target,)
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the stop, with an undo that starts the guest and can redeploy a wiped project.
 
         Raises ``Rejected`` if the project is not on this guest, is not running, could not be
@@ -103,7 +103,7 @@ class GuestStop(HostFault):
             parameters={**plan.parameters, "wipe": wiped, "redeployed_by": "the site itself"},
         )
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Remove the containers, if wiping, then stop the guest. Both need an armed dead-man timer.
 
         Raises ``DriverError`` if a command fails or the timer has fired.
@@ -122,14 +122,14 @@ class GuestStop(HostFault):
                 )
         super().inject(site, plan)
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm within 30 s that the hypervisor reports the guest as stopped."""
 
-        def check_stopped() -> Proof:
+        def check_stopped() -> Confirmation:
             status = site.guests.status(self.target)
             if status == "stopped":
-                return Proof(True, f"{self.target} is stopped")
-            return Proof(False, status)
+                return Confirmation(True, f"{self.target} is stopped")
+            return Confirmation(False, status)
 
         return poll_until_proven(
             site,
@@ -138,15 +138,17 @@ class GuestStop(HostFault):
             otherwise=f"{self.target} did not stop within {BITE_S:.0f} s; last status",
         )
 
-    def revert(self, site: Site, plan: FaultPlan) -> None:
+    def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Start the guest, but leave redeploying its containers to the site."""
-        ours = [action for action in plan.undo if not isinstance(action, Redeploy)]
+        ours = [action for action in plan.undo if not isinstance(action, RedeployComposeProject)]
         run_undo_actions(site, plan, ours)
 
-    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the guest runs within 60 s, and a wiped project again within 120 s."""
-        ours = tuple(action for action in plan.undo if not isinstance(action, Redeploy))
-        proof = PlannedUndo.prove_reverted(self, site, replace(plan, undo=ours))
+        ours = tuple(
+            action for action in plan.undo if not isinstance(action, RedeployComposeProject)
+        )
+        proof = PlannedUndoReverter.prove_reverted(self, site, replace(plan, undo=ours))
         if not proof.holds:
             return proof
         lost = _redeploy_actions(plan)
@@ -154,27 +156,31 @@ class GuestStop(HostFault):
             if not self._wait_for_redeploy(site, plan, action):
                 by_person = manual_command(site.inventory, self.target, action.by_hand())
                 fix = f"; redeploy it with: {by_person}; or run: {blackstart_command('recover')}"
-                return Proof(
+                return Confirmation(
                     False,
                     f"{self.target} is running, but did not redeploy the Compose project "
                     f"{name} within {REDEPLOY_S:.0f} s{'' if site.twin else fix}",
                 )
         names = ", ".join(self._projects)
         healed = f"; {names} was redeployed without help from the drill" if lost else ""
-        return Proof(True, f"{proof.detail}{healed}")
+        return Confirmation(True, f"{proof.detail}{healed}")
 
-    def _wait_for_redeploy(self, site: Site, plan: FaultPlan, action: Redeploy) -> bool:
-        def check_containers_running() -> Proof:
-            return Proof(self._test_succeeds(site, plan, action.proof(), action), action.kind)
+    def _wait_for_redeploy(
+        self, site: SiteDrivers, plan: FaultPlan, action: RedeployComposeProject
+    ) -> bool:
+        def check_containers_running() -> Confirmation:
+            return Confirmation(
+                self._test_succeeds(site, plan, action.proof(), action), action.kind
+            )
 
         return poll_until_proven(site, check_containers_running, bound_s=REDEPLOY_S).holds
 
 
-def _redeploy_actions(plan: FaultPlan) -> tuple[Redeploy, ...]:
-    return tuple(action for action in plan.undo if isinstance(action, Redeploy))
+def _redeploy_actions(plan: FaultPlan) -> tuple[RedeployComposeProject, ...]:
+    return tuple(action for action in plan.undo if isinstance(action, RedeployComposeProject))
 
 
-def wipe_command(again: Redeploy) -> str:
+def wipe_command(again: RedeployComposeProject) -> str:
     """Return the command that removes a project's containers but keeps volumes and images.
 
     One-off containers of ``docker compose run`` are kept too. The command succeeds if no service

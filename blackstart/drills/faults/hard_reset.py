@@ -10,10 +10,10 @@ import shlex
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from blackstart.drills.faults.base import FaultPlan, Proof
+from blackstart.drills.faults.base import Confirmation, FaultPlan
 from blackstart.drills.faults.boot_state import COMMAND_TIMEOUT_S
 from blackstart.drills.faults.reboot import Reboot
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Refusal, Rejected, TimedOut, Unreachable
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE, SHARES_KERNEL
 
@@ -52,7 +52,7 @@ class HardReset(Reboot):
         """The name under which a node consents to this fault."""
         return NAME
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Record the boot ID. Raises ``Refusal`` unless SysRq would reset exactly this node."""
         node = self.target
         result = site.runner.run(node, FIND_OBSTACLE, timeout_s=COMMAND_TIMEOUT_S)
@@ -68,7 +68,7 @@ class HardReset(Reboot):
         )
         return replace(plan, parameters={**plan.parameters, "notices": [notice]})
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Trigger the reset. If it works, the command never returns."""
         command = reset_command(plan.state_before["boot_id"])
         try:
@@ -80,7 +80,7 @@ class HardReset(Reboot):
             why = result.stderr.strip() or "the node has rebooted since the drill was planned"
             raise Rejected(f"{self.target} was not reset: {why}")
 
-    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Wait until the node has booted, and quote its journal's record of the unclean stop."""
         proof = Reboot.prove_reverted(self, site, plan)
         if proof.holds:
@@ -89,7 +89,9 @@ class HardReset(Reboot):
                     self.target, FIND_UNCLEAN_STOP, timeout_s=COMMAND_TIMEOUT_S
                 )
                 if line := result.stdout.strip():
-                    return Proof(True, f"{proof.detail}; its journal shows an unclean stop: {line}")
+                    return Confirmation(
+                        True, f"{proof.detail}; its journal shows an unclean stop: {line}"
+                    )
         return proof
 
 

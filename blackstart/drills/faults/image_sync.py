@@ -13,8 +13,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 
 from blackstart.drills.faults.base import (
+    Confirmation,
     FaultPlan,
-    Proof,
     Reversibility,
     manual_command,
     poll_until_proven,
@@ -27,10 +27,10 @@ from blackstart.drills.faults.memory_readings import (
     start_actions_for_running_guests,
 )
 from blackstart.drills.faults.oom_victims import read_workloads
-from blackstart.drills.faults.planned_undo import PlannedUndo
+from blackstart.drills.faults.planned_undo import PlannedUndoReverter
 from blackstart.drills.faults.restore.plan import undo_for_any_victim
 from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
-from blackstart.drivers.base import ImageSync, Site
+from blackstart.drivers.base import ImageImportControl, SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.site.hosting import has_guests, maas_hosts
@@ -44,13 +44,13 @@ QUIET_S = 30.0
 
 
 @dataclass(frozen=True)
-class BootImageSync(PlannedUndo):
+class BootImageSync(PlannedUndoReverter):
     """Import boot images on the MAAS that runs on ``target``, a guest or a node."""
 
     target: str
     name: str = "image-sync"
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the import, with an undo that starts what the OOM killer may kill.
 
         Raises ``Rejected`` if the target does not run MAAS, an import is already running, or
@@ -83,12 +83,12 @@ class BootImageSync(PlannedUndo):
         )
         return (self._plan_for_node if node == self.target else self._plan_for_guest)(site, plan)
 
-    def node(self, site: Site) -> str:
+    def node(self, site: SiteDrivers) -> str:
         """Return the node whose memory the import uses: the target, or its hypervisor."""
         guest = site.inventory.guests.get(self.target)
         return guest.node if guest is not None else self.target
 
-    def _plan_for_guest(self, site: Site, plan: FaultPlan) -> FaultPlan:
+    def _plan_for_guest(self, site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
         inventory, node = site.inventory, self.node(site)
         starts, kernel = start_actions_for_running_guests(site, node), read_oom_kills(site, node)
         return replace(
@@ -102,7 +102,7 @@ class BootImageSync(PlannedUndo):
             undo=starts,
         )
 
-    def _plan_for_node(self, site: Site, plan: FaultPlan) -> FaultPlan:
+    def _plan_for_node(self, site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
         inventory, node = site.inventory, self.target
         guests = running_guests(site, node) if has_guests(inventory, node) else ()
         refuse_transient_guests(node, guests)
@@ -120,7 +120,7 @@ class BootImageSync(PlannedUndo):
             undo=(*undo_for_any_victim(site, node, workloads), *starts),
         )
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Start the import, provided that the node's dead-man timer is armed.
 
         Raises ``DriverError`` if MAAS rejects the request or the timer has fired.
@@ -132,12 +132,12 @@ class BootImageSync(PlannedUndo):
         site.deadmen.renew(plan.deadman)
         _require_image_driver(site).start_import()
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm the import by MAAS's status, an incomplete image, or an OOM kill of its guest."""
         signs = [self._check_oom_kill] if self.target in site.inventory.guests else []
         signs.append(self._check_maas_reports_import)
 
-        def check_import_began() -> Proof:
+        def check_import_began() -> Confirmation:
             details = []
             for sign in signs:
                 try:
@@ -145,9 +145,9 @@ class BootImageSync(PlannedUndo):
                 except DriverError as error:
                     holds, detail = False, str(error)
                 if holds:
-                    return Proof(True, detail)
+                    return Confirmation(True, detail)
                 details.append(detail)
-            return Proof(False, "; ".join(details))
+            return Confirmation(False, "; ".join(details))
 
         return poll_until_proven(
             site,
@@ -156,7 +156,7 @@ class BootImageSync(PlannedUndo):
             otherwise=f"no image import started within {BITE_S:.0f} s",
         )
 
-    def _check_oom_kill(self, site: Site, plan: FaultPlan) -> tuple[bool, str]:
+    def _check_oom_kill(self, site: SiteDrivers, plan: FaultPlan) -> tuple[bool, str]:
         node = site.inventory.guests[self.target].node
         kernel = read_oom_kills(site, node)
         if kernel.boot_id != plan.state_before["boot_id"]:
@@ -168,7 +168,7 @@ class BootImageSync(PlannedUndo):
             return False, f"the kernel of {node} killed no guest"
         return True, f"the kernel of {node} killed {self.target}: {line}"
 
-    def _check_maas_reports_import(self, site: Site, plan: FaultPlan) -> tuple[bool, str]:
+    def _check_maas_reports_import(self, site: SiteDrivers, plan: FaultPlan) -> tuple[bool, str]:
         images = _require_image_driver(site)
         if images.is_importing() or images.last_import_id() > plan.state_before["last_import"]:
             return True, "MAAS reports an image import"
@@ -177,7 +177,7 @@ class BootImageSync(PlannedUndo):
             return True, f"these MAAS images have become incomplete: {', '.join(fresh)}"
         return False, "MAAS reports no image import"
 
-    def revert(self, site: Site, plan: FaultPlan) -> None:
+    def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Start what was killed and stop the import. Raises ``DriverError`` if a start fails.
 
         A freshly started MAAS does not respond yet, so ``prove_reverted`` checks that no import
@@ -189,7 +189,7 @@ class BootImageSync(PlannedUndo):
         except DriverError:
             return
 
-    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm within the host's budget that nothing stays killed and the import has ended.
 
         If MAAS does not respond, memory use that has stopped growing counts as the end of the
@@ -198,25 +198,28 @@ class BootImageSync(PlannedUndo):
         proof = super().prove_reverted(site, plan)
         if not proof.holds:
             return proof
-        quiet, bound_s = Quiet(site, self.target), float(plan.parameters["bound_s"])
+        quiet, bound_s = (
+            MemorySettledCondition(site, self.target),
+            float(plan.parameters["bound_s"]),
+        )
 
-        def check_import_ended() -> Proof:
+        def check_import_ended() -> Confirmation:
             try:
                 _require_image_driver(site).stop_import()
                 if _require_image_driver(site).is_importing():
-                    return Proof(False, "MAAS is still importing images")
+                    return Confirmation(False, "MAAS is still importing images")
             except DriverError as error:
                 if not quiet():
-                    return Proof(False, str(error))
+                    return Confirmation(False, str(error))
                 stable = f"the memory use of {self.target} has not grown for {QUIET_S:.0f} s"
-                return Proof(True, f"{proof.detail}; {stable} ({error})")
-            return Proof(True, f"{proof.detail}; MAAS is not importing images")
+                return Confirmation(True, f"{proof.detail}; {stable} ({error})")
+            return Confirmation(True, f"{proof.detail}; MAAS is not importing images")
 
         unknown = "could not confirm that the MAAS image import has ended"
         return poll_until_proven(site, check_import_ended, bound_s=bound_s, otherwise=unknown)
 
 
-def _read_vitals(site: Site, host: str) -> tuple[bool, int]:
+def _read_vitals(site: SiteDrivers, host: str) -> tuple[bool, int]:
     """Return whether a host is running, and the bytes of memory that it uses."""
     if host in site.inventory.nodes:
         memory = read_memory_use(site, host)
@@ -226,10 +229,10 @@ def _read_vitals(site: Site, host: str) -> tuple[bool, int]:
 
 
 @dataclass
-class Quiet:
+class MemorySettledCondition:
     """A polled condition: the memory use of a guest or node has not grown for 30 s."""
 
-    site: Site
+    site: SiteDrivers
     guest: str
     _peak_memory: int = 0
     _grew_at: float | None = field(default=None)
@@ -255,12 +258,12 @@ class MaasImageImportFinished:
     if the guest is off.
     """
 
-    site: Site
+    site: SiteDrivers
     plan: FaultPlan
-    _quiet: Quiet = field(init=False)
+    _quiet: MemorySettledCondition = field(init=False)
 
     def __post_init__(self) -> None:
-        self._quiet = Quiet(self.site, self.plan.target)
+        self._quiet = MemorySettledCondition(self.site, self.plan.target)
 
     def __call__(self) -> bool:
         """Poll once, and return ``False`` if MAAS or the hypervisor does not respond."""
@@ -274,7 +277,7 @@ class MaasImageImportFinished:
             return False
 
 
-def _require_image_driver(site: Site) -> ImageSync:
+def _require_image_driver(site: SiteDrivers) -> ImageImportControl:
     if site.images is None:
         raise Rejected("the inventory declares no MAAS (`maas:`)")
     return site.images

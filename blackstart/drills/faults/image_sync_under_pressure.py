@@ -13,19 +13,19 @@ from typing import Self
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.image_sync import BootImageSync
-from blackstart.drills.faults.memory import MemoryShare, fill_memory
-from blackstart.drivers.base import Site
+from blackstart.drills.faults.memory import MemoryPressure, fill_memory
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.parameters import Value, number
 
 
 @dataclass(frozen=True)
-class PressedImageSync(BootImageSync):
+class ImageSyncUnderMemoryPressure(BootImageSync):
     """Raise the node's memory use to ``share``, such as ``"75%"``, then import images."""
 
     share: str = "75%"
 
-    def parameter_values(self, site: Site) -> Mapping[str, Value]:
+    def parameter_values(self, site: SiteDrivers) -> Mapping[str, Value]:
         """Return the share in percent."""
         return {"share": float(self.share.removesuffix("%"))}
 
@@ -33,7 +33,7 @@ class PressedImageSync(BootImageSync):
         """Return the fault with another share."""
         return replace(self, share=f"{number(values['share']):.0f}%")
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan both faults, with an undo that frees the memory before it starts any guest.
 
         Raises ``Rejected`` if that share is already in use, or if the import cannot be planned.
@@ -50,7 +50,7 @@ class PressedImageSync(BootImageSync):
             state_before={**plan.state_before, **filled.state_before},
         )
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Fill memory, confirm that, and start the import. Raises ``DriverError`` on failure."""
         pressing = self._memory_fault(site)
         pressing.inject(site, plan)
@@ -62,10 +62,10 @@ class PressedImageSync(BootImageSync):
             )
         super().inject(site, plan)
 
-    def _memory_fault(self, site: Site) -> MemoryShare:
+    def _memory_fault(self, site: SiteDrivers) -> MemoryPressure:
         return fill_memory(self.node(site), self.share)
 
 
-def sync_maas_images_under_memory_pressure(guest: str, share: str) -> PressedImageSync:
+def sync_maas_images_under_memory_pressure(guest: str, share: str) -> ImageSyncUnderMemoryPressure:
     """Import MAAS boot images with ``share``, such as ``"75%"``, of the node's memory in use."""
-    return PressedImageSync(guest, share=share)
+    return ImageSyncUnderMemoryPressure(guest, share=share)

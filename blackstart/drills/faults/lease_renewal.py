@@ -20,18 +20,18 @@ from pydantic import ValidationError
 
 from blackstart.drills.faults.address_restore import ROUTE_AND_BOOT, RestoreAddress
 from blackstart.drills.faults.base import (
+    Confirmation,
     Fault,
     FaultPlan,
-    Final,
-    Proof,
+    FinalConfirmation,
     Reversibility,
     manual_command,
     poll_until_proven,
 )
 from blackstart.drills.faults.on_host import run_guarded
-from blackstart.drills.faults.planned_undo import PlannedUndo
+from blackstart.drills.faults.planned_undo import PlannedUndoReverter
 from blackstart.drills.faults.units import first_active_unit, read_invocation_id
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.faults.changes import RestartUnit
 from blackstart.model.outages.subjects import MAAS_API, subject
@@ -49,7 +49,7 @@ FOR_EVER = INFINITE_LIFETIME
 
 
 @dataclass(frozen=True, slots=True)
-class Lease:
+class HostLease:
     """A host's DHCP address, which expires at uptime ``ends_at``, in ``left_s`` seconds.
 
     ``device`` is its interface, and ``others`` are that interface's other IPv4 addresses.
@@ -63,7 +63,7 @@ class Lease:
     prefix: int = 32
 
 
-def read_current_lease(site: Site, guest: str) -> Lease | None:
+def read_current_lease(site: SiteDrivers, guest: str) -> HostLease | None:
     """Return the longest-lasting lease on a host's NIC, or ``None``.
 
     For a guest, that is the NIC with the declared MAC address. For a node, it is the NIC with the
@@ -74,13 +74,13 @@ def read_current_lease(site: Site, guest: str) -> Lease | None:
     return parse_lease(site, guest, site.runner.run(guest, LOOK, timeout_s=LOOK_TIMEOUT_S).stdout)
 
 
-def parse_lease(site: Site, guest: str, said: str) -> Lease | None:
+def parse_lease(site: SiteDrivers, guest: str, said: str) -> HostLease | None:
     """Parse a lease from the output of ``ip -j address``. Raises ``Rejected`` if it is invalid."""
     try:
         text, _, uptime = said.strip().rpartition("\n")
         now = float(uptime)
         held = [
-            Lease(
+            HostLease(
                 address=str(item["local"]),
                 ends_at=now + int(item["valid_life_time"]),
                 left_s=item["valid_life_time"],
@@ -147,14 +147,14 @@ class LeaseRenewal:
 
     target: str
     name: str = "lease-renewal"
-    _lease_at_injection: Lease | None = field(default=None, init=False, repr=False)
+    _lease_at_injection: HostLease | None = field(default=None, init=False, repr=False)
     """The lease at the moment of injection; the guest may have renewed since the plan."""
 
-    def adapt_to_target(self, site: Site) -> Fault:
+    def adapt_to_target(self, site: SiteDrivers) -> Fault:
         """Return the variant for a node, or this fault for a guest."""
         return NodeLeaseRenewal(self.target) if self.target in site.inventory.nodes else self
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Record the client's invocation id and the current lease in a plan.
 
         Raises ``Rejected`` if no client is active, the address is static, or restarting the client
@@ -174,7 +174,7 @@ class LeaseRenewal:
             )
         return self._plan_renewal(site, held)
 
-    def _plan_renewal(self, site: Site, held: Lease) -> FaultPlan:
+    def _plan_renewal(self, site: SiteDrivers, held: HostLease) -> FaultPlan:
         inventory, unit = site.inventory, _find_dhcp_client_unit(site, self.target, held)
         command = _renew_command(unit, held.device)
         servers = inventory.dhcp
@@ -205,7 +205,7 @@ class LeaseRenewal:
             ),
         )
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Read the lease again and tell the client to renew; the ssh connection may drop.
 
         Raises ``Rejected`` if the command fails.
@@ -222,16 +222,16 @@ class LeaseRenewal:
             )
         self._lease_at_injection = parse_lease(site, self.target, result.stdout)
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the renewal took place.
 
         It did if the lease now expires later, or the hypervisor sees a new address. It also counts
         as an effect if the guest has no address at all when the wait ends.
         """
         bound_s = float(plan.parameters["bound_s"])
-        outside: Proof | None = None
+        outside: Confirmation | None = None
 
-        def check_renewed() -> Proof:
+        def check_renewed() -> Confirmation:
             nonlocal outside
             outside = None
             try:
@@ -239,33 +239,37 @@ class LeaseRenewal:
             except DriverError as error:
                 site.runner.forget(self.target)
                 outside = self._confirm_via_hypervisor(site, plan)
-                return outside if outside and outside.holds else Proof(False, str(error))
+                return outside if outside and outside.holds else Confirmation(False, str(error))
 
         late = f"{self.target} got no new DHCP lease within {bound_s:.0f} s"
         proof = poll_until_proven(site, check_renewed, bound_s=bound_s, otherwise=late)
         if not proof.holds and outside is not None:
-            return Proof(True, f"{outside.detail} after {bound_s:.0f} s")
+            return Confirmation(True, f"{outside.detail} after {bound_s:.0f} s")
         return proof
 
-    def _confirm_over_ssh(self, site: Site, plan: FaultPlan) -> Proof:
+    def _confirm_over_ssh(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm the renewal over ssh. Raises ``DriverError``."""
         unit, before = str(plan.parameters["unit"]), str(plan.state_before["invocation"])
         if unit not in RENEWS and read_invocation_id(site, self.target, unit) == before:
-            return Proof(False, f"{unit} has not restarted (its invocation id is still {before})")
+            return Confirmation(
+                False, f"{unit} has not restarted (its invocation id is still {before})"
+            )
         held = read_current_lease(site, self.target)
         if held is None:
-            return Proof(False, f"{unit} was asked to renew the DHCP lease and has no lease yet")
+            return Confirmation(
+                False, f"{unit} was asked to renew the DHCP lease and has no lease yet"
+            )
         ended_at = (
             self._lease_at_injection.ends_at
             if self._lease_at_injection
             else float(plan.state_before["ends_at"])
         )
         if held.address == plan.state_before["address"] and held.ends_at < ended_at + MOVED_S:
-            return Proof(False, f"{unit} was asked to renew but still has its old lease")
+            return Confirmation(False, f"{unit} was asked to renew but still has its old lease")
         said = f"{self.target} renewed its lease: {held.address} for {held.left_s:.0f} s"
-        return Proof(True, f"{said} ({unit})")
+        return Confirmation(True, f"{said} ({unit})")
 
-    def _confirm_via_hypervisor(self, site: Site, plan: FaultPlan) -> Proof | None:
+    def _confirm_via_hypervisor(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation | None:
         """Ask the hypervisor whether the guest's address has changed since the renewal.
 
         Returns ``None`` if it is unchanged or unknown, and a positive proof for a new address. If
@@ -282,21 +286,21 @@ class LeaseRenewal:
         )
         if plan.state_before["address"] in addresses:
             return None
-        return Proof(bool(addresses), f"{said} ({seen.source})")
+        return Confirmation(bool(addresses), f"{said} ({seen.source})")
 
-    def revert(self, site: Site, plan: FaultPlan) -> None:
+    def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Do nothing: the drill tests whether the client gets a lease by itself."""
 
-    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the guest has a lease, or that its hypervisor reports an address for it."""
         bound_s = float(plan.parameters["bound_s"])
 
-        def has_address() -> Proof:
+        def has_address() -> Confirmation:
             try:
                 held = read_current_lease(site, self.target)
                 if first_active_unit(site, self.target, (plan.parameters["unit"],)) and held:
-                    return Proof(True, f"{self.target} has a lease for {held.address}")
-                return Proof(False, "the guest has no DHCP lease")
+                    return Confirmation(True, f"{self.target} has a lease for {held.address}")
+                return Confirmation(False, "the guest has no DHCP lease")
             except (Unreachable, TimedOut) as error:  # ssh fails if the address changed
                 site.runner.forget(self.target)
                 cards = site.guests.observe()[self.target].interfaces
@@ -304,8 +308,10 @@ class LeaseRenewal:
                     cards.value or {}, site.inventory.guests[self.target].mac
                 )
                 if not addresses:
-                    return Proof(False, str(error))
-                return Proof(True, f"{self.target} has {', '.join(addresses)} ({cards.source})")
+                    return Confirmation(False, str(error))
+                return Confirmation(
+                    True, f"{self.target} has {', '.join(addresses)} ({cards.source})"
+                )
 
         late = f"{self.target} got no address within {bound_s:.0f} s"
         return poll_until_proven(site, has_address, bound_s=bound_s, otherwise=late)
@@ -325,7 +331,7 @@ class NodeLeaseRenewal(LeaseRenewal):
     _loss: str = field(default="", init=False, repr=False)
     """How the node was seen to lose its address, if it was."""
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the renewal as a network change whose undo restores the address and its route.
 
         Raises ``Rejected`` if the node has no lease, or renewing it would lose other settings.
@@ -350,7 +356,7 @@ class NodeLeaseRenewal(LeaseRenewal):
             unreachable_s=LOST_S + VERDICT_S,
         )
 
-    def _plan_undo(self, site: Site, held: Lease) -> RestoreAddress:
+    def _plan_undo(self, site: SiteDrivers, held: HostLease) -> RestoreAddress:
         result = site.runner.run(self.target, ROUTE_AND_BOOT, timeout_s=LOOK_TIMEOUT_S)
         boot_id, _, routes = result.stdout.partition("\n")
         route = re.search(
@@ -370,7 +376,7 @@ class NodeLeaseRenewal(LeaseRenewal):
                 f"(unusable: {wrong}) {result.stderr.strip()}".strip()
             ) from error
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Tell the client to renew while the dead-man timer is armed; the connection may drop."""
         self._loss, self._injected_at = "", site.clock.monotonic()
         command = f"{LOOK} && {plan.parameters['command']}"
@@ -380,11 +386,11 @@ class NodeLeaseRenewal(LeaseRenewal):
             return
         self._lease_at_injection = parse_lease(site, self.target, output)
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the lease was renewed, or that the node has stopped answering."""
         address, answered_at = plan.state_before["address"], self._injected_at
 
-        def check_renewed() -> Proof:
+        def check_renewed() -> Confirmation:
             nonlocal answered_at
             try:
                 proof = self._confirm_over_ssh(site, plan)
@@ -393,7 +399,7 @@ class NodeLeaseRenewal(LeaseRenewal):
                 if silent_s < LOST_S:
                     raise
                 self._loss = f"{self.target} did not answer at {address} for {silent_s:.0f} s"
-                return Final(True, f"{self._loss} after it asked for a new lease")
+                return FinalConfirmation(True, f"{self._loss} after it asked for a new lease")
             answered_at = site.clock.monotonic()
             return proof
 
@@ -403,32 +409,32 @@ class NodeLeaseRenewal(LeaseRenewal):
             site, check_renewed, bound_s=bound_s, host=self.target, otherwise=late
         )
 
-    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the node has a lease for its old address, before the undo restores that."""
         address = plan.state_before["address"]
         if not self._loss:
             held = read_current_lease(site, self.target)
             if held is not None and held.address == address:
-                return Proof(True, f"{self.target} kept its address, {address}")
+                return Confirmation(True, f"{self.target} kept its address, {address}")
             self._loss = f"{self.target} has {held.address if held else 'no lease'}, not {address}"
-        return Proof(False, f"{self._loss}; reserve that address for it on the DHCP server")
+        return Confirmation(False, f"{self._loss}; reserve that address for it on the DHCP server")
 
-    def revert(self, site: Site, plan: FaultPlan) -> None:
+    def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Restore the address if the node has lost it and can still be reached."""
-        PlannedUndo().revert(site, plan)
+        PlannedUndoReverter().revert(site, plan)
 
-    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the node has its address, waiting for its dead-man timer if need be."""
         (undo,) = plan.undo
         assert isinstance(undo, RestoreAddress)
 
-        def has_address() -> Proof:
+        def has_address() -> Confirmation:
             if not site.runner.run(self.target, undo.proof(), timeout_s=LOOK_TIMEOUT_S).ok:
-                return Proof(False, f"{undo.device} does not have {undo.address}")
+                return Confirmation(False, f"{undo.device} does not have {undo.address}")
             held = read_current_lease(site, self.target)
             if held is not None and held.address == plan.state_before["address"]:
-                return Proof(True, f"{self.target} has a lease for {held.address}")
-            return Proof(
+                return Confirmation(True, f"{self.target} has a lease for {held.address}")
+            return Confirmation(
                 True,
                 f"{self.target} has {undo.address} again, but without a lease, and only until it "
                 "reboots; fix the DHCP server, then restart the DHCP client",
@@ -441,7 +447,7 @@ class NodeLeaseRenewal(LeaseRenewal):
         )
 
 
-def _find_dhcp_client_unit(site: Site, guest: str, held: Lease) -> str:
+def _find_dhcp_client_unit(site: SiteDrivers, guest: str, held: HostLease) -> str:
     """Return the unit that manages the lease. Raises ``Rejected`` if restarting it is unsafe."""
     units: tuple[str, ...] = DHCP_CLIENT
     managed = f"networkctl --no-legend list {shlex.quote(held.device)} | grep -q configur"

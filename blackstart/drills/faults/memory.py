@@ -17,11 +17,11 @@ from typing import Any, Self, TypeVar
 
 from blackstart.drills.faults.base import (
     ONLY_BY_NAME,
+    Confirmation,
     Fault,
     FaultPlan,
-    Final,
-    Proof,
-    Unobserved,
+    FinalConfirmation,
+    UnobservedFaultResult,
     manual_command,
     poll_until_proven,
 )
@@ -32,7 +32,7 @@ from blackstart.drills.faults.memory_fill import (
 from blackstart.drills.faults.memory_readings import (
     ACTS_BELOW,
     LOOK_TIMEOUT_S,
-    Kill,
+    OomKillRecord,
     count_guests,
     read_memory_use,
     read_oom_kills,
@@ -45,13 +45,13 @@ from blackstart.drills.faults.oom_advice import advise
 from blackstart.drills.faults.oom_restart import (
     RETURN_S,
     SETTLE_S,
-    Missing,
-    RestartKilled,
+    MissingProcesses,
+    RestartKilledServices,
     describe_missing,
     read_missing,
 )
 from blackstart.drills.faults.oom_victims import (
-    StartKilled,
+    StartKilledServices,
     read_workloads,
     victim_of,
 )
@@ -59,10 +59,10 @@ from blackstart.drills.faults.planned_undo import run_undo_actions
 from blackstart.drills.faults.restore.plan import undo_for_any_victim
 from blackstart.drills.faults.restore.steps import RestoreService, unwrap
 from blackstart.drills.faults.running_guests import running_guests
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable, scenario_error
 from blackstart.model.faults.parameters import Value, number
-from blackstart.model.faults.steps import Change, Undo
+from blackstart.model.faults.steps import FaultStep, UndoStep
 from blackstart.model.faults.undo import StartGuest
 from blackstart.model.hosts.oom import killed_cgroup
 from blackstart.model.hypervisors.guest_ids import name_of_oom_killed_guest
@@ -72,7 +72,7 @@ from blackstart.model.site.hosting import has_guests
 from blackstart.model.values.text import join_first
 from blackstart.pace import paced
 
-U = TypeVar("U", bound=Undo)
+U = TypeVar("U", bound=UndoStep)
 NAME = "memory"
 BITE_BASE_S = paced(240.0)
 UNREACHABLE_S = paced(90.0)
@@ -87,7 +87,7 @@ class _MemoryFault(HostFault):
     """Base class of the memory faults, which fill a tmpfs and require a protected sshd."""
 
     @abstractmethod
-    def mib_to_fill(self, site: Site) -> int:
+    def mib_to_fill(self, site: SiteDrivers) -> int:
         """Return how many MiB to fill. Raises ``DriverError``."""
 
     @property
@@ -95,14 +95,14 @@ class _MemoryFault(HostFault):
     def share_left_free(self) -> float:
         """The share of memory (0 to 1) that the fault leaves free."""
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Check that filling is safe, and return the step that fills the tmpfs."""
         require_protected_sshd(site, self.target)
         if self.share_left_free < ACTS_BELOW:
             require_no_userspace_oom_killer(site, self.target)
         return (FillMemory(name=NAME, mib=self.mib_to_fill(site)),)
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the fault, adding a warning if the host has free swap, which fills slowly.
 
         Raises ``Rejected`` if the OOM killer could kill sshd, or a userspace OOM killer would act
@@ -123,7 +123,7 @@ class _MemoryFault(HostFault):
 
 
 @dataclass(frozen=True)
-class _UntilOom(_MemoryFault):
+class _FillUntilOomFault(_MemoryFault):
     """Base class of the faults that fill all memory."""
 
     target: str
@@ -134,17 +134,17 @@ class _UntilOom(_MemoryFault):
         """The share of memory left free, which is none."""
         return 0.0
 
-    def mib_to_fill(self, site: Site) -> int:
+    def mib_to_fill(self, site: SiteDrivers) -> int:
         """Return the size of memory plus swap; the kernel kills before that much is filled."""
         memory = read_memory_use(site, self.target)
         return memory.total_mib + memory.swap_mib
 
 
 @dataclass(frozen=True)
-class MemoryUntilOom(_UntilOom):
+class MemoryUntilOom(_FillUntilOomFault):
     """Fill a hypervisor's memory until its kernel kills a guest."""
 
-    def adapt_to_target(self, site: Site) -> Fault:
+    def adapt_to_target(self, site: SiteDrivers) -> Fault:
         """Return this fault for a node with guests, and otherwise the one that kills a service."""
         node = site.inventory.nodes.get(self.target)
         if node is None or has_guests(site.inventory, self.target):
@@ -155,16 +155,16 @@ class MemoryUntilOom(_UntilOom):
                     return self
         return MemoryUntilServiceKilled(self.target)
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return the node and all its guests, since the kernel may pick any of them."""
         return (self.target, *site.inventory.guests_of(self.target))
 
-    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Record the boot id, the latest kernel log record and the number of running guests."""
         kernel, guests = read_oom_kills(site, self.target), count_guests(site, self.target)
         return {"boot_id": kernel.boot_id, "newest": kernel.newest, "guests": guests}
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the fault, with an undo that frees the memory and restarts killed guests.
 
         The plan records that the drill starts them, so that this is not credited to the site.
@@ -183,7 +183,7 @@ class MemoryUntilOom(_UntilOom):
             unreachable_s=UNREACHABLE_S,
         )
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the kernel has OOM-killed a guest during the fault, and that it is down.
 
         If something other than the kernel kills a guest, the wait ends at once, so that no further
@@ -193,12 +193,12 @@ class MemoryUntilOom(_UntilOom):
         bound_s = _fill_timeout_s(int(fill["mib"]))
         gone = False
 
-        def check_guest_killed() -> Proof:
+        def check_guest_killed() -> Confirmation:
             nonlocal gone
             try:
                 kernel = read_oom_kills(site, self.target)
                 if kernel.boot_id != plan.state_before["boot_id"]:
-                    return Final(False, f"{self.target} has rebooted")
+                    return FinalConfirmation(False, f"{self.target} has rebooted")
                 kills = [kill for kill in kernel.kills if kill.number > plan.state_before["newest"]]
                 taken = [kill for kill in kills if self._is_killed_guest_down(site, plan, kill)]
                 # The kernel may log a kill just after this poll, so the next poll decides.
@@ -208,7 +208,7 @@ class MemoryUntilOom(_UntilOom):
             if taken:
                 return self._describe_kills(site, taken)
             if gone and was_gone and not kills:
-                return Final(
+                return FinalConfirmation(
                     False,
                     f"a guest on {self.target} stopped, but the kernel's OOM killer did not kill "
                     "it",
@@ -218,11 +218,13 @@ class MemoryUntilOom(_UntilOom):
                 if kills
                 else f"nothing within {bound_s:.0f} s"
             )
-            return Proof(False, f"the kernel of {self.target} killed {what}")
+            return Confirmation(False, f"the kernel of {self.target} killed {what}")
 
         return poll_until_proven(site, check_guest_killed, bound_s=bound_s, host=self.target)
 
-    def _is_killed_guest_down(self, site: Site, plan: FaultPlan, kill: Kill) -> bool:
+    def _is_killed_guest_down(
+        self, site: SiteDrivers, plan: FaultPlan, kill: OomKillRecord
+    ) -> bool:
         """Return whether the kill stopped a guest; a container can survive losing a process."""
         for start in plan.undo:
             if isinstance(start, StartGuest) and kill.killed_process_of(start.vmid):
@@ -232,12 +234,12 @@ class MemoryUntilOom(_UntilOom):
                 return result.ok and tool.stopped in result.stdout
         return False
 
-    def _describe_kills(self, site: Site, taken: list[Kill]) -> Proof:
+    def _describe_kills(self, site: SiteDrivers, taken: list[OomKillRecord]) -> Confirmation:
         killed = dict.fromkeys(kill.guest for kill in taken if kill.guest is not None)
         guests = ", ".join(
             name_of_oom_killed_guest(site.inventory, self.target, it) for it in killed
         )
-        return Proof(
+        return Confirmation(
             True,
             f"the kernel of {self.target} killed {guests}, which stays down until the drill "
             f"starts it: {taken[0].line}; no other guest or service was tested",
@@ -248,18 +250,18 @@ MAX_NAMES = 8
 
 
 @dataclass(frozen=True)
-class MemoryUntilServiceKilled(_UntilOom):
+class MemoryUntilServiceKilled(_FillUntilOomFault):
     """Fill the memory of a node without guests until its kernel kills a service or container."""
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the step that fills memory, ignoring kills in login sessions."""
         return tuple(it.model_copy(update={"services": True}) for it in super().changes(site))
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return the node and all that it runs, since the kernel may pick any of it."""
         return (self.target, *subjects_on(site.inventory, self.target), "any service or container")
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the fault, with an undo that frees the memory and starts what did not return.
 
         Raises ``Rejected`` if the node is a container, runs guests, or cannot attribute kills.
@@ -286,54 +288,59 @@ class MemoryUntilServiceKilled(_UntilOom):
             unreachable_s=UNREACHABLE_S,
         )
 
-    def _read_victims(self, site: Site, plan: FaultPlan) -> dict[str, Kill] | None:
+    def _read_victims(self, site: SiteDrivers, plan: FaultPlan) -> dict[str, OomKillRecord] | None:
         """Return the first kill of each service and container; ``None`` after a reboot."""
         kernel = read_oom_kills(site, self.target)
         if kernel.boot_id != plan.state_before["boot_id"]:
             return None
-        victims: dict[str, Kill] = {}
-        containers, units = plan.state_before["containers"], _undo_step(plan, StartKilled).units
+        victims: dict[str, OomKillRecord] = {}
+        containers, units = (
+            plan.state_before["containers"],
+            _undo_step(plan, StartKilledServices).units,
+        )
         for kill in kernel.kills:
             victim = victim_of(killed_cgroup(kill.line) or "", units, containers)
             if victim is not None and kill.number > plan.state_before["newest"]:
                 victims.setdefault(containers.get(victim, victim), kill)
         return victims
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm from the kernel's log that it has killed a process of a service or container."""
         (fill,) = plan.parameters["changes"]
         bound_s = _fill_timeout_s(int(fill["mib"]))
 
-        def check_killed() -> Proof:
+        def check_killed() -> Confirmation:
             victims = self._read_victims(site, plan)
             if victims is None:
-                return Final(False, f"{self.target} has rebooted")
+                return FinalConfirmation(False, f"{self.target} has rebooted")
             if not victims:
-                return Proof(False, f"no service or container was killed within {bound_s:.0f} s")
+                return Confirmation(
+                    False, f"no service or container was killed within {bound_s:.0f} s"
+                )
             killed = ", ".join(f"{kill.task} of {name}" for name, kill in victims.items())
             untested = _describe_untested(plan, victims)
-            return Proof(True, f"the kernel of {self.target} killed {killed}{untested}")
+            return Confirmation(True, f"the kernel of {self.target} killed {killed}{untested}")
 
         return poll_until_proven(site, check_killed, bound_s=bound_s, host=self.target)
 
-    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Free the memory, and confirm that each killed process returns before the undo.
 
         The same applies to whatever crashed for lack of memory, or of a killed service.
         """
         host = self.target
-        start, restart = _undo_step(plan, StartKilled), _all_restarts(plan)
-        starts = (RestoreService, StartKilled, RestartKilled)
+        start, restart = _undo_step(plan, StartKilledServices), _all_restarts(plan)
+        starts = (RestoreService, StartKilledServices, RestartKilledServices)
         run_undo_actions(site, plan, (step for step in plan.undo if not isinstance(step, starts)))
-        missing: list[Missing] = []
+        missing: list[MissingProcesses] = []
         crashed: list[str] = []
 
-        def check_running() -> Proof:
+        def check_running() -> Confirmation:
             missing.clear()
             crashed.clear()
             victims = self._read_victims(site, plan)
             if victims is None:
-                return Final(False, "it has rebooted")
+                return FinalConfirmation(False, "it has rebooted")
             missing.extend(read_missing(site, host, restart))
             skipped = {
                 *(item.expected.service for item in missing),
@@ -342,11 +349,11 @@ class MemoryUntilServiceKilled(_UntilOom):
             failed = self.read(site, start.list_crashed_command()).split()
             crashed.extend(name for name in failed if name not in skipped)
             if missing or crashed:
-                return Proof(False, "something is not running")
+                return Confirmation(False, "something is not running")
             required = {entry.service for entry in restart.expected}
             back = ", ".join(name for name in victims if name in required)
             back = back or "nothing that must restart was killed"
-            return Proof(True, f"{host}: running without help from the drill: {back}")
+            return Confirmation(True, f"{host}: running without help from the drill: {back}")
 
         site.clock.sleep(SETTLE_S)
         late = f"{host}, {RETURN_S:.0f} s after its memory was freed"
@@ -360,16 +367,21 @@ class MemoryUntilServiceKilled(_UntilOom):
             service = name if is_unit else f"the container {name}"
             problems.append(f"crashed and not running: {service} ({fix})")
         is_certain = crashed or any(item.state != "optional" for item in missing)
-        return (Proof if is_certain else Unobserved)(False, f"{late}: {'; '.join(problems)}")
+        return (Confirmation if is_certain else UnobservedFaultResult)(
+            False, f"{late}: {'; '.join(problems)}"
+        )
 
-    def prove_lasting(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm nothing more: a kill cannot be undone early."""
-        return Proof(True, "the kernel's log has the kill")
+        return Confirmation(True, "the kernel's log has the kill")
 
 
 def _describe_untested(plan: FaultPlan, victims: Collection[str]) -> str:
     """Name the containers and services that the kernel spared, and how to test them."""
-    running = (*plan.state_before["containers"].values(), *_undo_step(plan, StartKilled).units)
+    running = (
+        *plan.state_before["containers"].values(),
+        *_undo_step(plan, StartKilledServices).units,
+    )
     spared = [name for name in running if name not in victims]
     if not spared:
         return ""
@@ -383,22 +395,22 @@ def _undo_step(plan: FaultPlan, kind: type[U]) -> U:
     return next(step for step in map(unwrap, plan.undo) if isinstance(step, kind))
 
 
-def _all_restarts(plan: FaultPlan) -> RestartKilled:
+def _all_restarts(plan: FaultPlan) -> RestartKilledServices:
     """Combine the steps that restart killed processes; a former primary has one of its own."""
-    steps = [step for step in map(unwrap, plan.undo) if isinstance(step, RestartKilled)]
+    steps = [step for step in map(unwrap, plan.undo) if isinstance(step, RestartKilledServices)]
     expected = tuple(entry for step in steps for entry in step.expected)
     return steps[0].model_copy(update={"expected": expected})
 
 
 @dataclass(frozen=True)
-class MemoryShare(_MemoryFault):
+class MemoryPressure(_MemoryFault):
     """Raise the memory use of ``target`` to ``share`` (0 to 1) of its total, and hold it there."""
 
     target: str
     share: float
     name: str = "memory"
 
-    def parameter_values(self, site: Site) -> Mapping[str, Value]:
+    def parameter_values(self, site: SiteDrivers) -> Mapping[str, Value]:
         """Return the share in percent."""
         return {"share": float(round(self.share * 100))}
 
@@ -411,7 +423,7 @@ class MemoryShare(_MemoryFault):
         """The share of memory (0 to 1) that stays free."""
         return 1 - self.share
 
-    def mib_to_fill(self, site: Site) -> int:
+    def mib_to_fill(self, site: SiteDrivers) -> int:
         """Return the MiB needed to reach the share. Raises ``Rejected`` if already reached."""
         memory = read_memory_use(site, self.target)
         used_mib = memory.total_mib - memory.available_mib
@@ -423,16 +435,16 @@ class MemoryShare(_MemoryFault):
             )
         return missing
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return only the target, which becomes slow but stays up."""
         return (self.target,)
 
-    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Record the available memory and the tmpfs data before the fault."""
         memory = read_memory_use(site, self.target)
         return {"available_mib": memory.available_mib, "tmpfs_mib": memory.tmpfs_mib}
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that MemAvailable has dropped by about the amount filled.
 
         A service that dies of the shortage frees its memory, so it is enough if the filler is in
@@ -441,16 +453,16 @@ class MemoryShare(_MemoryFault):
         (fill,) = plan.parameters["changes"]
         held_mib, before_mib = int(fill["mib"]), int(plan.state_before["available_mib"])
 
-        def check_memory_filled() -> Proof:
+        def check_memory_filled() -> Confirmation:
             now = read_memory_use(site, self.target)
             fell_mib = before_mib - now.available_mib
             if fell_mib >= LEAST_SEEN * held_mib:
                 fell = f"available memory fell from {before_mib} MiB to {now.available_mib} MiB"
-                return Proof(True, f"{self.target}: {fell}; {self.share:.0%} in use")
+                return Confirmation(True, f"{self.target}: {fell}; {self.share:.0%} in use")
             if now.tmpfs_mib - int(plan.state_before["tmpfs_mib"]) >= LEAST_SEEN * held_mib:
                 freed = "other programs have since ended or freed memory"
-                return Proof(True, f"{self.target}: the drill holds {held_mib} MiB; {freed}")
-            return Proof(
+                return Confirmation(True, f"{self.target}: the drill holds {held_mib} MiB; {freed}")
+            return Confirmation(
                 False, f"available memory fell by only {fell_mib} MiB instead of {held_mib} MiB"
             )
 
@@ -476,7 +488,7 @@ def fill_memory_until_oom(node: str) -> MemoryUntilOom:
     return MemoryUntilOom(node)
 
 
-def fill_memory(host: str, share: str) -> MemoryShare:
+def fill_memory(host: str, share: str) -> MemoryPressure:
     """Keep ``share``, such as ``"80%"``, of a node's or guest's memory in use.
 
     Raises ``ScenarioError`` for a share outside 1% to 95%; sshd needs the rest.
@@ -484,4 +496,4 @@ def fill_memory(host: str, share: str) -> MemoryShare:
     match = re.fullmatch(r"(\d{1,2})%", str(share))
     if match is None or not 1 <= int(match[1]) <= 95:
         raise scenario_error(f"{share!r} is not a percentage; write it as 80%, from 1% to 95%")
-    return MemoryShare(host, int(match[1]) / 100)
+    return MemoryPressure(host, int(match[1]) / 100)

@@ -15,8 +15,8 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.faults.steps import Change, Simulated, Undo
-from blackstart.model.faults.undo import EndOwnUnit
+from blackstart.model.faults.steps import FaultStep, SimulatedHostProtocol, UndoStep
+from blackstart.model.faults.undo import StopTransientUnit
 
 FILL_BOUND_S = 600
 OwnPath = Annotated[str, Field(pattern=r"^/run/blackstart/[a-z0-9-]{1,60}$")]
@@ -113,7 +113,7 @@ def fill_script(path: str, mib: int, *, services: bool = False) -> str:
     )
 
 
-class Unmount(Undo):
+class UnmountMemoryFiller(UndoStep):
     """Undo step: unmount the filler's tmpfs, which frees its memory (umount(8))."""
 
     kind: Literal["unmount"] = "unmount"
@@ -130,7 +130,7 @@ class Unmount(Undo):
         return f"! mountpoint -q {self.path} && ! [ -e {self.path} ]"
 
 
-class FillMemory(Change):
+class FillMemory(FaultStep):
     """Fill a tmpfs until it holds ``mib`` MiB or the OOM killer has acted.
 
     A tmpfs belongs to no process, so the kernel picks another victim (proc(5): ``oom_score``), as
@@ -157,7 +157,7 @@ class FillMemory(Change):
 
     def possible(self) -> str:
         """Return a test that the tmpfs is not mounted yet and that systemd-run exists."""
-        return f"{Unmount(path=self.path).proof()} && command -v systemd-run >/dev/null"
+        return f"{UnmountMemoryFiller(path=self.path).proof()} && command -v systemd-run >/dev/null"
 
     def command(self) -> str:
         """Return the command that mounts the tmpfs and starts a unit that fills it."""
@@ -173,11 +173,11 @@ class FillMemory(Change):
             f"--property=RuntimeMaxSec={FILL_BOUND_S} sh -c {quoted}"
         )
 
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         """Return the undo steps: stop the writer, then free the memory."""
-        return (EndOwnUnit(unit=self.unit), Unmount(path=self.path))
+        return (StopTransientUnit(unit=self.unit), UnmountMemoryFiller(path=self.path))
 
-    def simulate(self, host: Simulated) -> None:
+    def simulate(self, host: SimulatedHostProtocol) -> None:
         super().simulate(host)
         if self.mib >= host.memory_mib:
             host.run_out_of_memory()

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from blackstart.drills.faults.memory_fill import COUNT_GUESTS
 from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.undo import StartGuest
 from blackstart.model.hosts.oom import killed_guest
@@ -47,7 +47,7 @@ done
 true"""
 
 
-def require_no_userspace_oom_killer(site: Site, host: str) -> None:
+def require_no_userspace_oom_killer(site: SiteDrivers, host: str) -> None:
     """Raise ``Rejected``, with a fix, if a userspace OOM killer could kill guests on the host.
 
     systemd-oomd(8) is allowed if it only watches the cgroups of logged-in users.
@@ -111,7 +111,7 @@ _KILL = re.compile(r"^(\d+) (oom-kill:\S*global_oom,task_memcg=\S+?,task=(.+?),p
 
 
 @dataclass(frozen=True, slots=True)
-class Memory:
+class MemoryUsage:
     """A host's total memory, available memory, free swap and resident tmpfs data, in MiB."""
 
     total_mib: int
@@ -121,7 +121,7 @@ class Memory:
 
 
 @dataclass(frozen=True, slots=True)
-class Kill:
+class OomKillRecord:
     """A process that the kernel killed because the whole machine was out of memory.
 
     ``number`` is the sequence number of the log record, and ``guest`` the id of the guest, if any.
@@ -138,20 +138,20 @@ class Kill:
 
 
 @dataclass(frozen=True, slots=True)
-class Kernel:
+class KernelOomLog:
     """The OOM kills of one boot; ``newest`` is the number of the latest kernel log record."""
 
     boot_id: str
     newest: int
-    kills: tuple[Kill, ...]
+    kills: tuple[OomKillRecord, ...]
 
 
-def read_memory_use(site: Site, host: str) -> Memory:
+def read_memory_use(site: SiteDrivers, host: str) -> MemoryUsage:
     """Read the current memory use of a node or guest. Raises ``DriverError``."""
     return parse_memory_use(host, site.runner.run(host, MEMORY, timeout_s=LOOK_TIMEOUT_S).stdout)
 
 
-def parse_memory_use(host: str, output: str) -> Memory:
+def parse_memory_use(host: str, output: str) -> MemoryUsage:
     """Parse the output of ``MEMORY``. Raises ``Rejected``."""
     words = (re.split(r"[: ]+", line) for line in output.splitlines())
     found = {word[0]: word[1] for word in words if len(word) > 1}
@@ -167,10 +167,10 @@ def parse_memory_use(host: str, output: str) -> Memory:
             available = min(available, free)
     except (KeyError, ValueError) as error:
         raise Rejected(f"the memory use of {host} could not be read: {error}") from error
-    return Memory(total, available, swap, tmpfs)
+    return MemoryUsage(total, available, swap, tmpfs)
 
 
-def require_protected_sshd(site: Site, host: str) -> None:
+def require_protected_sshd(site: SiteDrivers, host: str) -> None:
     """Raise ``Rejected``, with a fix, if the OOM killer could kill the host's sshd."""
     result = site.runner.run(host, SSHD, timeout_s=LOOK_TIMEOUT_S)
     said = result.stdout.strip()
@@ -191,7 +191,7 @@ def require_protected_sshd(site: Site, host: str) -> None:
         )
 
 
-def read_oom_kills(site: Site, host: str) -> Kernel:
+def read_oom_kills(site: SiteDrivers, host: str) -> KernelOomLog:
     """Read the host's boot id and the OOM kills of this boot. Raises ``DriverError``."""
     result = site.runner.run(host, KILLS, timeout_s=LOOK_TIMEOUT_S)
     lines = result.stdout.splitlines()
@@ -199,14 +199,14 @@ def read_oom_kills(site: Site, host: str) -> Kernel:
         raise Rejected(f"the kernel log of {host} could not be read: {result.stderr.strip()}")
     # The newest record is printed twice: it may be a kill itself.
     kills = {match[1]: _parse_kill(match) for line in lines[1:] if (match := _KILL.match(line))}
-    return Kernel(lines[0], int(lines[-1].partition(" ")[0]), tuple(kills.values()))
+    return KernelOomLog(lines[0], int(lines[-1].partition(" ")[0]), tuple(kills.values()))
 
 
-def _parse_kill(match: re.Match[str]) -> Kill:
-    return Kill(int(match[1]), killed_guest(match[2]), match[3], match[2])
+def _parse_kill(match: re.Match[str]) -> OomKillRecord:
+    return OomKillRecord(int(match[1]), killed_guest(match[2]), match[3], match[2])
 
 
-def count_guests(site: Site, host: str) -> int:
+def count_guests(site: SiteDrivers, host: str) -> int:
     """Count the host's guest cgroups that have a running process. Raises ``DriverError``."""
     result = site.runner.run(host, GUESTS, timeout_s=LOOK_TIMEOUT_S)
     if not result.stdout.strip().isdigit():
@@ -214,7 +214,7 @@ def count_guests(site: Site, host: str) -> int:
     return int(result.stdout)
 
 
-def start_actions_for_running_guests(site: Site, node: str) -> tuple[StartGuest, ...]:
+def start_actions_for_running_guests(site: SiteDrivers, node: str) -> tuple[StartGuest, ...]:
     """Return a start action for each guest now running on a node, to undo an OOM kill.
 
     Undeclared guests are included. Raises ``DriverError``, also if no guest is running.

@@ -18,7 +18,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import Field, ValidationError
 
 from blackstart.drills.faults import nas_servers
-from blackstart.drills.faults.base import FaultPlan, Proof, poll_until_proven
+from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.nas_clients import (
     HEALTHY_PROBE_S,
     Mounts,
@@ -31,14 +31,14 @@ from blackstart.drills.faults.nas_clients import (
 )
 from blackstart.drills.faults.nas_exports import Unexport
 from blackstart.drills.faults.on_host import HostFault
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.parameters import PROTOCOLS, Value
-from blackstart.model.faults.steps import Answers, Change, Export, Undo
-from blackstart.model.faults.strength import RealEvent, Requirement
-from blackstart.model.faults.undo import DropTable, OwnTable
+from blackstart.model.faults.steps import Answers, Export, FaultStep, UndoStep
+from blackstart.model.faults.strength import ParameterRequirement, RealEventRequirements
+from blackstart.model.faults.undo import DeleteNftTable, OwnTable
 from blackstart.model.hosts.client_mounts import READ_TABLE
-from blackstart.model.hosts.mount_probe import PORTS, MountAnswer, MountState
+from blackstart.model.hosts.mount_probe import PORTS, MountProbeResult, MountState
 from blackstart.model.outages.subjects import mounts_to_probe, subject
 from blackstart.model.site.inventory import NfsMount
 from blackstart.pace import paced
@@ -57,7 +57,7 @@ _ROOT = re.compile(r"[(,]fsid=(?:0|root)[,)]")
 _EXPORT = re.compile(r"^(\S+)\s+([^\s(]+)\((\S*)\)$")
 
 
-class DropPort(Change):
+class BlockTcpPort(FaultStep):
     """Drop every packet to one TCP port of the host, so that its clients hang (nft(8)).
 
     The rule is in a separate table with priority -300, so existing rules are untouched and deleting
@@ -74,7 +74,7 @@ class DropPort(Change):
 
     def possible(self) -> str:
         """Return a test that nft works and that the table does not exist yet."""
-        return DropTable(table=self.table).proof()
+        return DeleteNftTable(table=self.table).proof()
 
     def command(self) -> str:
         """Return the command that creates the table and its rule in one transaction."""
@@ -84,8 +84,8 @@ class DropPort(Change):
         )
         return f"printf '%s\\n' '{rules}' | nft -f -"
 
-    def undo(self) -> tuple[Undo, ...]:
-        return (DropTable(table=self.table),)
+    def undo(self) -> tuple[UndoStep, ...]:
+        return (DeleteNftTable(table=self.table),)
 
     def drops(self, peer: str | None, port: int) -> bool:
         return peer is None and port == self.port
@@ -99,18 +99,18 @@ class NasFault(HostFault):
     expected_states: frozenset[MountState] = field(init=False)
 
     @abstractmethod
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the changes that inject the fault. Raises ``DriverError``."""
 
-    def mounts(self, site: Site) -> dict[str, NfsMount]:
+    def mounts(self, site: SiteDrivers) -> dict[str, NfsMount]:
         """Return the declared mounts that the fault affects. Raises ``Rejected`` without one."""
         return self._mounts_using(site, "nfs")
 
-    def _served_mounts(self, site: Site) -> dict[str, NfsMount]:
+    def _served_mounts(self, site: SiteDrivers) -> dict[str, NfsMount]:
         declared = mounts_to_probe(site.inventory)
         return {name: mount for name, mount in declared.items() if mount.server == self.target}
 
-    def _mounts_using(self, site: Site, protocol: str) -> dict[str, NfsMount]:
+    def _mounts_using(self, site: SiteDrivers, protocol: str) -> dict[str, NfsMount]:
         served = self._served_mounts(site)
         mounts = {name: mount for name, mount in served.items() if mount.protocol == protocol}
         if not mounts:
@@ -122,13 +122,13 @@ class NasFault(HostFault):
             )
         return mounts
 
-    def real_event(self, site: Site) -> RealEvent:
+    def real_event(self, site: SiteDrivers) -> RealEventRequirements:
         """Require an outage that outlasts the clients' timeouts and a reboot of the server."""
         mounts = self.mounts(site)
         servers = tuple(dict.fromkeys(mount.server for mount in mounts.values()))
-        return RealEvent(tuple(timeout_requirements(site, mounts)), servers=servers)
+        return RealEventRequirements(tuple(timeout_requirements(site, mounts)), servers=servers)
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return the affected mounts and the Compose projects that use them."""
         mounts = self.mounts(site)
         projects = [
@@ -143,7 +143,7 @@ class NasFault(HostFault):
         ]
         return (*(subject("mount", name) for name in mounts), *dict.fromkeys(projects))
 
-    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Record that every mount responds, and which are automounts that go idle.
 
         Raises ``Rejected`` if a mount fails before the fault.
@@ -164,12 +164,12 @@ class NasFault(HostFault):
             prior[_IDLE_TIMEOUTS] = idle_timeouts
         return prior
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm within 20 s that each client shows the fault, for each protocol."""
         witnesses = choose_witnesses(self.mounts(site), idle_timeouts_of(plan))
         return self._wait_for_mount_states(site, witnesses, self.expected_states)[0]
 
-    def prove_lasting(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the clients' mounts are still affected by the fault.
 
         A client that has rebooted has no mount to test, and an automount is not triggered again.
@@ -187,40 +187,44 @@ class NasFault(HostFault):
             action.kind for action in plan.undo if self.command_succeeds(site, action.proof())
         ]
         if undone:
-            return Proof(False, f"{self.target}: the fault was undone early: {', '.join(undone)}")
-        return Proof(True, shown.detail or f"{self.target}: the fault is still in place")
+            return Confirmation(
+                False, f"{self.target}: the fault was undone early: {', '.join(undone)}"
+            )
+        return Confirmation(True, shown.detail or f"{self.target}: the fault is still in place")
 
     def _wait_for_mount_states(
-        self, site: Site, mounts: Mounts, states: frozenset[MountState]
-    ) -> tuple[Proof, set[MountState]]:
+        self, site: SiteDrivers, mounts: Mounts, states: frozenset[MountState]
+    ) -> tuple[Confirmation, set[MountState]]:
         """Wait up to 20 s until each mount has been in one of ``states``.
 
         Returns the proof, and the states that the mounts were last seen in.
         """
-        answers: dict[str, MountAnswer | DriverError] = {}
+        answers: dict[str, MountProbeResult | DriverError] = {}
 
         def is_affected(name: str) -> bool:
             answer = answers.get(name)
-            return isinstance(answer, MountAnswer) and answer.state in states
+            return isinstance(answer, MountProbeResult) and answer.state in states
 
-        def all_affected() -> Proof:
+        def all_affected() -> Confirmation:
             pending = {name: mount for name, mount in mounts.items() if not is_affected(name)}
             answers.update(probe_mounts(site, pending))
             for name, mount in pending.items():
                 if isinstance(answers[name], DriverError):
                     site.runner.forget(mount.host)
             details = (_describe(name, mount, answers[name]) for name, mount in mounts.items())
-            return Proof(all(map(is_affected, mounts)), "; ".join(details))
+            return Confirmation(all(map(is_affected, mounts)), "; ".join(details))
 
         late = f"not every client was affected within {EFFECT_TIMEOUT_S:.0f} s of {self.name}"
         proof = poll_until_proven(site, all_affected, bound_s=EFFECT_TIMEOUT_S, otherwise=late)
-        return proof, {item.state for item in answers.values() if isinstance(item, MountAnswer)}
+        return proof, {
+            item.state for item in answers.values() if isinstance(item, MountProbeResult)
+        }
 
-    def _read_lines(self, site: Site, question: str) -> Iterator[str]:
+    def _read_lines(self, site: SiteDrivers, question: str) -> Iterator[str]:
         return filter(None, map(str.strip, self.read(site, question).splitlines()))
 
 
-def _describe(name: str, mount: NfsMount, answer: MountAnswer | DriverError) -> str:
+def _describe(name: str, mount: NfsMount, answer: MountProbeResult | DriverError) -> str:
     if isinstance(answer, DriverError):
         return f"{subject('mount', name)} could not be tested: {answer}"
     still = "still " if answer.state is MountState.ANSWERS else ""
@@ -243,7 +247,7 @@ class NasOutage(NasFault):
         default=frozenset({MountState.HANGS, MountState.FAILS}), init=False
     )
 
-    def parameter_values(self, site: Site) -> Mapping[str, Value]:
+    def parameter_values(self, site: SiteDrivers) -> Mapping[str, Value]:
         """Return no value: only the consent and the command line choose the protocols."""
         return {}
 
@@ -253,18 +257,20 @@ class NasOutage(NasFault):
         assert isinstance(protocols, tuple)
         return replace(self, protocols=protocols)
 
-    def real_event(self, site: Site) -> RealEvent:
+    def real_event(self, site: SiteDrivers) -> RealEventRequirements:
         """Require every protocol that a declared mount uses, for as long as a real outage."""
         mounts = self._served_mounts(site)
         protocols = (
-            Requirement(
+            ParameterRequirement(
                 PROTOCOLS.name, (name,), f"an outage of {name.upper()}, which keeps running"
             )
             for name in sorted({mount.protocol for mount in mounts.values()})
         )
-        return RealEvent((*timeout_requirements(site, mounts), *protocols), servers=(self.target,))
+        return RealEventRequirements(
+            (*timeout_requirements(site, mounts), *protocols), servers=(self.target,)
+        )
 
-    def mounts(self, site: Site) -> dict[str, NfsMount]:
+    def mounts(self, site: SiteDrivers) -> dict[str, NfsMount]:
         """Return the declared mounts of the protocols. Raises ``Rejected`` if one has none."""
         if not self.protocols:
             used = sorted({mount.protocol for mount in self._served_mounts(site).values()})
@@ -282,13 +288,13 @@ class NasStop(NasOutage):
 
     name: str = field(default="nas-stop", init=False)
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the steps that stop the servers and their dependent units.
 
         Raises ``Rejected`` if starting them again would not restore the exports.
         """
         self.mounts(site)
-        steps: list[Change] = []
+        steps: list[FaultStep] = []
         if "nfs" in self.protocols:
             self._require_persistent_exports(site)
             steps += nas_servers.nfs_stop_steps(site, self.target)
@@ -296,7 +302,7 @@ class NasStop(NasOutage):
             steps += nas_servers.smb_stop_steps(site, self.target)
         return tuple(dict.fromkeys(steps))
 
-    def _require_persistent_exports(self, site: Site) -> None:
+    def _require_persistent_exports(self, site: SiteDrivers) -> None:
         shown = self._read_lines(site, DECLARED)
         lines = [line for line in shown if not line.startswith("#")]
         declared = {line.split()[0].strip('"') for line in lines}
@@ -317,11 +323,11 @@ class NasBlock(NasOutage):
 
     name: str = field(default="nas-block", init=False)
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the steps that add an nftables rule for each port."""
         self.mounts(site)
         return tuple(
-            DropPort(table=table, port=port)
+            BlockTcpPort(table=table, port=port)
             for protocol in self.protocols
             for table, port in BLOCKED_PORTS[protocol].items()
         )
@@ -338,18 +344,18 @@ class NasStale(NasFault):
         default=frozenset({MountState.STALE}), init=False
     )
 
-    def real_event(self, site: Site) -> RealEvent:
+    def real_event(self, site: SiteDrivers) -> RealEventRequirements:
         """Require the length of a reboot. The server responds, so no client times out."""
         reason = "stays exported, because an open disk image or database on it would be corrupted"
         untested = tuple(f"{export}, which {reason}" for export in self.spared)
-        return RealEvent(servers=(self.target,), untested=untested)
+        return RealEventRequirements(servers=(self.target,), untested=untested)
 
-    def mounts(self, site: Site) -> dict[str, NfsMount]:
+    def mounts(self, site: SiteDrivers) -> dict[str, NfsMount]:
         """Return the declared NFS mounts, except those of the spared exports."""
         mounts = super().mounts(site)
         return {name: mount for name, mount in mounts.items() if mount.export not in self.spared}
 
-    def without_certain_damage(self, site: Site) -> Self:
+    def without_certain_damage(self, site: SiteDrivers) -> Self:
         """Spare the exports that hold an open disk image or database, unless none would be left.
 
         No mount option lets a write survive a stale handle. Raises ``DriverError``.
@@ -366,7 +372,7 @@ class NasStale(NasFault):
         spared = {name for name in exports if any(path.is_relative_to(name) for path in in_use)}
         return self if spared == exports else replace(self, spared=tuple(sorted(spared)))
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return a step to remove each export. Raises ``Rejected`` if a path is not exported."""
         mounts = self.mounts(site)
         lines = self._read_lines(site, EXPORTS)
@@ -428,7 +434,7 @@ def _format_exports(exports: Iterable[Export]) -> str:
 
 
 CHANGES = (
-    DropPort(table="blackstart_example", port=57351),
+    BlockTcpPort(table="blackstart_example", port=57351),
     Unexport(path="/example", client="198.51.100.73", options="ro,x73"),
 )
 ANSWERS: Answers = {

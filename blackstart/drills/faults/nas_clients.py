@@ -8,14 +8,18 @@ from typing import TypeVar
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.parameters import DURATION, PROTOCOLS
-from blackstart.model.faults.steps import Simulated
-from blackstart.model.faults.strength import Requirement, duration_beyond
+from blackstart.model.faults.steps import SimulatedHostProtocol
+from blackstart.model.faults.strength import ParameterRequirement, duration_beyond
 from blackstart.model.hosts.client_mounts import READ_TABLE, MountTable
-from blackstart.model.hosts.mount_probe import MountAnswer, mount_probe_command, parse_mount_probe
+from blackstart.model.hosts.mount_probe import (
+    MountProbeResult,
+    mount_probe_command,
+    parse_mount_probe,
+)
 from blackstart.model.outages.subjects import AT_ONCE, subject
 from blackstart.model.site.inventory import Inventory, NfsMount
 from blackstart.model.values.durations import format_duration
@@ -35,7 +39,9 @@ def affected_mounts(inventory: Inventory, plan: FaultPlan) -> tuple[NfsMount, ..
     return tuple(mount for name, mount in declared if subject("mount", name) in plan.blast_radius)
 
 
-def probe_mount(site: Site, mount: NfsMount, timeout_s: int | None = None) -> MountAnswer:
+def probe_mount(
+    site: SiteDrivers, mount: NfsMount, timeout_s: int | None = None
+) -> MountProbeResult:
     """Test whether a mount responds on its client, within seconds. Raises ``DriverError``."""
     timeout_s = timeout_s or PROBE_S
     command = mount_probe_command(mount.path, timeout_s)
@@ -48,7 +54,7 @@ def probe_mount(site: Site, mount: NfsMount, timeout_s: int | None = None) -> Mo
     return answer
 
 
-def probe_mounts(site: Site, mounts: Mounts) -> dict[str, MountAnswer | DriverError]:
+def probe_mounts(site: SiteDrivers, mounts: Mounts) -> dict[str, MountProbeResult | DriverError]:
     """Test mounts in parallel, so that many hung mounts take as long as one."""
     calls = {name: partial(probe_mount, site, mount) for name, mount in mounts.items()}
     if not site.thread_safe:
@@ -64,7 +70,7 @@ def _result_or_error(call: Callable[[], T]) -> T | DriverError:
         return error
 
 
-def read_mount_tables(site: Site, mounts: Iterable[NfsMount]) -> dict[str, MountTable]:
+def read_mount_tables(site: SiteDrivers, mounts: Iterable[NfsMount]) -> dict[str, MountTable]:
     """Read the mount table of each client of these mounts. Raises ``DriverError``."""
     tables = {}
     for host in dict.fromkeys(mount.host for mount in mounts):
@@ -75,7 +81,7 @@ def read_mount_tables(site: Site, mounts: Iterable[NfsMount]) -> dict[str, Mount
     return tables
 
 
-def read_idle_timeouts(site: Site, mounts: Mounts) -> dict[str, int]:
+def read_idle_timeouts(site: SiteDrivers, mounts: Mounts) -> dict[str, int]:
     """Return the idle timeout of each automount that has one. Raises ``DriverError``."""
     tables = read_mount_tables(site, mounts.values())
     return {
@@ -85,7 +91,7 @@ def read_idle_timeouts(site: Site, mounts: Mounts) -> dict[str, int]:
     }
 
 
-def timeout_requirements(site: Site, mounts: Mounts) -> Iterator[Requirement]:
+def timeout_requirements(site: SiteDrivers, mounts: Mounts) -> Iterator[ParameterRequirement]:
     """Yield the duration that exceeds the longest client timeout, for each protocol.
 
     An idle automount is triggered, because the kernel shows only a mounted share's options. Raises
@@ -106,7 +112,7 @@ def timeout_requirements(site: Site, mounts: Mounts) -> Iterator[Requirement]:
         if timeouts:
             seconds, text = max(timeouts, key=lambda timeout: timeout[0])
             length = DURATION.format(seconds) if seconds % 60 == 0 else format_duration(seconds)
-            yield Requirement(
+            yield ParameterRequirement(
                 DURATION.name,
                 duration_beyond(seconds),
                 f"{text} ({length})",
@@ -135,7 +141,7 @@ def choose_witnesses(mounts: Mounts, automounts: Iterable[str]) -> dict[str, Nfs
     return {name: mounts[name] for name in (*by_client.values(), *others.values())}
 
 
-def simulated_mount_table(host: Simulated) -> str:
+def simulated_mount_table(host: SimulatedHostProtocol) -> str:
     """Return the mount table of a simulated client, whose mounts have the default options."""
     kinds = {"nfs": "nfs4 rw,hard", "smb": "cifs rw,soft"}
     return "".join(

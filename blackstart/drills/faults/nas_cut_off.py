@@ -16,12 +16,12 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from blackstart.drills.faults.nas import NasFault
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE, option_values
 from blackstart.model.faults.deadman import HOME
-from blackstart.model.faults.steps import Answers, Change, Simulated, Undo
-from blackstart.model.faults.undo import DropTable, OwnTable
+from blackstart.model.faults.steps import Answers, FaultStep, SimulatedHostProtocol, UndoStep
+from blackstart.model.faults.undo import DeleteNftTable, OwnTable
 from blackstart.model.hosts.mount_probe import PORTS, MountState
 from blackstart.model.outages.subjects import mounts_to_probe
 from blackstart.model.site.inventory import NfsMount
@@ -35,7 +35,7 @@ NEEDED = (HOME, "/etc/systemd/system", "/usr/bin")
 _SERVER = re.compile(r"^(//[^/]*|[^/]*:)")
 
 
-class DropServer(Change):
+class BlockServerTraffic(FaultStep):
     """Drop the host's own packets to and from one port of a server (nft(8)).
 
     Packets that it forwards for its guests, and the server's other ports, are unaffected.
@@ -52,7 +52,7 @@ class DropServer(Change):
 
     def possible(self) -> str:
         """Return a test that nft works and that the table does not exist yet."""
-        return DropTable(table=self.table).proof()
+        return DeleteNftTable(table=self.table).proof()
 
     def command(self) -> str:
         """Return the command that creates the table and its rules in one transaction."""
@@ -64,15 +64,15 @@ class DropServer(Change):
         )
         return f"printf '%s\\n' 'table inet {self.table} {{ {chains} }}' | nft -f -"
 
-    def undo(self) -> tuple[Undo, ...]:
-        return (DropTable(table=self.table),)
+    def undo(self) -> tuple[UndoStep, ...]:
+        return (DeleteNftTable(table=self.table),)
 
     def drops(self, peer: str | None, port: int) -> bool:
         return (peer, port) == (self.address, self.port)
 
 
 @dataclass(frozen=True)
-class Share:
+class MountedShare:
     """A mounted share, with the address and port that the kernel uses for it."""
 
     path: str
@@ -80,7 +80,7 @@ class Share:
     server: tuple[str, int]
 
     @classmethod
-    def from_findmnt_row(cls, row: dict[str, str]) -> Share:
+    def from_findmnt_row(cls, row: dict[str, str]) -> MountedShare:
         """Parse a row of findmnt(8) output. Raises ``KeyError`` or ``ValueError``."""
         options = option_values(row["options"].split(","))
         address = str(ip_address(options["addr"].partition("%")[0]))
@@ -89,7 +89,7 @@ class Share:
         source = row["source"].partition("[/")[0]
         return cls(row["target"], source, (address, int(options.get("port", 0)) or usual))
 
-    def is_part_of(self, other: Share) -> bool:
+    def is_part_of(self, other: MountedShare) -> bool:
         """Return whether this is ``other`` or a directory of it, however each names the server.
 
         The source of a Docker volume has no server name at all: ``:/export``.
@@ -108,7 +108,7 @@ class NasCutOff(NasFault):
         default=frozenset({MountState.HANGS, MountState.FAILS}), init=False
     )
 
-    def mounts(self, site: Site) -> dict[str, NfsMount]:
+    def mounts(self, site: SiteDrivers) -> dict[str, NfsMount]:
         """Return this client's declared mounts. Raises ``Rejected`` if there is none."""
         mounts = {
             name: mount
@@ -122,7 +122,7 @@ class NasCutOff(NasFault):
             )
         return mounts
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return a drop rule for each server address and port that the kernel actually uses.
 
         Raises ``Rejected`` if that would cut off an undeclared share, logins or the dead-man timer.
@@ -147,15 +147,17 @@ class NasCutOff(NasFault):
                     "add it to `mounts:`, or unmount it for the drill"
                 )
         return tuple(
-            DropServer(table=f"blackstart_nas_cut_{number}", address=address, port=port)
+            BlockServerTraffic(table=f"blackstart_nas_cut_{number}", address=address, port=port)
             for number, (address, port) in enumerate(servers)
         )
 
-    def _read_home_and_shares(self, site: Site) -> tuple[str, list[Share]]:
+    def _read_home_and_shares(self, site: SiteDrivers) -> tuple[str, list[MountedShare]]:
         """Return the login's home directory and all mounted shares. Raises ``DriverError``."""
         home, _, table = self.read(site, MOUNTED).partition("\n")
         try:
-            return home, [Share.from_findmnt_row(row) for row in json.loads(table)["filesystems"]]
+            return home, [
+                MountedShare.from_findmnt_row(row) for row in json.loads(table)["filesystems"]
+            ]
         except (KeyError, TypeError, ValueError) as error:
             raise Rejected(
                 f"the mount table of {self.target} could not be parsed: {error!r}"
@@ -167,7 +169,7 @@ def cut_off_from_nas(client: str, nas: str | None = None) -> NasCutOff:
     return NasCutOff(client, nas)
 
 
-def _simulated_mounts(host: Simulated) -> str:
+def _simulated_mounts(host: SimulatedHostProtocol) -> str:
     rows = [
         {
             "target": mount.path,
@@ -182,7 +184,7 @@ def _simulated_mounts(host: Simulated) -> str:
 
 
 CHANGES = tuple(
-    DropServer(table="blackstart_example", address=address, port=57351)
+    BlockServerTraffic(table="blackstart_example", address=address, port=57351)
     for address in ("198.51.100.73", "2001:db8::73")
 )
 ANSWERS: Answers = {MOUNTED: _simulated_mounts}

@@ -6,14 +6,14 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.faults.steps import Change, Simulated, Undo
+from blackstart.model.faults.steps import FaultStep, SimulatedHostProtocol, UndoStep
 
 ExportPath = Annotated[str, Field(pattern=r"^/[A-Za-z0-9/._-]{1,200}$")]
 ExportClient = Annotated[str, Field(pattern=r"^[A-Za-z0-9*?@._:/\[\]-]{1,200}$")]
 ExportOptions = Annotated[str, Field(pattern=r"^[A-Za-z0-9_=,:.@/+-]{1,400}$")]
 
 
-class Reexport(Undo):
+class Reexport(UndoStep):
     """Undo step: export a path to a client again with its earlier options (exportfs(8)).
 
     ``exportfs -r`` is avoided because it removes manual exports. ``client`` and ``options`` are as
@@ -42,14 +42,14 @@ class Reexport(Undo):
             "{found = 1} END {exit !found}'"
         )
 
-    def simulate(self, host: Simulated) -> None:
+    def simulate(self, host: SimulatedHostProtocol) -> None:
         host.exported.add((self.path, self.client, self.options))
 
-    def simulate_proof(self, host: Simulated) -> bool:
+    def simulate_proof(self, host: SimulatedHostProtocol) -> bool:
         return (self.path, self.client, self.options) in host.exported
 
 
-class Unexport(Change):
+class Unexport(FaultStep):
     """Remove one export while the server runs: clients' handles go stale (exportfs(8))."""
 
     kind: Literal["unexport"] = "unexport"
@@ -71,8 +71,8 @@ class Unexport(Change):
     def command(self) -> str:
         return f"exportfs -u '{self._reexport_step.exportfs_argument}'"
 
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         return (self._reexport_step,)
 
-    def simulate(self, host: Simulated) -> None:
+    def simulate(self, host: SimulatedHostProtocol) -> None:
         host.exported = {it for it in host.exported if it[:2] != (self.path, self.client)}

@@ -6,11 +6,11 @@ import re
 
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
 from blackstart.drills.faults.units import stop_steps_for_unit
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.linux.systemd import parse_blocks
 from blackstart.model.faults.changes import StopUnit
-from blackstart.model.faults.steps import Answers, Simulated
+from blackstart.model.faults.steps import Answers, SimulatedHostProtocol
 
 NFS_UNITS = ("nfs-server.service", "nfs-kernel-server.service")
 SMB_UNITS = ("smbd.service", "smb.service", "ksmbd.service")
@@ -26,7 +26,7 @@ def _state_query(units: tuple[str, ...]) -> str:
     return f"systemctl show --property=Id,ActiveState {' '.join(units)}"
 
 
-def _active_units(site: Site, host: str, units: tuple[str, ...]) -> list[str]:
+def _active_units(site: SiteDrivers, host: str, units: tuple[str, ...]) -> list[str]:
     command = _state_query(units)
     result = site.runner.run(host, command, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
@@ -35,7 +35,7 @@ def _active_units(site: Site, host: str, units: tuple[str, ...]) -> list[str]:
     return list(dict.fromkeys(unit["Id"] for unit in states if unit.get("ActiveState") == "active"))
 
 
-def nfs_stop_steps(site: Site, host: str) -> tuple[StopUnit, ...]:
+def nfs_stop_steps(site: SiteDrivers, host: str) -> tuple[StopUnit, ...]:
     """Return the steps that stop the NFS server and the helpers bound to it, such as mountd.
 
     Raises ``DriverError``.
@@ -49,7 +49,7 @@ def nfs_stop_steps(site: Site, host: str) -> tuple[StopUnit, ...]:
     return stop_steps_for_unit(site, host, active[0])
 
 
-def smb_stop_steps(site: Site, host: str) -> tuple[StopUnit, ...]:
+def smb_stop_steps(site: SiteDrivers, host: str) -> tuple[StopUnit, ...]:
     """Return the steps that stop Samba or ksmbd with their sockets, which ends every session.
 
     Raises ``Rejected`` if that would affect logins, or another ``DriverError``.
@@ -73,7 +73,7 @@ def smb_stop_steps(site: Site, host: str) -> tuple[StopUnit, ...]:
     return steps
 
 
-def _simulated_state(host: Simulated, unit: str) -> str:
+def _simulated_state(host: SimulatedHostProtocol, unit: str) -> str:
     return f"Id={unit}\nActiveState={'active' if host.active(unit) else 'inactive'}\n"
 
 

@@ -10,14 +10,14 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from typing import Any
 
-from blackstart.drills.faults.base import FaultPlan, Proof, Reversibility, manual_command
-from blackstart.drills.faults.planned_undo import PlannedUndo
+from blackstart.drills.faults.base import Confirmation, FaultPlan, Reversibility, manual_command
+from blackstart.drills.faults.planned_undo import PlannedUndoReverter
 from blackstart.drills.faults.registry import changes_of
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.changes import undo_of
 from blackstart.model.faults.deadman import FIRED
-from blackstart.model.faults.steps import Change
+from blackstart.model.faults.steps import FaultStep
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_output
 
@@ -26,7 +26,12 @@ LOOK_TIMEOUT_S = paced(15.0)
 
 
 def run_guarded(
-    site: Site, plan: FaultPlan, command: str, what: str, *, timeout_s: float = CHANGE_TIMEOUT_S
+    site: SiteDrivers,
+    plan: FaultPlan,
+    command: str,
+    what: str,
+    *,
+    timeout_s: float = CHANGE_TIMEOUT_S,
 ) -> str:
     """Run a fault's command only while its dead-man timer is armed, and return the output.
 
@@ -46,7 +51,7 @@ def run_guarded(
     return result.stdout
 
 
-class HostFault(PlannedUndo, ABC):
+class HostFault(PlannedUndoReverter, ABC):
     """A fault made of changes on one host, which is the target unless ``host`` is overridden."""
 
     target: str
@@ -54,33 +59,33 @@ class HostFault(PlannedUndo, ABC):
     reversibility: Reversibility = Reversibility.REVERSIBLE
 
     @abstractmethod
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the changes to make; this may query the host. Raises ``DriverError``."""
 
     @abstractmethod
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return the names of everything that is expected to go down."""
 
     @abstractmethod
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the fault took effect."""
 
-    def host(self, site: Site) -> str:
+    def host(self, site: SiteDrivers) -> str:
         """Return the host on which the changes are made."""
         return self.target
 
-    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Record the state that ``prove_active`` compares with. Raises ``DriverError``."""
         return {}
 
-    def command_succeeds(self, site: Site, question: str) -> bool:
+    def command_succeeds(self, site: SiteDrivers, question: str) -> bool:
         """Run a read-only command on the host and return whether it exits with 0.
 
         Raises ``DriverError``.
         """
         return site.runner.run(self.host(site), question, timeout_s=LOOK_TIMEOUT_S).ok
 
-    def read(self, site: Site, question: str) -> str:
+    def read(self, site: SiteDrivers, question: str) -> str:
         """Run a read-only command on the host and return its output.
 
         Raises ``Rejected`` if the command fails, or another ``DriverError``.
@@ -92,7 +97,7 @@ class HostFault(PlannedUndo, ABC):
             raise Rejected(f"{host}: {question!r} exited {result.exit_code}: {reason}")
         return result.stdout
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Check that every change is possible and return the plan, without changing anything.
 
         Raises ``Rejected`` if one is not, because its undo would not restore the current state.
@@ -121,7 +126,7 @@ class HostFault(PlannedUndo, ABC):
             and any(change.cuts_network() for change in changes),
         )
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Apply every change of the plan, each only while the dead-man timer is armed.
 
         Raises ``Rejected`` if a command fails or the timer has fired.
@@ -129,7 +134,7 @@ class HostFault(PlannedUndo, ABC):
         for change in changes_of(plan):
             self.apply(site, plan, change)
 
-    def apply(self, site: Site, plan: FaultPlan, change: Change) -> None:
+    def apply(self, site: SiteDrivers, plan: FaultPlan, change: FaultStep) -> None:
         """Apply one change. Raises ``Rejected`` if it fails or the dead-man timer has fired."""
         run_guarded(site, plan, change.command(), change.kind)
 

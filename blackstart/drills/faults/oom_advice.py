@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.linux.systemd import parse_properties
 from blackstart.model.faults.service_target import ServiceKind
@@ -22,7 +22,7 @@ _SHOW_CONTAINER = (
 _RESTARTS_AFTER_KILL = ("always", "on-failure", "on-abnormal")
 
 
-def advise(site: Site, host: str, kind: ServiceKind, name: str) -> str:
+def advise(site: SiteDrivers, host: str, kind: ServiceKind, name: str) -> str:
     """Read a service's restart policy and result, and return the fix. Does not raise."""
     quoted = shlex.quote(name)
     command = (SHOW_UNIT if kind == "unit" else _SHOW_CONTAINER) + quoted

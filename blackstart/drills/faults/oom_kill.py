@@ -20,11 +20,11 @@ from pydantic import Field
 
 from blackstart.drills.faults.base import (
     SERVICE,
+    Confirmation,
     FaultPlan,
-    Final,
-    Proof,
+    FinalConfirmation,
     Reversibility,
-    Unobserved,
+    UnobservedFaultResult,
     manual_command,
     poll_until_proven,
 )
@@ -34,34 +34,34 @@ from blackstart.drills.faults.oom_restart import (
     RETURN_S,
     SETTLE_S,
     BootId,
-    Missing,
-    RestartKilled,
+    MissingProcesses,
+    RestartKilledServices,
     describe_missing,
     read_missing,
 )
-from blackstart.drills.faults.oom_victims import Workloads, read_workloads
-from blackstart.drills.faults.planned_undo import PlannedUndo, run_undo_actions
+from blackstart.drills.faults.oom_victims import RunningWorkloads, read_workloads
+from blackstart.drills.faults.planned_undo import PlannedUndoReverter, run_undo_actions
 from blackstart.drills.faults.registry import changes_of
 from blackstart.drills.faults.restore.plan import with_side_effects
 from blackstart.drills.faults.restore.steps import unwrap
 from blackstart.drills.faults.service_processes import (
     READ_TIMEOUT_S,
-    Process,
+    ProcessEntry,
     ProcessTable,
     read_processes,
     with_process_list,
 )
 from blackstart.drills.faults.service_reference import SafeName
 from blackstart.drills.faults.units import find_dependent_units
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Rejected, scenario_error
 from blackstart.linux.cgroups import locate
 from blackstart.linux.virtualisation import SHARES_KERNEL
 from blackstart.model.faults.network_changes import is_network_unit
 from blackstart.model.faults.service_target import ServiceTarget
-from blackstart.model.faults.steps import Change, Undo
-from blackstart.model.faults.undo import EndOwnUnit, StartUnit
+from blackstart.model.faults.steps import FaultStep, UndoStep
+from blackstart.model.faults.undo import StartUnit, StopTransientUnit
 from blackstart.pace import paced
 
 _SH = ShellFile(__file__)
@@ -103,7 +103,7 @@ def _with_obstacles(script: str) -> str:
     return with_process_list(obstacles + script)
 
 
-class ResetOomScore(Undo):
+class ResetOomScore(UndoStep):
     """Undo step: restore the score of a victim that survived, and of children that inherited it."""
 
     kind: Literal["reset-oom-score"] = "reset-oom-score"
@@ -127,7 +127,7 @@ class ResetOomScore(Undo):
         )
 
 
-class OomKillProcess(Change):
+class OomKillProcess(FaultStep):
     """Make the OOM killer kill one process; ``score`` is its own ``oom_score_adj``."""
 
     kind: Literal["oom-kill-process"] = "oom-kill-process"
@@ -153,12 +153,12 @@ class OomKillProcess(Change):
         arguments = (str(self.pid), self.cgroup, str(self.start_ticks), self.boot_id)
         return shlex.join(["sh", "-c", kill_script(), "sh", *arguments])
 
-    def undo(self) -> tuple[Undo, ...]:
-        return (ResetOomScore(cgroup=self.cgroup, score=self.score), EndOwnUnit(unit=DECOY))
+    def undo(self) -> tuple[UndoStep, ...]:
+        return (ResetOomScore(cgroup=self.cgroup, score=self.score), StopTransientUnit(unit=DECOY))
 
 
 @dataclass(frozen=True)
-class OomKill(PlannedUndo):
+class OomKill(PlannedUndoReverter):
     """Have the OOM killer kill the largest process of ``service``, which must return by itself."""
 
     service: ServiceTarget
@@ -176,7 +176,7 @@ class OomKill(PlannedUndo):
         name = self.service.name
         return name if self.service.kind == "unit" else f"the container {name}"
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Choose the victim, and plan an undo that restarts its service if it does not return.
 
         Raises ``Rejected`` if the service is not running or could not be started again, or if the
@@ -197,13 +197,13 @@ class OomKill(PlannedUndo):
         )
         self._require_no_obstacle(site, change)
         expected = table.expected(service.kind, service.name, cgroup)
-        restart = RestartKilled(
+        restart = RestartKilledServices(
             boot_id=kernel.boot_id,
             newest=kernel.newest,
             uptime_s=table.uptime_s,
             expected=tuple(entry for entry in expected if victim.pid in entry.pids),
         )
-        undo: list[Undo] = [*change.undo(), restart, *(StartUnit(unit=unit) for unit in along)]
+        undo: list[UndoStep] = [*change.undo(), restart, *(StartUnit(unit=unit) for unit in along)]
         described = f"{victim.name} (PID {victim.pid}, {victim.kib // 1024} MiB) of {self._label}"
         plan = FaultPlan(
             fault=self.name,
@@ -235,7 +235,7 @@ class OomKill(PlannedUndo):
     def _is_unit(self) -> bool:
         return self.service.kind == "unit"
 
-    def _find_cgroup(self, site: Site, workloads: Workloads) -> str:
+    def _find_cgroup(self, site: SiteDrivers, workloads: RunningWorkloads) -> str:
         """Return the unit, or the container's short ID. Raises ``Rejected``."""
         host, name = self.target, self.service.name
         ids = {known: container for container, known in workloads.containers.items()}
@@ -251,7 +251,9 @@ class OomKill(PlannedUndo):
             )
         return ids[name][:12]
 
-    def _find_podman_container(self, site: Site, table: ProcessTable, victim: Process) -> str:
+    def _find_podman_container(
+        self, site: SiteDrivers, table: ProcessTable, victim: ProcessEntry
+    ) -> str:
         """Return the short ID of the Podman container in which a unit runs the victim, if any."""
         if not any(process.name == _MONITOR for process in table.of_service(victim.service)):
             return ""
@@ -259,7 +261,7 @@ class OomKill(PlannedUndo):
         lines = site.runner.run(self.target, command, timeout_s=READ_TIMEOUT_S).stdout.splitlines()
         return max((locate(line.split(":", 2)[-1]).container[:12] for line in lines), default="")
 
-    def _choose_victim(self, table: ProcessTable, cgroup: str) -> Process:
+    def _choose_victim(self, table: ProcessTable, cgroup: str) -> ProcessEntry:
         processes = [process for process in table.long_lived(cgroup) if process.name != _MONITOR]
         killable = [process for process in processes if process.oom_score_adj != NEVER_KILLED]
         if not killable:
@@ -267,7 +269,7 @@ class OomKill(PlannedUndo):
             raise Rejected(f"{self.target}: {self._label} {reason}; remove it from `units:`")
         return max(killable, key=lambda process: process.kib)
 
-    def _require_no_obstacle(self, site: Site, change: OomKillProcess) -> None:
+    def _require_no_obstacle(self, site: SiteDrivers, change: OomKillProcess) -> None:
         result = site.runner.run(self.target, change.obstacles_command(), timeout_s=READ_TIMEOUT_S)
         kind, _, detail = result.stdout.partition("\n")[0].partition(" ")
         if kind or not result.ok:
@@ -276,13 +278,13 @@ class OomKill(PlannedUndo):
                 f"{self.target}: the OOM killer cannot be aimed at one process: {reason}"
             )
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Run the OOM killer. Raises ``Rejected``, before any kill, if the victim has ended."""
         (change,) = changes_of(plan)
         run_guarded(site, plan, change.command(), change.kind, timeout_s=2 * CHANGE_TIMEOUT_S)
         run_undo_actions(site, plan, change.undo()[:1])
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm from the kernel's log that it has killed the victim, and nothing else."""
         host, victim, pid = (
             self.target,
@@ -292,10 +294,10 @@ class OomKill(PlannedUndo):
         kills: dict[int, str] = {}
         with_group: set[int] = set()
 
-        def check_killed() -> Proof:
+        def check_killed() -> Confirmation:
             output = site.runner.run(host, KILL_RECORDS, timeout_s=READ_TIMEOUT_S).stdout
             _collect_kills(output, _restart_step(plan).newest, pid, kills, with_group)
-            return Proof(bool(kills), f"the kernel of {host} has recorded no OOM kill")
+            return Confirmation(bool(kills), f"the kernel of {host} has recorded no OOM kill")
 
         proof = poll_until_proven(site, check_killed, bound_s=EFFECT_S, host=host)
         if not proof.holds:
@@ -303,7 +305,7 @@ class OomKill(PlannedUndo):
         others = [f"{kills[one]} (PID {one})" for one in kills if one not in {pid, *with_group}]
         if others:
             relation = "as well as" if pid in kills else "instead of"
-            return Unobserved(
+            return UnobservedFaultResult(
                 False,
                 f"the kernel of {host} killed {', '.join(others)} {relation} {victim}; check it "
                 "with: dmesg | grep oom-kill:",
@@ -311,31 +313,33 @@ class OomKill(PlannedUndo):
         rest = ", and nothing else"
         if with_group - {pid}:
             rest = " with the rest of its cgroup, which has memory.oom.group set"
-        return Proof(True, f"the OOM killer of {host} killed {victim}{rest}")
+        return Confirmation(True, f"the OOM killer of {host} killed {victim}{rest}")
 
-    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the process returns, in a running service, before the undo restarts it."""
         host, restart = self.target, _restart_step(plan)
         dependents = [step.unit for step in map(unwrap, plan.undo) if isinstance(step, StartUnit)]
-        missing: list[Missing] = []
+        missing: list[MissingProcesses] = []
 
-        def check_returned() -> Proof:
+        def check_returned() -> Confirmation:
             missing.clear()
             if read_oom_kills(site, host).boot_id != restart.boot_id:
-                return Final(False, "it has rebooted")
+                return FinalConfirmation(False, "it has rebooted")
             missing.extend(read_missing(site, host, restart))
             if missing:
-                return Proof(False, "the process has not returned")
+                return Confirmation(False, "the process has not returned")
             if down := [unit for unit in dependents if not _is_active(site, host, unit)]:
-                return Proof(
+                return Confirmation(
                     False, f"stopped with {self._label}, and still down: {', '.join(down)}"
                 )
             (entry,) = restart.expected
             if not entry.count:
-                return Proof(
+                return Confirmation(
                     True, f"{host}: {self._label} is running, and starts workers on demand"
                 )
-            return Proof(True, f"{host}: {entry.name} has returned by itself in {self._label}")
+            return Confirmation(
+                True, f"{host}: {entry.name} has returned by itself in {self._label}"
+            )
 
         site.clock.sleep(SETTLE_S)
         late = f"{host}, {self.within_s:.0f} s after the OOM kill"
@@ -345,12 +349,14 @@ class OomKill(PlannedUndo):
         if not missing:
             return proof
         if plan.state_before["on_demand"]:
-            return Unobserved(False, f"{late}: {self._label} starts on demand, and was not needed")
-        result = Unobserved if missing[0].state == "optional" else Proof
+            return UnobservedFaultResult(
+                False, f"{late}: {self._label} starts on demand, and was not needed"
+            )
+        result = UnobservedFaultResult if missing[0].state == "optional" else Confirmation
         return result(False, f"{late}: {'; '.join(describe_missing(site, host, missing))}")
 
 
-def _is_active(site: Site, host: str, unit: str) -> bool:
+def _is_active(site: SiteDrivers, host: str, unit: str) -> bool:
     return site.runner.run(host, StartUnit(unit=unit).proof(), timeout_s=READ_TIMEOUT_S).ok
 
 
@@ -371,8 +377,8 @@ def _collect_kills(
             is_group_kill = "memory.oom.group" in record[2] and last == victim
 
 
-def _restart_step(plan: FaultPlan) -> RestartKilled:
-    return next(step for step in map(unwrap, plan.undo) if isinstance(step, RestartKilled))
+def _restart_step(plan: FaultPlan) -> RestartKilledServices:
+    return next(step for step in map(unwrap, plan.undo) if isinstance(step, RestartKilledServices))
 
 
 def oom_kill(service: ServiceTarget, *, within_s: float = 120) -> OomKill:

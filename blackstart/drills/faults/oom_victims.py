@@ -14,14 +14,14 @@ from pydantic import Field, TypeAdapter, ValidationError
 
 from blackstart.drills.faults.memory_fill import WORKLOAD_GROUPS
 from blackstart.drills.faults.memory_readings import read_oom_kills
-from blackstart.drills.faults.oom_restart import RestartKilled
+from blackstart.drills.faults.oom_restart import RestartKilledServices
 from blackstart.drills.faults.service_processes import read_processes
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.linux.cgroups import locate
 from blackstart.linux.systemd import parse_blocks
 from blackstart.linux.virtualisation import SHARES_KERNEL
-from blackstart.model.faults.steps import PATIENCE_S, Undo
+from blackstart.model.faults.steps import PATIENCE_S, UndoStep
 from blackstart.model.faults.undo import ENGINE_RUNS, Unit
 from blackstart.pace import paced
 
@@ -55,11 +55,11 @@ _OBSTACLES = {
 }
 
 
-class StartKilled(Undo):
+class StartKilledServices(UndoStep):
     """Undo step: start the listed services that have failed, and containers that have stopped.
 
     A service that ended cleanly, as an idle one does, is left alone, as is a removed container.
-    ``RestartKilled`` covers those that the kernel's log names, however they ended.
+    ``RestartKilledServices`` covers those that the kernel's log names, however they ended.
     """
 
     kind: Literal["start-killed"] = "start-killed"
@@ -116,7 +116,7 @@ def _quote_all(units: Iterable[str]) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Workloads:
+class RunningWorkloads:
     """A host's running services, and the names of its running Docker containers by id.
 
     ``on_demand`` are the services that start when they are next needed, not when they end.
@@ -127,11 +127,11 @@ class Workloads:
     containers: dict[str, str]
 
     @property
-    def undo(self) -> StartKilled:
+    def undo(self) -> StartKilledServices:
         """The step that starts any of them that was killed and did not return."""
-        return StartKilled(units=self.units, containers=tuple(self.containers))
+        return StartKilledServices(units=self.units, containers=tuple(self.containers))
 
-    def plan_restart(self, site: Site, host: str) -> RestartKilled:
+    def plan_restart(self, site: SiteDrivers, host: str) -> RestartKilledServices:
         """Return the step that brings back any process of theirs that is killed from now on.
 
         Raises ``DriverError``.
@@ -141,7 +141,7 @@ class Workloads:
         expected = [entry for unit in units for entry in table.expected("unit", unit, unit)]
         for container, name in self.containers.items():
             expected += table.expected("container", name.partition(",")[0], container[:12])
-        return RestartKilled(
+        return RestartKilledServices(
             boot_id=kernel.boot_id,
             newest=kernel.newest,
             uptime_s=table.uptime_s,
@@ -149,7 +149,7 @@ class Workloads:
         )
 
 
-def read_workloads(site: Site, host: str, *, until_oom: bool = True) -> Workloads:
+def read_workloads(site: SiteDrivers, host: str, *, until_oom: bool = True) -> RunningWorkloads:
     """Read what the OOM killer could end. Raises ``DriverError``.
 
     With ``until_oom``, raises ``Rejected`` if the host's memory must not be filled until a kill.
@@ -168,7 +168,7 @@ def read_workloads(site: Site, host: str, *, until_oom: bool = True) -> Workload
     if not units:
         raise Rejected(f"{host} has no running service for the OOM killer to kill")
     on_demand = sorted(name for name, unit in units.items() if _starts_on_demand(unit))
-    return Workloads(tuple(sorted(units)), tuple(on_demand), containers)
+    return RunningWorkloads(tuple(sorted(units)), tuple(on_demand), containers)
 
 
 def _starts_on_demand(unit: Mapping[str, str]) -> bool:

@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 
 from blackstart.drills.faults.base import FaultPlan, Reversibility
 from blackstart.drills.faults.boot_state import try_read_boot
-from blackstart.drivers.base import PowerControl, PowerState, Site
-from blackstart.drivers.switches.base import Switch, switch_of
+from blackstart.drivers.base import PowerControl, PowerState, SiteDrivers
+from blackstart.drivers.switches.base import OutletSwitch, switch_of
 from blackstart.errors import DriverError, Refusal, TimedOut, Unreachable
 from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.model.snapshots.readiness import PowerOnSetting
@@ -26,7 +26,7 @@ def uses_switches(plan: FaultPlan) -> bool:
     return SWITCHES in plan.parameters
 
 
-def add_switches(site: Site, plan: FaultPlan, off_s: Mapping[str, float]) -> FaultPlan:
+def add_switches(site: SiteDrivers, plan: FaultPlan, off_s: Mapping[str, float]) -> FaultPlan:
     """Add the power switches of the affected nodes to the plan of a power cut or cold start.
 
     ``off_s`` is each node's time without power. The plan also records the boot IDs of all other
@@ -121,7 +121,11 @@ class Outlet:
     @property
     def label(self) -> str:
         """The name of the switch in messages."""
-        return self.control.label if isinstance(self.control, Switch) else f"the BMC of {self.node}"
+        return (
+            self.control.label
+            if isinstance(self.control, OutletSwitch)
+            else f"the BMC of {self.node}"
+        )
 
     @property
     def is_manual(self) -> bool:
@@ -147,7 +151,7 @@ class Outlet:
         return True
 
 
-def outlets_of(site: Site, plan: FaultPlan) -> Iterator[Outlet]:
+def outlets_of(site: SiteDrivers, plan: FaultPlan) -> Iterator[Outlet]:
     """Yield an ``Outlet`` for each node that the plan takes down.
 
     A node is skipped if the inventory no longer declares a power switch or BMC for it.

@@ -15,14 +15,14 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import Field
 
-from blackstart.drills.faults.base import FaultPlan, Proof, poll_until_proven
+from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.on_host import HostFault
 from blackstart.drills.faults.registry import changes_of
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, scenario_error
 from blackstart.model.faults.parameters import Value, number
-from blackstart.model.faults.steps import ANY, Answers, Change, Simulated, Undo
-from blackstart.model.faults.undo import DropTable, OwnTable
+from blackstart.model.faults.steps import ANY, Answers, FaultStep, SimulatedHostProtocol, UndoStep
+from blackstart.model.faults.undo import DeleteNftTable, OwnTable
 from blackstart.pace import paced
 
 MOST_PERCENT, MOST_DELAY_MS = 50, 1000
@@ -41,7 +41,7 @@ OUTWARD = frozenset({None, "bond", "team", "vlan", "dsa"})
 Link = Mapping[str, Any]
 
 
-class DropSome(Change):
+class DropRandomPackets(FaultStep):
     """Drop a share of an interface's incoming packets, using a separate nftables table."""
 
     kind: Literal["drop-some-packets"] = "drop-some-packets"
@@ -54,7 +54,7 @@ class DropSome(Change):
 
     def possible(self) -> str:
         """Return a test that nft works and that the table does not exist yet."""
-        return DropTable(table=self.table).proof()
+        return DeleteNftTable(table=self.table).proof()
 
     def command(self, nft: str = "nft") -> str:
         """Return the command that adds the rule, on ingress: a sender would notice egress drops."""
@@ -65,8 +65,8 @@ class DropSome(Change):
         )
         return f"printf '%s\\n' '{rules}' | {nft} -f -"
 
-    def undo(self) -> tuple[Undo, ...]:
-        return (DropTable(table=self.table),)
+    def undo(self) -> tuple[UndoStep, ...]:
+        return (DeleteNftTable(table=self.table),)
 
     def counters_command(self) -> str:
         """Return the command that prints the rule with its packet counter."""
@@ -78,11 +78,13 @@ class DropSome(Change):
         return int(match[1]) if match else None
 
 
-CAN_DROP = DropSome(table="blackstart_trial", interface="lo", percent=1).command("nft --check")
+CAN_DROP = DropRandomPackets(table="blackstart_trial", interface="lo", percent=1).command(
+    "nft --check"
+)
 """A test that the host accepts the drop rule, which needs Linux 5.10 and nftables 0.9.7."""
 
 
-class RemoveNetem(Undo):
+class RemoveNetem(UndoStep):
     """Undo step: delete blackstart's qdisc, so that the kernel restores its default (tc(8))."""
 
     kind: Literal["remove-netem"] = "remove-netem"
@@ -98,7 +100,7 @@ class RemoveNetem(Undo):
         return f"qdiscs=$(tc qdisc show) && ! echo \"$qdiscs\" | grep -qF '{ours}'"
 
 
-class AddNetem(Change):
+class AddNetem(FaultStep):
     """Delay and drop an interface's outgoing packets (tc-netem(8))."""
 
     kind: Literal["add-netem"] = "add-netem"
@@ -123,7 +125,7 @@ class AddNetem(Change):
             f"delay {self.delay_ms}ms loss {self.percent}%"
         )
 
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         return (RemoveNetem(interface=self.interface),)
 
     def counters_command(self) -> str:
@@ -146,7 +148,7 @@ class PacketLoss(HostFault):
     interface: str | None = None
     name: str = "packet-loss"
 
-    def parameter_values(self, site: Site) -> Mapping[str, Value]:
+    def parameter_values(self, site: SiteDrivers) -> Mapping[str, Value]:
         """Return the loss in percent and the delay in seconds, without one that is zero."""
         values = {"loss": float(self.percent), "delay": self.delay_ms / 1000}
         return {name: value for name, value in values.items() if value}
@@ -156,7 +158,7 @@ class PacketLoss(HostFault):
         loss, delay_s = (number(values.get(name, 0.0)) for name in ("loss", "delay"))
         return replace(self, percent=round(loss), delay_ms=round(delay_s * 1000))
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return a step for each uplink.
 
         Raises ``Rejected`` if the needed tool is missing or netem would replace a custom qdisc.
@@ -164,7 +166,9 @@ class PacketLoss(HostFault):
         uplinks = self._find_uplinks(site)
         if not self.delay_ms and self.command_succeeds(site, CAN_DROP):
             return tuple(
-                DropSome(table=f"blackstart_loss_{number}", interface=name, percent=self.percent)
+                DropRandomPackets(
+                    table=f"blackstart_loss_{number}", interface=name, percent=self.percent
+                )
                 for number, name in enumerate(uplinks)
             )
         if not self.command_succeeds(site, HAS_NETEM):
@@ -187,7 +191,7 @@ class PacketLoss(HostFault):
                 )
         return queues
 
-    def _find_uplinks(self, site: Site) -> tuple[str, ...]:
+    def _find_uplinks(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return the requested interface, or else the NICs that carry the node's address."""
         try:
             links: dict[str, Link] = {it["ifname"]: it for it in json.loads(self.read(site, LINKS))}
@@ -213,30 +217,30 @@ class PacketLoss(HostFault):
             )
         return uplinks
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return the node and its guests, which share the uplink."""
         return (self.target, *site.inventory.guests_of(self.target))
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the fault with a longer dead-man timeout, since renewals may be delayed."""
         return replace(super().plan(site), unreachable_s=UNREACHABLE_S)
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm within 60 s that the kernel has counted dropped or delayed packets."""
-        changes = [it for it in changes_of(plan) if isinstance(it, DropSome | AddNetem)]
+        changes = [it for it in changes_of(plan) if isinstance(it, DropRandomPackets | AddNetem)]
         verb = "dropped" if self.percent else "delayed"
 
-        def check_packets_affected() -> Proof:
+        def check_packets_affected() -> Confirmation:
             counts = {
                 it.interface: it.parse_affected_packets(self.read(site, it.counters_command()))
                 for it in changes
             }
             if missing := [name for name, count in counts.items() if count is None]:
-                return Proof(
+                return Confirmation(
                     False, f"the fault's nftables rule or qdisc is missing on {', '.join(missing)}"
                 )
             figures = ", ".join(f"{count} packets on {name}" for name, count in counts.items())
-            return Proof(any(counts.values()), f"{self.target} {verb} {figures}")
+            return Confirmation(any(counts.values()), f"{self.target} {verb} {figures}")
 
         late = f"no packet was {verb} within {EFFECT_S:.0f} s"
         return poll_until_proven(
@@ -285,23 +289,25 @@ def lose_packets(
     return PacketLoss(node, int(match[1]), delay_ms, interface)
 
 
-def _simulated_links(host: Simulated) -> str:
+def _simulated_links(host: SimulatedHostProtocol) -> str:
     address = {"local": str(host.inventory.nodes[host.name].address)}
     return json.dumps([{"ifname": "eno1", "addr_info": [address]}])
 
 
-def _simulated_rule(host: Simulated) -> str:
-    return "".join(f"counter packets {it.percent} drop\n" for it in host.in_effect(DropSome))
+def _simulated_rule(host: SimulatedHostProtocol) -> str:
+    return "".join(
+        f"counter packets {it.percent} drop\n" for it in host.in_effect(DropRandomPackets)
+    )
 
 
-def _simulated_qdisc(host: Simulated) -> str:
+def _simulated_qdisc(host: SimulatedHostProtocol) -> str:
     return "".join(
         f"qdisc netem {HANDLE} root\n Sent 9000 bytes 100 pkt (dropped {it.percent})\n"
         for it in host.in_effect(AddNetem)
     )
 
 
-_RULE = DropSome(table="blackstart_example", interface=ANY, percent=37)
+_RULE = DropRandomPackets(table="blackstart_example", interface=ANY, percent=37)
 _QDISC = AddNetem(interface=ANY, percent=37, delay_ms=735)
 CHANGES = (_RULE, _QDISC)
 ANSWERS: Answers = {

@@ -6,13 +6,13 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from blackstart.drills.faults.base import FaultPlan, Proof, poll_until_proven
+from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.restore.roles import find_role_conflict
 from blackstart.drills.faults.restore.status import describe_unrestored, read_statuses
 from blackstart.drills.faults.restore.steps import RestoreService, restore_steps, unwrap
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable
-from blackstart.model.faults.undo import START_BOUND_S, Undo
+from blackstart.model.faults.undo import START_BOUND_S, UndoStep
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_output
 
@@ -23,22 +23,22 @@ SETTLE_S = paced(60.0)
 
 
 @dataclass(frozen=True, slots=True)
-class PlannedUndo:
+class PlannedUndoReverter:
     """The ``Reverter`` for every fault whose plan lists its undo actions."""
 
-    def revert(self, site: Site, plan: FaultPlan) -> None:
+    def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Run every undo action; a failure does not stop the next one.
 
         Raises ``Rejected`` or ``Unreachable`` at the end if any failed.
         """
         run_undo_actions(site, plan, plan.undo)
 
-    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm each undo action, waiting 60 s, or longer while one is still in progress."""
         waiting = plan.undo
         end = site.clock.monotonic() + START_BOUND_S
 
-        def check_undone() -> Proof:
+        def check_undone() -> Confirmation:
             nonlocal waiting
             waiting = tuple(
                 a for a in plan.undo if not self._test_succeeds(site, plan, a.proof(), a)
@@ -48,7 +48,7 @@ class PlannedUndo:
                 run_undo_actions(site, plan, restore_steps(waiting))
             kinds = ", ".join(unwrap(action).kind for action in waiting or plan.undo)
             state = f"undo not confirmed after {SETTLE_S:.0f} s" if waiting else "undo confirmed"
-            return Proof(not waiting, f"{undo_host(plan)}: {state}: {kinds}")
+            return Confirmation(not waiting, f"{undo_host(plan)}: {state}: {kinds}")
 
         while not (proof := poll_until_proven(site, check_undone, bound_s=SETTLE_S)).holds:
             if site.clock.monotonic() >= end or not self._is_undo_in_progress(site, plan, waiting):
@@ -57,16 +57,20 @@ class PlannedUndo:
         with suppress(DriverError):
             if reason := describe_unrestored(site, host, services):
                 start = f"{host}:" if len(services) == len(waiting) else f"{proof.detail};"
-                return Proof(False, f"{start} {reason}")
+                return Confirmation(False, f"{start} {reason}")
         return proof
 
-    def _is_undo_in_progress(self, site: Site, plan: FaultPlan, actions: Iterable[Undo]) -> bool:
+    def _is_undo_in_progress(
+        self, site: SiteDrivers, plan: FaultPlan, actions: Iterable[UndoStep]
+    ) -> bool:
         questions = ((action.under_way(), action) for action in actions)
         return any(
             asked and self._test_succeeds(site, plan, asked, action) for asked, action in questions
         )
 
-    def _test_succeeds(self, site: Site, plan: FaultPlan, line: str, action: Undo) -> bool:
+    def _test_succeeds(
+        self, site: SiteDrivers, plan: FaultPlan, line: str, action: UndoStep
+    ) -> bool:
         """Return whether a test command exits with 0 on the host of the undo action."""
         host = action.on(undo_host(plan))
         try:
@@ -76,7 +80,7 @@ class PlannedUndo:
             return False
 
 
-def run_undo_actions(site: Site, plan: FaultPlan, actions: Iterable[Undo]) -> None:
+def run_undo_actions(site: SiteDrivers, plan: FaultPlan, actions: Iterable[UndoStep]) -> None:
     """Run undo actions in order, skipping the rest of those for a host that is unreachable.
 
     At the end, raises ``Unreachable`` if only unreachable hosts caused failures, or else
@@ -108,7 +112,7 @@ def run_undo_actions(site: Site, plan: FaultPlan, actions: Iterable[Undo]) -> No
         raise kind(f"{undo_host(plan)}: " + "; ".join(wrong))
 
 
-def _command(site: Site, host: str, action: Undo) -> str:
+def _command(site: SiteDrivers, host: str, action: UndoStep) -> str:
     """Return the command of an action; it starts a former primary only if that is safe now."""
     if isinstance(action, RestoreService) and action.roles:
         (status,) = read_statuses(site, host, [action])
@@ -117,7 +121,7 @@ def _command(site: Site, host: str, action: Undo) -> str:
     return action.command()
 
 
-def _accepts_commands(site: Site, host: str) -> bool:
+def _accepts_commands(site: SiteDrivers, host: str) -> bool:
     """Return whether a host still runs commands after one timed out."""
     try:
         return site.runner.run(host, "true", timeout_s=PROOF_TIMEOUT_S).ok

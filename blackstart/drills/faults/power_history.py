@@ -11,17 +11,27 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
 
-from blackstart.drills.faults.base import FaultPlan, Final, Proof, Reversibility, poll_until_proven
+from blackstart.drills.faults.base import (
+    Confirmation,
+    FaultPlan,
+    FinalConfirmation,
+    Reversibility,
+    poll_until_proven,
+)
 from blackstart.drills.faults.cold_start import manual_power_on_command, nodes_storage_last
 from blackstart.drills.faults.reboot import read_boot
 from blackstart.drills.preconditions.power import advice_for
-from blackstart.drivers.base import PracticeUps, Site
+from blackstart.drivers.base import EmulatedUpsControl, SiteDrivers
 from blackstart.drivers.timeouts import observe
 from blackstart.errors import Rejected, scenario_error
-from blackstart.model.faults.practice_ups import Course, Order, Traits
+from blackstart.model.faults.practice_ups import (
+    EmulatedUpsSettings,
+    PowerSequenceProgress,
+    PowerSequenceRequest,
+)
 from blackstart.model.outages.power_history import (
-    Outcome,
-    PowerStep,
+    PowerEvent,
+    PowerSequenceResult,
     check_history,
     describe_power_history,
 )
@@ -42,18 +52,18 @@ ANSWER_S = paced(30.0)
 
 
 @dataclass(frozen=True, slots=True)
-class PowerHistory:
+class PowerSequenceFault:
     """A fault that plays the outage sequence ``history`` on the whole site ``target``."""
 
     target: str
-    history: tuple[PowerStep, ...] = ()
+    history: tuple[PowerEvent, ...] = ()
 
     @property
     def name(self) -> str:
         """Return ``power-history``, the fault name to which every machine must consent."""
         return "power-history"
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Read the hosts' NUT configuration and predict the outcome. Raises ``DriverError``."""
         inventory, machines = site.inventory, nodes_storage_last(site.inventory)
         if (phase := _rack_ups(site).outage_progress().phase) != "idle":
@@ -72,7 +82,7 @@ class PowerHistory:
             raise Rejected(f"{describe_power_history(self.history)}: {error}") from error
         boot_s = max(node.boot_budget for node in inventory.nodes.values())
         quiet_s = _longest_delay_s(setup) + NOTICE_S
-        order = Order(
+        order = PowerSequenceRequest(
             history=self.history,
             traits=_ups_behaviour(setup),
             quiet_s=quiet_s,
@@ -108,40 +118,42 @@ class PowerHistory:
             },
         )
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Send the whole outage sequence to the UPS."""
-        _rack_ups(site).start_outage(Order.model_validate(plan.parameters["order"]))
+        _rack_ups(site).start_outage(PowerSequenceRequest.model_validate(plan.parameters["order"]))
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Wait until the sequence has ended, and check that every step ran and NUT reacted.
 
         A machine that stays off is a valid result, even if the site never reached a steady state.
         """
 
-        def check_sequence_ended() -> Proof:
+        def check_sequence_ended() -> Confirmation:
             course = _rack_ups(site).outage_progress()
             if course.phase == "playing":
-                return Proof(False, _format_state_changes(course))
+                return Confirmation(False, _format_state_changes(course))
             if course.unplayed:
                 missed = f"the step '{course.unplayed[0]}' never happened"
-                return Final(False, f"{missed}; {_format_state_changes(course)}")
+                return FinalConfirmation(False, f"{missed}; {_format_state_changes(course)}")
             if not course.ended:
-                return Final(False, "the UPS has no record of the outage sequence")
+                return FinalConfirmation(False, "the UPS has no record of the outage sequence")
             story = "; ".join(filter(None, [_format_state_changes(course), course.trouble]))
             if course.machines_cut_without_shutdown and not course.lost:
                 silent = ", ".join(course.machines_cut_without_shutdown)
-                return Final(False, f"{silent} lost power before any shutdown began; {story}")
-            return Final(bool(course.lost) or not course.trouble, story)
+                return FinalConfirmation(
+                    False, f"{silent} lost power before any shutdown began; {story}"
+                )
+            return FinalConfirmation(bool(course.lost) or not course.trouble, story)
 
         bound_s = plan.parameters["order"]["bound_s"] + ANSWER_S
         late = f"the outage sequence did not finish within {bound_s:.0f} s"
         return poll_until_proven(site, check_sequence_ended, bound_s=bound_s, otherwise=late)
 
-    def prove_lasting(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Always succeed, because a finished sequence cannot be reverted early."""
-        return Proof(True, "the outage sequence ran to its end")
+        return Confirmation(True, "the outage sequence ran to its end")
 
-    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Check that every machine came back by itself, and compare that with the prediction."""
         course = _rack_ups(site).outage_progress()
         lost = course.lost
@@ -155,23 +167,23 @@ class PowerHistory:
                 f"; lost power before shutting down: {', '.join(course.machines_cut_before_halt)}"
             )
         if lost:
-            return Proof(False, f"{', '.join(sorted(lost))} stayed off ({score})")
-        return Proof(True, f"every machine came back by itself ({score})")
+            return Confirmation(False, f"{', '.join(sorted(lost))} stayed off ({score})")
+        return Confirmation(True, f"every machine came back by itself ({score})")
 
-    def revert(self, site: Site, plan: FaultPlan) -> None:
+    def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """End the sequence; the UPS clears a forced shutdown and switches on any machine that is
         off.
         """
         _rack_ups(site).end_outage()
 
-    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Wait until the UPS is idle and on mains power, and every machine has finished booting."""
         booted: set[str] = set()
 
-        def check_power_restored() -> Proof:
+        def check_power_restored() -> Confirmation:
             course = _rack_ups(site).outage_progress()
             if course.phase != "idle":
-                return Proof(False, f"the UPS is {course.phase}")
+                return Confirmation(False, f"the UPS is {course.phase}")
             for host in (it for it in plan.nodes_down if it not in booted):
                 if not (seen := _wait_for_boot(site, host)).holds:
                     return seen
@@ -179,31 +191,33 @@ class PowerHistory:
             for supply in site.inventory.supplies.values():
                 status = site.circumstances.ups_status(supply.host, supply.name)
                 if advice_for(status.value or ""):
-                    return Proof(False, f"{status.source}: {status.value or status.error}")
+                    return Confirmation(False, f"{status.source}: {status.value or status.error}")
             helped = ", ".join(course.switched_on)
             by_hand = f"; had to be switched on afterwards: {helped}" if helped else ""
-            return Proof(True, f"the UPS is on mains power, and every machine has booted{by_hand}")
+            return Confirmation(
+                True, f"the UPS is on mains power, and every machine has booted{by_hand}"
+            )
 
         bound_s = 2 * plan.parameters["boot_budget_s"]
         late = f"the machines did not recover within {bound_s:.0f} s"
         return poll_until_proven(site, check_power_restored, bound_s=bound_s, otherwise=late)
 
 
-def _wait_for_boot(site: Site, host: str) -> Proof:
-    def check_boot_finished() -> Proof:
+def _wait_for_boot(site: SiteDrivers, host: str) -> Confirmation:
+    def check_boot_finished() -> Confirmation:
         seen = read_boot(site, host)
-        return Proof(seen.has_finished_booting, f"{host}: systemd state is {seen.state}")
+        return Confirmation(seen.has_finished_booting, f"{host}: systemd state is {seen.state}")
 
     return poll_until_proven(site, check_boot_finished, bound_s=ANSWER_S, host=host)
 
 
-def _rack_ups(site: Site) -> PracticeUps:
+def _rack_ups(site: SiteDrivers) -> EmulatedUpsControl:
     if site.ups is None:
         raise Rejected(NOT_THE_RACK)
     return site.ups
 
 
-def _ups_behaviour(setup: PowerSetup) -> Traits:
+def _ups_behaviour(setup: PowerSetup) -> EmulatedUpsSettings:
     """Return the behaviour that the rack's UPS must emulate, from its driver and the inventory."""
     if len(setup.supplies) != 1:
         raise Rejected(
@@ -211,10 +225,10 @@ def _ups_behaviour(setup: PowerSetup) -> Traits:
             "practice cluster's inventory"
         )
     (supply,) = setup.supplies.values()
-    facts = {name: getattr(supply, name) for name in Traits.model_fields}
+    facts = {name: getattr(supply, name) for name in EmulatedUpsSettings.model_fields}
     if unknown := [f"{it.source}: {it.error}" for it in facts.values() if not it.known]:
         raise Rejected(f"cannot simulate the UPS {supply.name}: {'; '.join(unknown)}")
-    return Traits(**{name: it.value for name, it in facts.items()})
+    return EmulatedUpsSettings(**{name: it.value for name, it in facts.items()})
 
 
 def _longest_delay_s(setup: PowerSetup) -> float:
@@ -227,7 +241,7 @@ def _longest_delay_s(setup: PowerSetup) -> float:
     return max(delays)
 
 
-def _prediction_lines(predicted: Outcome) -> Iterator[str]:
+def _prediction_lines(predicted: PowerSequenceResult) -> Iterator[str]:
     for name, loss in sorted(predicted.lost.items()):
         yield f"predicted to stay off: {name}: {loss.why}"
     yield from dict.fromkeys(f"fix: {loss.fix}" for loss in predicted.lost.values())
@@ -236,17 +250,17 @@ def _prediction_lines(predicted: Outcome) -> Iterator[str]:
         yield "prediction: no machine stays off"
 
 
-def _format_state_changes(course: Course) -> str:
+def _format_state_changes(course: PowerSequenceProgress) -> str:
     return ", ".join(f"{it.at_s:.0f} s {it.who} {it.state}" for it in course.changes)
 
 
-def play_power_events(site: str, *history: PowerStep) -> PowerHistory:
+def play_power_events(site: str, *history: PowerEvent) -> PowerSequenceFault:
     """Play an outage sequence on the rack's UPS.
 
     The steps are ``mains_failure_event``, ``battery_low_event`` and ``mains_return_event``.
     Raises ``ScenarioError`` if they are in an impossible order.
     """
-    if not all(isinstance(step, PowerStep) for step in history):
+    if not all(isinstance(step, PowerEvent) for step in history):
         raise scenario_error(
             "play_power_events takes one step per argument, such as mains_failure_event()"
         )
@@ -254,4 +268,4 @@ def play_power_events(site: str, *history: PowerStep) -> PowerHistory:
         check_history(history)
     except ValueError as error:
         raise scenario_error(f"play_power_events: {error}") from error
-    return PowerHistory(site, history)
+    return PowerSequenceFault(site, history)

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from blackstart.drills.faults.base import FaultPlan, Proof
+from blackstart.drills.faults.base import Confirmation, FaultPlan
 from blackstart.drills.faults.boot_state import try_read_boot
 from blackstart.drills.faults.outlets import MAINS_KINDS, Outlet
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.pace import paced
 
 POLL_S = 2.0
@@ -25,8 +25,8 @@ TIMER_GRACE_S = paced(15.0)
 
 
 @dataclass(frozen=True, slots=True)
-class PowerLoss(Proof):
-    """The ``Proof`` of a power cut that was made with power switches.
+class PowerCutConfirmation(Confirmation):
+    """The ``Confirmation`` of a power cut that was made with power switches.
 
     ``off_s`` is the measured time without power, which does not count against recovery budgets.
     ``reason`` is the judgement to record if the cut did harm, or if a plug may stay off after a
@@ -34,11 +34,11 @@ class PowerLoss(Proof):
     """
 
     off_s: float
-    reason: Reason | None = None
+    reason: EngineVerdictReason | None = None
 
 
 @dataclass
-class SwitchWatch:
+class OutletCutObserver:
     """Monitors a power cut through ``outlets``, until every node has booted again.
 
     - ``started_at``: when the injection began.
@@ -46,7 +46,7 @@ class SwitchWatch:
     - ``boot_ids``: filled in with each node's boot ID after the cut.
     """
 
-    site: Site
+    site: SiteDrivers
     plan: FaultPlan
     outlets: Sequence[Outlet]
     started_at: float
@@ -55,24 +55,26 @@ class SwitchWatch:
     _responded_while_off: dict[str, bool] = field(default_factory=dict)
     _back_too_early: set[str] = field(default_factory=set)
 
-    def run(self) -> PowerLoss:
+    def run(self) -> PowerCutConfirmation:
         """Restore the power when it is due, and wait for the nodes within their boot budgets."""
         budgets = self.plan.parameters["boot_budgets_s"].values()
         deadline = max(outlet.due_at for outlet in self.outlets) + max(budgets)
         wait_for(self.site.clock, self._poll, bound_s=deadline - self._now, poll_s=POLL_S)
         off_s = self._measure_off_s()
         for reason, problems in (
-            (Reason.OUTSIDE_RADIUS, self._describe_harm_to_others()),
-            (Reason.NOT_HEALED, self._describe_failed_returns()),
+            (EngineVerdictReason.OUTSIDE_RADIUS, self._describe_harm_to_others()),
+            (EngineVerdictReason.NOT_HEALED, self._describe_failed_returns()),
             (None, self._describe_missing_effects()),
         ):
             if detail := "; ".join(problems):
-                return PowerLoss(False, detail, off_s, reason)
+                return PowerCutConfirmation(False, detail, off_s, reason)
         success = list(self._describe_success())
         stay_off, may_stay_off = self._describe_plugs(False), self._describe_plugs(None)
-        doubt = Reason.POWER_ON_UNKNOWN if may_stay_off else None
+        doubt = EngineVerdictReason.POWER_ON_UNKNOWN if may_stay_off else None
         detail = "; ".join([*stay_off, *may_stay_off, *success])
-        return PowerLoss(True, detail, off_s, Reason.NOT_HEALED if stay_off else doubt)
+        return PowerCutConfirmation(
+            True, detail, off_s, EngineVerdictReason.NOT_HEALED if stay_off else doubt
+        )
 
     @property
     def _now(self) -> float:

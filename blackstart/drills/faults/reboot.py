@@ -12,11 +12,11 @@ from dataclasses import dataclass, field, replace
 from typing import Self
 
 from blackstart.drills.faults.base import (
+    Confirmation,
     FaultPlan,
-    Final,
-    Proof,
+    FinalConfirmation,
     Reversibility,
-    Unobserved,
+    UnobservedFaultResult,
     manual_command,
     poll_until_proven,
 )
@@ -24,12 +24,12 @@ from blackstart.drills.faults.boot_state import (
     BITE_WINDOW_S,
     COMMAND_TIMEOUT_S,
     LOOK,
-    Sighting,
+    BootStatus,
     read_boot,
 )
 from blackstart.drills.faults.outlets import add_switches, uses_switches
-from blackstart.drills.faults.switched_cut import SwitchedCut
-from blackstart.drivers.base import Site
+from blackstart.drills.faults.switched_cut import SwitchedPowerCut
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.switches.base import CYCLE_S
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.faults.parameters import Value, number
@@ -39,8 +39,8 @@ __all__ = [
     "BOOTED",
     "COMMAND_TIMEOUT_S",
     "LOOK",
+    "BootStatus",
     "Reboot",
-    "Sighting",
     "has_booted",
     "power_cut",
     "read_boot",
@@ -50,7 +50,7 @@ __all__ = [
 BOOTED = "systemctl is-active default.target"
 
 
-def has_booted(site: Site, node: str) -> bool:
+def has_booted(site: SiteDrivers, node: str) -> bool:
     """Return whether a node responds and has reached systemd's default target.
 
     systemd may report the state ``starting`` for longer, for example while it retries a mount.
@@ -70,8 +70,8 @@ class Reboot:
     target: str
     power_cut: bool = False
     off_s: float = CYCLE_S
-    _switched: SwitchedCut = field(
-        default_factory=SwitchedCut, init=False, repr=False, compare=False
+    _switched: SwitchedPowerCut = field(
+        default_factory=SwitchedPowerCut, init=False, repr=False, compare=False
     )
 
     @property
@@ -79,7 +79,7 @@ class Reboot:
         """The fault's name, ``reboot`` or ``power-cut``. Each needs a separate consent."""
         return "power-cut" if self.power_cut else "reboot"
 
-    def parameter_values(self, site: Site) -> Mapping[str, Value]:
+    def parameter_values(self, site: SiteDrivers) -> Mapping[str, Value]:
         """Return the time without power, if a switch cuts it. A BMC chooses that time itself."""
         node = site.inventory.nodes.get(self.target)
         return {"duration": self.off_s} if self.power_cut and node and node.power_switch else {}
@@ -88,7 +88,7 @@ class Reboot:
         """Return the fault with another time without power."""
         return replace(self, off_s=number(values["duration"]))
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Record the boot ID, so that a command without effect can be detected."""
         node = site.inventory.nodes[self.target]
         inspect = manual_command(
@@ -115,7 +115,7 @@ class Reboot:
         )
         return add_switches(site, plan, {self.target: self.off_s})
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Send the command. The connection may break before the response arrives."""
         if uses_switches(plan):
             self._switched.inject(site, plan)
@@ -132,7 +132,7 @@ class Reboot:
         if not result.ok:
             raise Rejected(f"{self.target}: {command!r} failed: {result.stderr.strip()}")
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Wait for a new boot ID, within the node's boot budget.
 
         The wait ends early if the node still has the old ID after 30 s and is not shutting down.
@@ -142,20 +142,20 @@ class Reboot:
         before = plan.state_before["boot_id"]
         began = site.clock.monotonic()
 
-        def check_rebooted() -> Proof:
+        def check_rebooted() -> Confirmation:
             try:
                 now = read_boot(site, self.target)
             except DriverError as error:
                 raise Unreachable(f"the node does not respond: {error}") from error
             if now.boot_id != before:
-                return Proof(True, f"boot ID {before} became {now.boot_id}")
+                return Confirmation(True, f"boot ID {before} became {now.boot_id}")
             if now.state != "stopping" and site.clock.monotonic() - began > BITE_WINDOW_S:
-                return Final(
+                return FinalConfirmation(
                     False,
                     f"{self.target} is still running with boot ID {before} "
                     f"{BITE_WINDOW_S:.0f} s after the {self.name}",
                 )
-            return Proof(False, "the node is still shutting down")
+            return Confirmation(False, "the node is still shutting down")
 
         timeout_s = float(plan.parameters["boot_budget_s"])
         late = f"{self.target} was not seen to boot again within {timeout_s:.0f} s"
@@ -165,15 +165,15 @@ class Reboot:
             bound_s=timeout_s,
             host=self.target,
             otherwise=late,
-            on_timeout=Unobserved,
+            on_timeout=UnobservedFaultResult,
         )
 
-    def revert(self, site: Site, plan: FaultPlan) -> None:
+    def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Switch the node's outlet on if it may be off. Other reboots leave nothing to undo."""
         if uses_switches(plan):
             self._switched.revert(site, plan)
 
-    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Wait until the node responds and has finished booting, within its boot budget.
 
         If the boot ID is unchanged, the node must stay up for 30 s to count as restored. A shutdown
@@ -184,15 +184,19 @@ class Reboot:
         timeout_s = float(plan.parameters["boot_budget_s"])
         began = site.clock.monotonic()
 
-        def check_booted() -> Proof:
+        def check_booted() -> Confirmation:
             now = read_boot(site, self.target)
             if now.boot_id != plan.state_before.get("boot_id"):
                 if now.has_finished_booting:
-                    return Proof(True, f"{self.target} has finished booting: {now.state}")
-                return Proof(False, f"systemd reports {now.state}")
+                    return Confirmation(True, f"{self.target} has finished booting: {now.state}")
+                return Confirmation(False, f"systemd reports {now.state}")
             if now.has_finished_booting and site.clock.monotonic() - began > BITE_WINDOW_S:
-                return Proof(True, f"{self.target} was not rebooted and is still up: {now.state}")
-            return Proof(False, f"systemd reports {now.state}, and the boot ID has not changed")
+                return Confirmation(
+                    True, f"{self.target} was not rebooted and is still up: {now.state}"
+                )
+            return Confirmation(
+                False, f"systemd reports {now.state}, and the boot ID has not changed"
+            )
 
         late = f"{self.target} had not finished booting after {timeout_s:.0f} s"
         return poll_until_proven(

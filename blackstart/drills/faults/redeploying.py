@@ -20,9 +20,9 @@ from pydantic import ValidationError
 from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
-from blackstart.model.faults.undo import Redeploy
+from blackstart.model.faults.undo import RedeployComposeProject
 from blackstart.model.hosts.docker import compose_inspect_script
 from blackstart.model.site.inventory import ComposeProject
 from blackstart.model.values.text import join_first
@@ -42,7 +42,7 @@ _ANONYMOUS = re.compile(r"[0-9a-f]{64}")
 
 
 @dataclass(frozen=True, slots=True)
-class Container:
+class InspectedContainer:
     """One container as ``docker inspect`` reports it; times are seconds since the epoch."""
 
     id: str
@@ -89,13 +89,13 @@ def list_containers_command(directory: str) -> str:
     return compose_inspect_script(shlex.quote(directory), _FIELDS)
 
 
-def parse_container(line: str) -> Container:
+def parse_container(line: str) -> InspectedContainer:
     """Parse one line of ``docker inspect`` output. Raises ``Rejected`` if it is malformed."""
     try:
         id_, running, pid, code, created, started, restarts, labels, environment, mounts, image = (
             json.loads(line)
         )
-        return Container(
+        return InspectedContainer(
             id=str(id_),
             running=bool(running),
             pid=int(pid),
@@ -112,7 +112,7 @@ def parse_container(line: str) -> Container:
         raise Rejected(f"the output of docker inspect could not be parsed: {error}") from error
 
 
-def run_on_guest(site: Site, guest: str, question: str, what: str) -> str:
+def run_on_guest(site: SiteDrivers, guest: str, question: str, what: str) -> str:
     """Run a command on a guest and return its output. Raises ``Rejected`` if it fails."""
     result = site.runner.run(guest, question, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
@@ -142,7 +142,7 @@ kept() { inside=$(ls -A "$2") || exit 1; [ -z "$inside" ] || echo "$1 volume $2"
 """
 
 
-def list_container_data_command(containers: Iterable[Container]) -> str:
+def list_container_data_command(containers: Iterable[InspectedContainer]) -> str:
     """Return the command that lists files in containers' writable layers and anonymous volumes."""
     lines = []
     for item in containers:
@@ -155,7 +155,7 @@ def list_container_data_command(containers: Iterable[Container]) -> str:
 
 
 def require_no_data_in_containers(
-    site: Site, guest: str, name: str, containers: tuple[Container, ...]
+    site: SiteDrivers, guest: str, name: str, containers: tuple[InspectedContainer, ...]
 ) -> None:
     """Raise ``Rejected`` if removing the containers would lose files."""
     what = f"whether {name} keeps data in its containers"
@@ -178,7 +178,7 @@ def require_no_data_in_containers(
         )
 
 
-def _paths_at_risk(item: Container, said: list[str]) -> tuple[str, ...]:
+def _paths_at_risk(item: InspectedContainer, said: list[str]) -> tuple[str, ...]:
     """Return the paths that would be lost with a container, given its lines of the listing."""
     full = {line.removeprefix("volume ") for line in said if line.startswith("volume ")}
     inside = [line for line in said if not line.startswith("volume ")]
@@ -189,7 +189,7 @@ def _paths_at_risk(item: Container, said: list[str]) -> tuple[str, ...]:
     )
 
 
-def _files_written_after_startup(item: Container, said: Iterable[str]) -> Iterator[str]:
+def _files_written_after_startup(item: InspectedContainer, said: Iterable[str]) -> Iterator[str]:
     """Yield the files that a container wrote after its startup, from a timed listing."""
     for line in said:
         modified, changed, rest = line.split(" ", 2)
@@ -207,7 +207,7 @@ def _leaf_paths(paths: list[str]) -> Iterator[str]:
     return (path for path in paths if path not in above)
 
 
-def _is_persistent_layer_path(item: Container, path: str) -> bool:
+def _is_persistent_layer_path(item: InspectedContainer, path: str) -> bool:
     """Return whether a path is in the container's writable layer and is not temporary."""
     mounted = [str(mount.get("Destination")) for mount in item.mounts]
     over = any(path == it or it.startswith(f"{path}/") for it in mounted)
@@ -216,7 +216,7 @@ def _is_persistent_layer_path(item: Container, path: str) -> bool:
 
 
 def _was_written_during_startup(
-    item: Container, modified: float, changed: float, path: str
+    item: InspectedContainer, modified: float, changed: float, path: str
 ) -> bool:
     """Return whether a file in a container was written at startup, and so is safe to lose.
 
@@ -238,7 +238,7 @@ _LOCAL_PULL_POLICIES = ("missing", "if_not_present", "never")
 """The values of ``pull_policy`` with which ``compose up`` uses an image that the host has."""
 
 
-def compose_config_command(again: Redeploy) -> str:
+def compose_config_command(again: RedeployComposeProject) -> str:
     """Return the command that prints the project's resolved definition, or fails if invalid.
 
     Compose 1 has no JSON output, and includes services with a profile by default.
@@ -248,7 +248,9 @@ def compose_config_command(again: Redeploy) -> str:
     return f"{again.compose} --profile '*' config --format json"
 
 
-def plan_redeployment(site: Site, name: str, declared: ComposeProject) -> Redeploy:
+def plan_redeployment(
+    site: SiteDrivers, name: str, declared: ComposeProject
+) -> RedeployComposeProject:
     """Return the action that redeploys a declared project as it runs now, with its data.
 
     Raises ``Rejected``, with a fix, if the project is not running, is ambiguous, cannot be
@@ -264,13 +266,13 @@ def plan_redeployment(site: Site, name: str, declared: ComposeProject) -> Redepl
 
 
 def _find_project_containers(
-    site: Site, name: str, declared: ComposeProject
-) -> tuple[Container, ...]:
+    site: SiteDrivers, name: str, declared: ComposeProject
+) -> tuple[InspectedContainer, ...]:
     """Return the containers of the one project in the directory that runs the declared services."""
     question = list_containers_command(declared.directory)
     asked = run_on_guest(site, declared.guest, question, f"which containers belong to {name}")
     real, *lines = asked.splitlines()
-    projects: dict[str, list[Container]] = {}
+    projects: dict[str, list[InspectedContainer]] = {}
     for item in map(parse_container, lines):
         here = posixpath.normpath(item.label("project.working_dir") or "/")
         if (
@@ -299,8 +301,8 @@ def _find_project_containers(
 
 
 def _redeploy_from_labels(
-    name: str, declared: ComposeProject, containers: tuple[Container, ...]
-) -> Redeploy:
+    name: str, declared: ComposeProject, containers: tuple[InspectedContainer, ...]
+) -> RedeployComposeProject:
     """Build the redeploy action from the Compose labels of the running containers."""
     first = next(item for item in containers if item.running)
     directory = first.label("project.working_dir")
@@ -311,7 +313,7 @@ def _redeploy_from_labels(
 
     services = dict.fromkeys(item.service for item in containers if item.running)
     try:
-        return Redeploy(
+        return RedeployComposeProject(
             guest=declared.guest,
             directory=directory,
             services=tuple(sorted(services)),
@@ -328,7 +330,9 @@ def _redeploy_from_labels(
         ) from error
 
 
-def _read_definition(site: Site, name: str, again: Redeploy) -> tuple[Redeploy, Mapping[str, Any]]:
+def _read_definition(
+    site: SiteDrivers, name: str, again: RedeployComposeProject
+) -> tuple[RedeployComposeProject, Mapping[str, Any]]:
     """Return the redeploy action adapted to the host's Compose version, and its definition."""
     result = site.runner.run(again.guest, compose_config_command(again), timeout_s=LOOK_TIMEOUT_S)
     if not result.ok and site.runner.run(again.guest, ONLY_FIRST, timeout_s=LOOK_TIMEOUT_S).ok:
@@ -352,12 +356,15 @@ def _read_definition(site: Site, name: str, again: Redeploy) -> tuple[Redeploy, 
     return again, definition if isinstance(definition, dict) else {}
 
 
-def _parse_definition(again: Redeploy, text: str) -> Any:
+def _parse_definition(again: RedeployComposeProject, text: str) -> Any:
     return YAML(typ="safe", pure=True).load(text) if "-" in again.program else json.loads(text)
 
 
 def _require_same_definition(
-    name: str, again: Redeploy, containers: tuple[Container, ...], definition: Mapping[str, Any]
+    name: str,
+    again: RedeployComposeProject,
+    containers: tuple[InspectedContainer, ...],
+    definition: Mapping[str, Any],
 ) -> None:
     """Raise ``Rejected`` if a redeployment would use different volumes or environment variables."""
     services: Mapping[str, Any] = definition.get("services") or {}
@@ -399,10 +406,10 @@ def image_ids_command(images: Iterable[str]) -> str:
 
 
 def _require_same_images(
-    site: Site,
+    site: SiteDrivers,
     name: str,
-    again: Redeploy,
-    containers: tuple[Container, ...],
+    again: RedeployComposeProject,
+    containers: tuple[InspectedContainer, ...],
     services: Mapping[str, Any],
 ) -> None:
     """Raise ``Rejected`` unless each service would get the image that its container has now.
@@ -472,7 +479,7 @@ def _mount_source(mount: Mapping[str, Any], volumes: Mapping[str, Any], project:
     return str((volumes.get(source) or {}).get("name") or f"{project}_{source}")
 
 
-def _persistent_mounts(item: Container) -> Iterator[tuple[str, str]]:
+def _persistent_mounts(item: InspectedContainer) -> Iterator[tuple[str, str]]:
     """Yield the target and source of a container's named volumes and writable bind mounts."""
     for mount in item.mounts:
         target = str(mount.get("Destination"))

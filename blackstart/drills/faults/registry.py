@@ -6,13 +6,13 @@ from collections.abc import Callable
 from pkgutil import resolve_name
 
 from blackstart.drills.faults.base import FaultPlan, Reverter
-from blackstart.drills.faults.planned_undo import PlannedUndo
+from blackstart.drills.faults.planned_undo import PlannedUndoReverter
 from blackstart.drills.faults.steps import read_change
-from blackstart.model.faults.steps import Change
+from blackstart.model.faults.steps import FaultStep
 from blackstart.model.faults.table import kind_of
 
 
-def changes_of(plan: FaultPlan) -> tuple[Change, ...]:
+def changes_of(plan: FaultPlan) -> tuple[FaultStep, ...]:
     """Parse the changes stored in a host fault's plan. Raises ``pydantic.ValidationError``."""
     return tuple(map(read_change, plan.parameters["changes"]))
 
@@ -28,4 +28,4 @@ def reverter_of(plan: FaultPlan) -> Reverter:
         return known(plan.target)
     if not plan.undo:
         raise LookupError(f"the plan of {plan.fault} on {plan.target} has no undo")
-    return PlannedUndo()
+    return PlannedUndoReverter()

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from blackstart.drivers.base import CommandRunner, Site
+from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.undo import StartGuest
 from blackstart.model.hypervisors.guest_ids import hypervisor_of
@@ -47,7 +47,7 @@ class RunningGuest:
         return StartGuest(vmid=self.id, tool=self.tool, mac=next(iter(self.cards), None))
 
 
-def running_guests(site: Site, node: str) -> tuple[RunningGuest, ...]:
+def running_guests(site: SiteDrivers, node: str) -> tuple[RunningGuest, ...]:
     """Return every guest that is running on a node. Raises ``DriverError``."""
     return list_running_guests(site.inventory, site.runner, node)
 

@@ -10,11 +10,17 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from blackstart.drills.faults.base import FaultPlan, Final, Proof, Reversibility, poll_until_proven
+from blackstart.drills.faults.base import (
+    Confirmation,
+    FaultPlan,
+    FinalConfirmation,
+    Reversibility,
+    poll_until_proven,
+)
 from blackstart.drills.faults.daemons import (
     MAAS_AGENT,
     MAAS_DHCP,
-    Daemon,
+    DaemonState,
     logged_error,
     read_daemons,
     running_maas_units,
@@ -24,11 +30,11 @@ from blackstart.drills.faults.units import (
     first_active_unit,
     full_unit_names,
 )
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.libvirt.hooks import require_guests_survive_restart
 from blackstart.errors import Rejected
 from blackstart.model.faults.changes import RestartUnit, StopUnit
-from blackstart.model.faults.steps import Change
+from blackstart.model.faults.steps import FaultStep
 from blackstart.model.hosts.service_units import (
     DHCP_SERVER_UNITS,
     LIBVIRT_UNITS,
@@ -61,7 +67,7 @@ class ServiceRestart(ServiceFault):
     name: str = "service-restart"
     reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return a step for each unit. Raises ``Rejected`` as ``find_service_units`` does.
 
         MAAS's agent and DHCP servers are only stopped, and the rack controller starts them. If
@@ -71,7 +77,7 @@ class ServiceRestart(ServiceFault):
         left_to_maas = (*MAAS_DHCP, MAAS_AGENT) if len(units) > 1 else ()
         return tuple((StopUnit if it in left_to_maas else RestartUnit)(unit=it) for it in units)
 
-    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Record the service's units, and the invocation or process ids of its daemons."""
         units = find_service_units(site, self.target, self.units)
         daemons = read_daemons(site, self.target, units)
@@ -79,31 +85,33 @@ class ServiceRestart(ServiceFault):
             raise Rejected(f"{self.target}: systemd reports no invocation id for {unknown[0]}")
         return {"units": [*units], "daemons": {name: [*it.ids] for name, it in daemons.items()}}
 
-    def _read_daemons(self, site: Site, plan: FaultPlan) -> dict[str, Daemon]:
+    def _read_daemons(self, site: SiteDrivers, plan: FaultPlan) -> dict[str, DaemonState]:
         now = read_daemons(site, self.target, plan.state_before["units"])
-        return {name: now.get(name, Daemon()) for name in plan.state_before["daemons"]}
+        return {name: now.get(name, DaemonState()) for name in plan.state_before["daemons"]}
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm within 180 s that no daemon still has its old process."""
         before = plan.state_before["daemons"]
 
-        def check_ended() -> Proof:
+        def check_ended() -> Confirmation:
             now = self._read_daemons(site, plan)
             if old := [name for name, it in now.items() if it.still_runs_as(before[name])]:
-                return Proof(False, f"the old process still runs for {', '.join(old)}")
-            return Proof(True, f"{self.target}: the old process has ended for {', '.join(now)}")
+                return Confirmation(False, f"the old process still runs for {', '.join(old)}")
+            return Confirmation(
+                True, f"{self.target}: the old process has ended for {', '.join(now)}"
+            )
 
         late = f"{self.target}: the service did not restart within {END_S:.0f} s"
         return poll_until_proven(site, check_ended, bound_s=END_S, host=self.target, otherwise=late)
 
-    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that every daemon runs again, or report those that do not with their errors."""
         began_at = site.clock.monotonic()
         steady_s = MAAS_STEADY_S if len(plan.state_before["daemons"]) > 1 else 0.0
-        last: dict[str, Daemon] = {}
+        last: dict[str, DaemonState] = {}
         changed_at, failed_at = began_at, dict[str, float]()
 
-        def check_running() -> Proof:
+        def check_running() -> Confirmation:
             nonlocal last, changed_at
             daemons, now = self._read_daemons(site, plan), site.clock.monotonic()
             if daemons != last:
@@ -113,10 +121,14 @@ class ServiceRestart(ServiceFault):
             failed_since = min((failed_at.setdefault(name, now) for name in failed), default=now)
             down = [f"{name} is {it.state}" for name, it in daemons.items() if it.state != "active"]
             if down:
-                return (Final if now - failed_since >= FAILED_S else Proof)(False, ", ".join(down))
+                return (FinalConfirmation if now - failed_since >= FAILED_S else Confirmation)(
+                    False, ", ".join(down)
+                )
             if now - changed_at < steady_s:
-                return Proof(False, f"the daemons have not yet run together for {steady_s:.0f} s")
-            return Proof(True, f"{self.target}: a new process runs for {', '.join(daemons)}")
+                return Confirmation(
+                    False, f"the daemons have not yet run together for {steady_s:.0f} s"
+                )
+            return Confirmation(True, f"{self.target}: a new process runs for {', '.join(daemons)}")
 
         bound_s = self._start_timeout_s(site) + steady_s
         proof = poll_until_proven(site, check_running, bound_s=bound_s, host=self.target)
@@ -124,9 +136,9 @@ class ServiceRestart(ServiceFault):
             return proof
         waited_s = site.clock.monotonic() - began_at
         causes = self._find_causes(site, plan, last, waited_s + END_S)
-        return Proof(False, "; ".join([f"after {waited_s:.0f} s, {proof.detail}", *causes]))
+        return Confirmation(False, "; ".join([f"after {waited_s:.0f} s, {proof.detail}", *causes]))
 
-    def _start_timeout_s(self, site: Site) -> float:
+    def _start_timeout_s(self, site: SiteDrivers) -> float:
         """Return the longest budget of the target and of the services on it."""
         inventory = site.inventory
         own = (
@@ -137,11 +149,15 @@ class ServiceRestart(ServiceFault):
         return max([TWIN_START_S if site.twin else BITE_S, *(it.budget_s for it in own)])
 
     def _find_causes(
-        self, site: Site, plan: FaultPlan, daemons: Mapping[str, Daemon], within_s: float
+        self,
+        site: SiteDrivers,
+        plan: FaultPlan,
+        daemons: Mapping[str, DaemonState],
+        within_s: float,
     ) -> list[str]:
         """Return the errors of the units that failed, or else of those that start the others."""
         units = plan.state_before["units"]
-        states = {name: daemons.get(name, Daemon()).state for name in units}
+        states = {name: daemons.get(name, DaemonState()).state for name in units}
         broken = [name for name in units if states[name] not in ("active", "inactive")]
         controllers = [name for name in units if name in MAAS_UNITS]
         causes = [
@@ -151,7 +167,7 @@ class ServiceRestart(ServiceFault):
         return [*filter(None, [maas.version.error if maas else None, *causes])]
 
 
-def find_service_units(site: Site, host: str, units: tuple[str, ...]) -> tuple[str, ...]:
+def find_service_units(site: SiteDrivers, host: str, units: tuple[str, ...]) -> tuple[str, ...]:
     """Return the first active one of ``units``, or all of MAAS's if ``MAAS_UNITS`` matched.
 
     Raises ``Rejected`` if none is active, if a restart would stop guests, or if MAAS was named as
@@ -171,7 +187,7 @@ def find_service_units(site: Site, host: str, units: tuple[str, ...]) -> tuple[s
     return found
 
 
-def first_restartable_unit(site: Site, host: str, units: tuple[str, ...]) -> str:
+def first_restartable_unit(site: SiteDrivers, host: str, units: tuple[str, ...]) -> str:
     """Return the first active unit. Raises ``Rejected`` if restarting it would stop guests."""
     unit = first_active_unit(site, host, units)
     if unit in LIBVIRT_UNITS:

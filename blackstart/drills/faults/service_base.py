@@ -8,7 +8,7 @@ from dataclasses import replace
 from blackstart.drills.faults.base import SERVICE, FaultPlan
 from blackstart.drills.faults.on_host import HostFault
 from blackstart.drills.faults.restore.plan import with_side_effects
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.observe.services import names
 
@@ -18,11 +18,11 @@ _NETWORK = f"{names.PROTECTED[names.NETWORK]}|{names.PROTECTED[names.TUNNEL]}"
 class ServiceFault(HostFault):
     """A fault whose plan and undo include whatever goes down with its service."""
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return only the target, which stays up although its services may fail."""
         return (self.target,)
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Return the plan with its side effects. Raises ``DriverError``."""
         return with_side_effects(site, super().plan(site))
 
@@ -35,7 +35,7 @@ class OneServiceFault(ServiceFault):
     def service(self) -> ServiceTarget:
         """The unit or container to break."""
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Return the plan with its service. Raises ``DriverError``."""
         plan = super().plan(site)
         stopped = (key.rpartition(" ")[2] for key in plan.stopped_services)

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from blackstart.drills.faults.base import FaultPlan, Proof, Reversibility, poll_until_proven
+from blackstart.drills.faults.base import Confirmation, FaultPlan, Reversibility, poll_until_proven
 from blackstart.drills.faults.container_steps import (
     KillContainer,
     RestartContainer,
@@ -21,10 +21,10 @@ from blackstart.drills.faults.container_steps import (
 )
 from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
 from blackstart.drills.faults.service_base import OneServiceFault
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.service_target import ServiceTarget
-from blackstart.model.faults.steps import Change
+from blackstart.model.faults.steps import FaultStep
 from blackstart.pace import paced
 
 EFFECT_S = paced(30.0)
@@ -36,7 +36,7 @@ _FIELDS = (
 
 
 @dataclass(frozen=True, slots=True)
-class _State:
+class _ContainerState:
     id: str
     status: str
     started_at: str
@@ -56,10 +56,10 @@ class _ContainerFault(OneServiceFault):
         return ServiceTarget(self.target, self.container, "container")
 
     @abstractmethod
-    def change(self) -> Change:
+    def change(self) -> FaultStep:
         """Return the one change that the fault makes."""
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the change. Raises ``Rejected`` if the container could not be started again."""
         state, name = self.read_state(site), f"{self.target}: the container {self.container}"
         if state.status != "running":
@@ -68,16 +68,16 @@ class _ContainerFault(OneServiceFault):
             raise Rejected(f"{name} was started with --rm, so it could not be started again")
         return (self.change(),)
 
-    def read_state(self, site: Site) -> _State:
+    def read_state(self, site: SiteDrivers) -> _ContainerState:
         """Read the container's state. Raises ``DriverError``."""
         template = "[" + ",".join(f"{{{{json .{name}}}}}" for name in _FIELDS) + "]"
         output = self.read(site, inspect_command(self.container, template))
         try:
-            return _State(*json.loads(output))
+            return _ContainerState(*json.loads(output))
         except (ValueError, TypeError):
             raise Rejected(f"{self.target}: docker inspect printed {output[:120]!r}") from None
 
-    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Record the container's start and stop timeout, and its scope as the unit that stops."""
         state = self.read_state(site)
         stop_s = DEFAULT_STOP_S if state.stop_s is None else max(state.stop_s, DEFAULT_STOP_S)
@@ -87,38 +87,40 @@ class _ContainerFault(OneServiceFault):
             "stop_s": stop_s,
         }
 
-    def apply(self, site: Site, plan: FaultPlan, change: Change) -> None:
+    def apply(self, site: SiteDrivers, plan: FaultPlan, change: FaultStep) -> None:
         """Apply the change, allowing for the container's own stop timeout."""
         timeout_s = plan.state_before["stop_s"] + CHANGE_TIMEOUT_S
         run_guarded(site, plan, change.command(), change.kind, timeout_s=timeout_s)
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm within 30 s that the container's old process has ended."""
 
-        def check_ended() -> Proof:
+        def check_ended() -> Confirmation:
             state, name = self.read_state(site), f"{self.target}: the container {self.container}"
             if state.started_at != plan.state_before["started_at"]:
-                return Proof(True, f"{name} has a new process")
-            return Proof(state.status != "running", f"{name} is {state.status}")
+                return Confirmation(True, f"{name} has a new process")
+            return Confirmation(state.status != "running", f"{name} is {state.status}")
 
         return poll_until_proven(site, check_ended, bound_s=EFFECT_S, host=self.target)
 
 
 @dataclass(frozen=True)
-class _ReturningContainerFault(_ContainerFault):
+class _SelfHealingContainerFault(_ContainerFault):
     within_s: float
     reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
 
-    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the container runs again before the undo would start it."""
 
-        def check_running() -> Proof:
+        def check_running() -> Confirmation:
             state, name = self.read_state(site), f"the container {self.container}"
             if state.status == "running":
-                return Proof(True, f"{self.target}: {name} runs again")
+                return Confirmation(True, f"{self.target}: {name} runs again")
             if state.policy not in ("", "no"):
-                return Proof(False, f"{name} is {state.status}; see: docker logs {self.container}")
-            return Proof(
+                return Confirmation(
+                    False, f"{name} is {state.status}; see: docker logs {self.container}"
+                )
+            return Confirmation(
                 False,
                 f"{name} is {state.status}, and has no restart policy; set `restart:` in its "
                 f"Compose file, or run: docker update --restart unless-stopped {self.container}",
@@ -132,22 +134,22 @@ class _ReturningContainerFault(_ContainerFault):
 
 
 @dataclass(frozen=True)
-class ContainerRestart(_ReturningContainerFault):
+class ContainerRestart(_SelfHealingContainerFault):
     """Restart a container on ``target``."""
 
     name: str = "service-restart"
 
-    def change(self) -> Change:
+    def change(self) -> FaultStep:
         return RestartContainer(container=self.container)
 
 
 @dataclass(frozen=True)
-class ContainerKill(_ReturningContainerFault):
+class ContainerKill(_SelfHealingContainerFault):
     """Kill a container on ``target``; it must run again within ``within_s``."""
 
     name: str = "service-kill"
 
-    def change(self) -> Change:
+    def change(self) -> FaultStep:
         return KillContainer(container=self.container)
 
 
@@ -157,12 +159,12 @@ class ContainerStop(_ContainerFault):
 
     name: str = "service-stop"
 
-    def change(self) -> Change:
+    def change(self) -> FaultStep:
         return StopContainer(container=self.container)
 
-    def prove_lasting(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that nothing has started the container again."""
         state, name = self.read_state(site), f"the container {self.container}"
         if state.status == "running" or state.started_at != plan.state_before["started_at"]:
-            return Proof(False, f"{self.target}: something else restarted {name}")
-        return Proof(True, f"{self.target}: {name} is {state.status}")
+            return Confirmation(False, f"{self.target}: something else restarted {name}")
+        return Confirmation(True, f"{self.target}: {name} is {state.status}")

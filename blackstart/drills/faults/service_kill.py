@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from blackstart.drills.faults.base import FaultPlan, Proof, Reversibility, poll_until_proven
+from blackstart.drills.faults.base import Confirmation, FaultPlan, Reversibility, poll_until_proven
 from blackstart.drills.faults.service import first_restartable_unit
 from blackstart.drills.faults.service_base import ServiceFault
 from blackstart.drills.faults.unit_steps import UnitChainChange, kill_command
@@ -20,9 +20,9 @@ from blackstart.drills.faults.units import (
     read_invocation_id,
     read_unit_states,
 )
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import scenario_error
-from blackstart.model.faults.steps import Change, Simulated
+from blackstart.model.faults.steps import FaultStep, SimulatedHostProtocol
 from blackstart.model.faults.undo import unit_argument
 from blackstart.pace import paced
 
@@ -43,7 +43,7 @@ class KillMainProcess(UnitChainChange):
     def command(self) -> str:
         return kill_command(self.unit)
 
-    def simulate(self, host: Simulated) -> None:
+    def simulate(self, host: SimulatedHostProtocol) -> None:
         host.restart(self.unit)
 
 
@@ -57,45 +57,49 @@ class ServiceKill(ServiceFault):
     name: str = "service-kill"
     reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the kill step. Raises ``Rejected`` if the unit could not be stopped safely."""
         chain = find_dependent_units(
             site, self.target, first_restartable_unit(site, self.target, self.units)
         )
         return (KillMainProcess(unit=chain.unit, along=chain.along),)
 
-    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Record the active unit and its invocation id."""
         unit = first_restartable_unit(site, self.target, self.units)
         return {"unit": unit, "invocation": read_invocation_id(site, self.target, unit)}
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm within 30 s that the unit is down or has a new invocation id."""
         unit, before = str(plan.state_before["unit"]), str(plan.state_before["invocation"])
 
-        def check_process_died() -> Proof:
+        def check_process_died() -> Confirmation:
             state = read_unit_states(site, self.target, [unit])[unit].state
             if state not in ("active", "reloading"):
-                return Proof(True, f"{self.target}: {unit} was killed, and is {state}")
+                return Confirmation(True, f"{self.target}: {unit} was killed, and is {state}")
             if read_invocation_id(site, self.target, unit) != before:
-                return Proof(True, f"{self.target}: {unit} was killed and has already restarted")
-            return Proof(False, f"{unit} is still running with the same invocation id, {before}")
+                return Confirmation(
+                    True, f"{self.target}: {unit} was killed and has already restarted"
+                )
+            return Confirmation(
+                False, f"{unit} is still running with the same invocation id, {before}"
+            )
 
         late = f"{self.target}: the service was not killed within {EFFECT_S:.0f} s"
         return poll_until_proven(
             site, check_process_died, bound_s=EFFECT_S, host=self.target, otherwise=late
         )
 
-    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the unit and its dependents are active again before the undo runs."""
         (change,) = plan.parameters["changes"]
         units = [change["unit"], *change["along"]]
 
-        def check_active_again() -> Proof:
+        def check_active_again() -> Confirmation:
             states = read_unit_states(site, self.target, units).values()
             if down := [f"{it.name} is {it.state}" for it in states if it.state != "active"]:
-                return Proof(False, f"{', '.join(down)}; see Restart= in systemd.service(5)")
-            return Proof(True, f"{self.target}: {units[0]} came back by itself")
+                return Confirmation(False, f"{', '.join(down)}; see Restart= in systemd.service(5)")
+            return Confirmation(True, f"{self.target}: {units[0]} came back by itself")
 
         bound_s = paced(self.within_s)
         late = f"{self.target}, {bound_s:.0f} s after the service was killed"

@@ -15,7 +15,7 @@ from typing import Annotated
 from pydantic import BaseModel, ConfigDict, Field
 
 from blackstart.drills.faults.service_reference import SafeName
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Rejected
 from blackstart.model.faults.service_target import ServiceKind
@@ -36,7 +36,7 @@ _POOL_MANAGER = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class Process:
+class ProcessEntry:
     """A process with memory of its own.
 
     Attributes:
@@ -89,13 +89,13 @@ class ProcessTable:
 
     uptime_s: int
     total_kib: int
-    processes: tuple[Process, ...]
+    processes: tuple[ProcessEntry, ...]
 
-    def of_service(self, cgroup: str) -> list[Process]:
+    def of_service(self, cgroup: str) -> list[ProcessEntry]:
         """Return the processes of a unit or a short container ID."""
         return [process for process in self.processes if process.service == cgroup]
 
-    def long_lived(self, cgroup: str) -> list[Process]:
+    def long_lived(self, cgroup: str) -> list[ProcessEntry]:
         """Return the processes of a service, omitting its short-lived children."""
         processes, now = self.of_service(cgroup), (self.uptime_s + 1) * TICKS_PER_S
         began = min((process.start_ticks for process in processes), default=now)
@@ -132,7 +132,7 @@ class ProcessTable:
             )
 
 
-def _count_command(processes: Sequence[Process], command: int) -> int:
+def _count_command(processes: Sequence[ProcessEntry], command: int) -> int:
     return sum(process.command == command for process in processes)
 
 
@@ -141,7 +141,7 @@ def with_process_list(script: str) -> str:
     return _SH("functions") + script
 
 
-def read_processes(site: Site, host: str) -> ProcessTable:
+def read_processes(site: SiteDrivers, host: str) -> ProcessTable:
     """Read the processes of a host. Raises ``DriverError``."""
     result = site.runner.run(host, with_process_list("list_processes"), timeout_s=READ_TIMEOUT_S)
     try:
@@ -154,7 +154,9 @@ def read_processes(site: Site, host: str) -> ProcessTable:
     return ProcessTable(uptime_s, total_kib, tuple(processes))
 
 
-def _parse_process(line: str) -> Process:
+def _parse_process(line: str) -> ProcessEntry:
     *numbers, service, command, program, name = line.split(" ", 8)
     pid, parent, start_ticks, kib, score = map(int, numbers)
-    return Process(pid, parent, start_ticks, kib, score, service, int(command), int(program), name)
+    return ProcessEntry(
+        pid, parent, start_ticks, kib, score, service, int(command), int(program), name
+    )

@@ -9,18 +9,18 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from blackstart.drills.faults.base import FaultPlan, Proof, poll_until_proven
+from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.service import BITE_S, find_service_units
 from blackstart.drills.faults.service_base import ServiceFault
-from blackstart.drills.faults.unit_hold import LIST_EDITED_UNITS, HoldUnit, ReleaseUnit
+from blackstart.drills.faults.unit_hold import LIST_EDITED_UNITS, AllowUnitStart, BlockUnitStart
 from blackstart.drills.faults.units import (
     STOPPED,
     full_unit_names,
     read_unit_states,
     stop_steps_for_unit,
 )
-from blackstart.drivers.base import Site
-from blackstart.model.faults.steps import Change
+from blackstart.drivers.base import SiteDrivers
+from blackstart.model.faults.steps import FaultStep
 from blackstart.observe.hoststate.changes import join_first_names
 
 
@@ -32,7 +32,7 @@ class ServiceStop(ServiceFault):
     units: tuple[str, ...]
     name: str = "service-stop"
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return a stop step for each affected unit, and a hold for the service's main units.
 
         A hold needs a reload of systemd, so there is none if that would apply someone's edits.
@@ -43,15 +43,15 @@ class ServiceStop(ServiceFault):
         stops = (step for unit in units for step in stop_steps_for_unit(site, self.target, unit))
         main = [unit for unit in units if unit in self.units]
         held = [] if self._edited_units(site) else main
-        return (*dict.fromkeys(stops), *(HoldUnit(unit=unit) for unit in held))
+        return (*dict.fromkeys(stops), *(BlockUnitStart(unit=unit) for unit in held))
 
-    def _edited_units(self, site: Site) -> list[str]:
+    def _edited_units(self, site: SiteDrivers) -> list[str]:
         return self.read(site, LIST_EDITED_UNITS).split()
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the stop, with a notice if the service cannot be held down."""
         plan = super().plan(site)
-        if any(isinstance(action, ReleaseUnit) for action in plan.undo):
+        if any(isinstance(action, AllowUnitStart) for action in plan.undo):
             return plan
         notice = (
             "the service is not protected from being started again, because that would load the "
@@ -61,29 +61,29 @@ class ServiceStop(ServiceFault):
         notices = [*plan.parameters.get("notices", ()), notice]
         return replace(plan, parameters={**plan.parameters, "notices": notices})
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm within 90 s that systemd reports all the units as stopped."""
 
-        def all_stopped() -> Proof:
+        def all_stopped() -> Confirmation:
             running, states = self._read_unit_states(site, plan)
             if running:
-                return Proof(False, f"still running: {', '.join(running)}")
-            return Proof(True, f"{self.target}: {states}")
+                return Confirmation(False, f"still running: {', '.join(running)}")
+            return Confirmation(True, f"{self.target}: {states}")
 
         late = f"{self.target}: the service did not stop within {BITE_S:.0f} s"
         return poll_until_proven(
             site, all_stopped, bound_s=BITE_S, host=self.target, otherwise=late
         )
 
-    def prove_lasting(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that none of the units has been started again."""
         running, stopped = self._read_unit_states(site, plan)
         if running:
             restarted = f"{self.target}: something else restarted {', '.join(running)}"
-            return Proof(False, "; ".join([restarted, *plan.parameters.get("notices", ())]))
-        return Proof(True, f"{self.target}: {stopped}")
+            return Confirmation(False, "; ".join([restarted, *plan.parameters.get("notices", ())]))
+        return Confirmation(True, f"{self.target}: {stopped}")
 
-    def _read_unit_states(self, site: Site, plan: FaultPlan) -> tuple[list[str], str]:
+    def _read_unit_states(self, site: SiteDrivers, plan: FaultPlan) -> tuple[list[str], str]:
         """Return the units that are not stopped, and a description of all units' states.
 
         Raises ``DriverError``.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 
-from blackstart.drills.faults.base import FaultPlan, Proof, poll_until_proven
+from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.service import ServiceRestart, first_restartable_unit
 from blackstart.drills.faults.service_base import OneServiceFault
 from blackstart.drills.faults.service_kill import EFFECT_S, ServiceKill
@@ -16,11 +16,11 @@ from blackstart.drills.faults.units import (
     find_units_stopping_with,
     read_unit_states,
 )
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.faults.changes import StopUnit
 from blackstart.model.faults.service_target import ServiceTarget
-from blackstart.model.faults.steps import Change
+from blackstart.model.faults.steps import FaultStep
 from blackstart.model.faults.undo import unit_argument
 from blackstart.pace import paced
 
@@ -34,11 +34,11 @@ class _UnitFault(OneServiceFault):
         return ServiceTarget(self.target, self.units[0], "unit")
 
 
-def _dependents(site: Site, host: str, units: tuple[str, ...]) -> tuple[str, ...]:
+def _dependents(site: SiteDrivers, host: str, units: tuple[str, ...]) -> tuple[str, ...]:
     return find_units_stopping_with(site, host, first_restartable_unit(site, host, units))
 
 
-def _inactive_dependents(site: Site, plan: FaultPlan) -> list[str]:
+def _inactive_dependents(site: SiteDrivers, plan: FaultPlan) -> list[str]:
     along = plan.parameters["changes"][0]["along"]
     states = read_unit_states(site, plan.target, along).values() if along else ()
     return [f"{unit.name} is {unit.state}" for unit in states if unit.state != "active"]
@@ -48,20 +48,20 @@ def _inactive_dependents(site: Site, plan: FaultPlan) -> list[str]:
 class UnitRestart(_UnitFault, ServiceRestart):
     """Restart a unit. It and its dependents must be active again before the undo."""
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the restart. Raises ``Rejected`` if a dependent could not be started again."""
         along = _dependents(site, self.target, self.units)
         return (RestartUnitChain(unit=self.units[0], along=along),)
 
-    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the unit runs again, and then that its dependents do."""
         proof = super().prove_healed(site, plan)
         if not proof.holds:
             return proof
 
-        def check_dependents() -> Proof:
+        def check_dependents() -> Confirmation:
             down = _inactive_dependents(site, plan)
-            return Proof(False, ", ".join(down)) if down else proof
+            return Confirmation(False, ", ".join(down)) if down else proof
 
         late = f"{self.units[0]} has restarted, but what stopped with it has not"
         timeout_s = self._start_timeout_s(site)
@@ -74,7 +74,7 @@ class UnitRestart(_UnitFault, ServiceRestart):
 class UnitStop(_UnitFault, ServiceStop):
     """Stop a unit, its dependents and its triggers, and keep it down."""
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the steps of a stop, first those for the units that need one of its sockets."""
         changes = super().changes(site)
         triggers = find_dependent_units(site, self.target, self.units[0]).triggers
@@ -90,35 +90,35 @@ class UnitStop(_UnitFault, ServiceStop):
 class UnitKill(_UnitFault, ServiceKill):
     """Kill a unit's main process. A new one must run, also if the unit stays active without."""
 
-    def changes(self, site: Site) -> tuple[Change, ...]:
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the kill. Raises ``Rejected`` if a dependent could not be started again."""
         return (KillUnit(unit=self.units[0], along=_dependents(site, self.target, self.units)),)
 
-    def _has_process(self, site: Site) -> bool:
+    def _has_process(self, site: SiteDrivers) -> bool:
         return self.command_succeeds(site, StartMainProcess(unit=self.units[0]).proof())
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm within 30 s that the unit has lost its main process, or has been restarted."""
         unit = self.units[0]
 
-        def check_died() -> Proof:
+        def check_died() -> Confirmation:
             invocation = read_unit_states(site, self.target, [unit])[unit].invocation
             if invocation == plan.state_before["invocation"] and self._has_process(site):
-                return Proof(False, f"{self.target}: {unit} still has its main process")
-            return Proof(True, f"{self.target}: the main process of {unit} was killed")
+                return Confirmation(False, f"{self.target}: {unit} still has its main process")
+            return Confirmation(True, f"{self.target}: the main process of {unit} was killed")
 
         return poll_until_proven(site, check_died, bound_s=EFFECT_S, host=self.target)
 
-    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Confirm that the unit has a main process again, and that its dependents are active."""
         unit = self.units[0]
 
-        def check_returned() -> Proof:
+        def check_returned() -> Confirmation:
             if not self._has_process(site):
-                return Proof(False, f"{unit} has no main process{self._advise(site)}")
+                return Confirmation(False, f"{unit} has no main process{self._advise(site)}")
             if down := _inactive_dependents(site, plan):
-                return Proof(False, f"{unit} came back, but {', '.join(down)}")
-            return Proof(True, f"{self.target}: {unit} came back by itself")
+                return Confirmation(False, f"{unit} came back, but {', '.join(down)}")
+            return Confirmation(True, f"{self.target}: {unit} came back by itself")
 
         timeout_s = paced(self.within_s)
         late = f"{self.target}, {timeout_s:.0f} s after the kill"
@@ -126,7 +126,7 @@ class UnitKill(_UnitFault, ServiceKill):
             site, check_returned, bound_s=timeout_s, host=self.target, otherwise=late
         )
 
-    def _advise(self, site: Site) -> str:
+    def _advise(self, site: SiteDrivers) -> str:
         """Return the fix that fits the unit's restart policy, after a separator."""
         unit = unit_argument(self.units[0])
         with suppress(DriverError):

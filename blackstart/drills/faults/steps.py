@@ -16,15 +16,20 @@ from typing import Annotated, Any
 
 from pydantic import Field, TypeAdapter
 
-from blackstart.model.faults.changes import RestartUnit, RunOwn, StopGuest, StopUnit
-from blackstart.model.faults.steps import Answers, Change, Step, Undo
+from blackstart.model.faults.changes import RestartUnit, RunCustomCommand, StopGuest, StopUnit
+from blackstart.model.faults.steps import Answers, FaultStep, HostStep, UndoStep
 from blackstart.model.faults.table import SHIPPED
-from blackstart.model.faults.undo import Redeploy, StartGuest, StartUnit, UndoOwn
+from blackstart.model.faults.undo import (
+    RedeployComposeProject,
+    RunCustomUndo,
+    StartGuest,
+    StartUnit,
+)
 
-SHARED: tuple[type[Step], ...] = (
+SHARED: tuple[type[HostStep], ...] = (
     *(StopUnit, RestartUnit, StartUnit),
-    *(StopGuest, StartGuest, Redeploy),
-    *(RunOwn, UndoOwn),
+    *(StopGuest, StartGuest, RedeployComposeProject),
+    *(RunCustomCommand, RunCustomUndo),
 )
 """The steps defined in ``blackstart.model``, which several faults, drivers or invariants share."""
 
@@ -33,9 +38,9 @@ def _fault_modules() -> Iterable[ModuleType]:
     return map(import_module, dict.fromkeys(row.module for row in SHIPPED.values() if row.module))
 
 
-def example_steps() -> tuple[Change | Undo, ...]:
+def example_steps() -> tuple[FaultStep | UndoStep, ...]:
     """Return an example instance of each change that a fault module defines, and of its undo."""
-    changes: list[Change] = [change for module in _fault_modules() for change in module.CHANGES]
+    changes: list[FaultStep] = [change for module in _fault_modules() for change in module.CHANGES]
     undo = (action for change in changes for action in change.undo())
     return (*changes, *(action for action in undo if type(action) not in SHARED))
 
@@ -47,9 +52,9 @@ def simulated_answers() -> Answers:
 
 
 @cache
-def step_classes_by_kind(base: type[Step]) -> Mapping[str, type[Step]]:
-    """Return every allowed subclass of ``Change`` or ``Undo``, keyed by its name in journals."""
-    named: Iterable[type[Step]] = (
+def step_classes_by_kind(base: type[HostStep]) -> Mapping[str, type[HostStep]]:
+    """Return every allowed subclass of ``FaultStep`` or ``UndoStep``, by its name in journals."""
+    named: Iterable[type[HostStep]] = (
         resolve_name(name) for row in SHIPPED.values() for name in row.steps
     )
     classes = (it for it in (*SHARED, *named, *map(type, example_steps())) if issubclass(it, base))
@@ -57,18 +62,18 @@ def step_classes_by_kind(base: type[Step]) -> Mapping[str, type[Step]]:
 
 
 @cache
-def _step_parser(base: type[Step]) -> TypeAdapter[Any]:
+def _step_parser(base: type[HostStep]) -> TypeAdapter[Any]:
     union: Any = reduce(or_, step_classes_by_kind(base).values())
     return TypeAdapter(Annotated[union, Field(discriminator="kind")])
 
 
-def read_undo(data: object) -> Undo:
+def read_undo(data: object) -> UndoStep:
     """Parse an undo action from a journal. Raises ``pydantic.ValidationError``."""
-    action: Undo = _step_parser(Undo).validate_python(data)
+    action: UndoStep = _step_parser(UndoStep).validate_python(data)
     return action
 
 
-def read_change(data: object) -> Change:
+def read_change(data: object) -> FaultStep:
     """Parse a change from a journal. Raises ``pydantic.ValidationError``."""
-    change: Change = _step_parser(Change).validate_python(data)
+    change: FaultStep = _step_parser(FaultStep).validate_python(data)
     return change

@@ -12,12 +12,12 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from blackstart.drills.faults.base import FaultPlan, Proof
+from blackstart.drills.faults.base import Confirmation, FaultPlan
 from blackstart.drills.faults.boot_state import BITE_WINDOW_S, try_read_boot
 from blackstart.drills.faults.outlets import SWITCHES, Outlet, outlets_of
-from blackstart.drills.faults.power_loss import POLL_S, TIMER_GRACE_S, SwitchWatch
-from blackstart.drivers.base import Site
-from blackstart.drivers.switches.base import Switch
+from blackstart.drills.faults.power_loss import POLL_S, TIMER_GRACE_S, OutletCutObserver
+from blackstart.drivers.base import SiteDrivers
+from blackstart.drivers.switches.base import OutletSwitch
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 
@@ -28,12 +28,12 @@ SILENT_READS = 2
 
 
 @dataclass
-class SwitchedCut:
+class SwitchedPowerCut:
     """One cut through power switches. A new instance can revert the cut of a dead process."""
 
     _outlets: list[Outlet] | None = None
     """The outlets, if this process began the injection."""
-    _watch: SwitchWatch | None = None
+    _watch: OutletCutObserver | None = None
     _notes: set[str] = field(default_factory=set)
     _timers_end_at: dict[str, float] = field(default_factory=dict)
     """For each outlet that was switched on early, the time by which its timer has expired.
@@ -41,7 +41,7 @@ class SwitchedCut:
     Shelly's timer flips the output, and its documentation does not promise that "on" cancels it.
     """
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Switch the outlets off: manual plugs first, and outlets with a power-on timer last.
 
         Raises ``DriverError`` if a switch is unusable or refuses. The switches are checked first,
@@ -68,14 +68,14 @@ class SwitchedCut:
                     f"the power of {outlet.node} returned before the last machine was switched "
                     "off, which is not a cold start; raise `off_s` in the scenario"
                 )
-        self._watch = SwitchWatch(site, plan, cut, started_at, incomplete)
+        self._watch = OutletCutObserver(site, plan, cut, started_at, incomplete)
 
-    def prove_active(self) -> Proof:
+    def prove_active(self) -> Confirmation:
         """Restore the power when it is due, and return which nodes lost it and came back."""
         assert self._watch is not None
         return self._watch.run()
 
-    def revert(self, site: Site, plan: FaultPlan) -> None:
+    def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Switch on every outlet that may be off, storage first.
 
         A failure does not stop the next outlet. Raises ``Rejected`` with all failures.
@@ -97,14 +97,14 @@ class SwitchedCut:
         if errors:
             raise Rejected("; ".join(errors))
 
-    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Wait until every outlet is on and every node is running, within the longest boot budget.
 
         An outlet that reports off meanwhile is switched on again.
         """
         outlets = {it.node: it for it in self._outlets_at_risk(site, plan)}
         if self._outlets is not None and not outlets:
-            return Proof(True, "no outlet was switched off")
+            return Confirmation(True, "no outlet was switched off")
         began = site.clock.monotonic()
         waiting = {
             name: "" for name in plan.state_before["boot_ids"] if name in site.inventory.nodes
@@ -124,19 +124,19 @@ class SwitchedCut:
         timers_s = max([began, *self._timers_end_at.values()]) - began
         timeout_s = timers_s + max(plan.parameters["boot_budgets_s"].values())
         if wait_for(site.clock, poll, bound_s=timeout_s, poll_s=POLL_S) is None:
-            return Proof(False, f"after {timeout_s:.0f} s: {'; '.join(waiting.values())}")
+            return Confirmation(False, f"after {timeout_s:.0f} s: {'; '.join(waiting.values())}")
         notes = sorted(self._notes)
         notes += _describe_replaced_switches(plan, outlets) if self._outlets is None else ()
-        return Proof(True, "; ".join(["the power is on and every node is running", *notes]))
+        return Confirmation(True, "; ".join(["the power is on and every node is running", *notes]))
 
-    def _outlets_at_risk(self, site: Site, plan: FaultPlan) -> list[Outlet]:
+    def _outlets_at_risk(self, site: SiteDrivers, plan: FaultPlan) -> list[Outlet]:
         """Return the outlets that this process tried to cut, or all of them after a crash."""
         if self._outlets is None:
             return list(outlets_of(site, plan))
         return [outlet for outlet in self._outlets if outlet.cut_at is not None]
 
     def _find_obstacle(
-        self, site: Site, plan: FaultPlan, node: str, outlet: Outlet | None, began: float
+        self, site: SiteDrivers, plan: FaultPlan, node: str, outlet: Outlet | None, began: float
     ) -> str:
         """Return why a node does not yet count as restored, or an empty string."""
         state = outlet.try_read_state() if outlet and not outlet.is_manual else "on"
@@ -164,7 +164,7 @@ class SwitchedCut:
             return ""
         return f"{node} has not rebooted, but a delayed command may still cut its power"
 
-    def _start_through_bmc(self, site: Site, node: str) -> None:
+    def _start_through_bmc(self, site: SiteDrivers, node: str) -> None:
         """Start a node that stayed off after its power returned, if it also has a BMC."""
         if site.inventory.nodes[node].controllers:
             with suppress(DriverError):
@@ -175,7 +175,7 @@ class SwitchedCut:
 
 def _require_same_device(outlet: Outlet, plan: FaultPlan) -> None:
     """Raise ``DriverError`` unless the switch responds and is the one that the guards approved."""
-    if isinstance(outlet.control, Switch):
+    if isinstance(outlet.control, OutletSwitch):
         planned, found = plan.parameters[SWITCHES][outlet.node], outlet.control.outlet_identity()
         if found != planned:
             raise Rejected(
@@ -184,7 +184,7 @@ def _require_same_device(outlet: Outlet, plan: FaultPlan) -> None:
             )
 
 
-def _switch_off(site: Site, outlet: Outlet) -> None:
+def _switch_off(site: SiteDrivers, outlet: Outlet) -> None:
     """Switch one outlet off.
 
     If the outlet has a timer, a lost response is only recorded: the power returns either way.
@@ -201,7 +201,7 @@ def _switch_off(site: Site, outlet: Outlet) -> None:
         outlet.error = str(error)
 
 
-def _have_plugs_pulled(site: Site, plan: FaultPlan, outlets: list[Outlet]) -> str:
+def _have_plugs_pulled(site: SiteDrivers, plan: FaultPlan, outlets: list[Outlet]) -> str:
     """Ask a person to pull these plugs, and wait until their nodes stop responding.
 
     Returns why that did not happen, or an empty string.
@@ -240,7 +240,7 @@ def _describe_replaced_switches(plan: FaultPlan, outlets: dict[str, Outlet]) -> 
     for node, planned in plan.parameters[SWITCHES].items():
         control = outlets[node].control if node in outlets else None
         with suppress(DriverError):
-            if not isinstance(control, Switch) or control.outlet_identity() != planned:
+            if not isinstance(control, OutletSwitch) or control.outlet_identity() != planned:
                 yield (
                     f"the drill used another power switch for {node} ({planned}); check "
                     "that it is on"

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Literal
 
 from blackstart.model.faults.network_changes import is_network_unit
-from blackstart.model.faults.steps import Answers, Change, Undo
+from blackstart.model.faults.steps import Answers, FaultStep, UndoStep
 from blackstart.model.faults.undo import Unit, unit_argument
 
 LIST_EDITED_UNITS = (
@@ -33,7 +33,7 @@ def _drop_in(unit: str) -> str:
     return f"{_directory(unit)}/zz-blackstart-hold.conf"
 
 
-class ReleaseUnit(Undo):
+class AllowUnitStart(UndoStep):
     """Undo step: allow a held unit to start again."""
 
     kind: Literal["release-unit"] = "release-unit"
@@ -50,7 +50,7 @@ class ReleaseUnit(Undo):
         return f"[ ! -e '{_drop_in(self.unit)}' ]"
 
 
-class HoldUnit(Change):
+class BlockUnitStart(FaultStep):
     """Make systemd skip every start of a unit."""
 
     kind: Literal["hold-unit"] = "hold-unit"
@@ -61,7 +61,7 @@ class HoldUnit(Change):
 
     def possible(self) -> str:
         """Return a shell test that succeeds if the unit is not held already."""
-        return ReleaseUnit(unit=self.unit).proof()
+        return AllowUnitStart(unit=self.unit).proof()
 
     def command(self) -> str:
         """Return the command that adds the condition, and stops the unit if it has restarted."""
@@ -72,9 +72,9 @@ class HoldUnit(Change):
             f"systemctl daemon-reload && systemctl stop {unit_argument(self.unit)}"
         )
 
-    def undo(self) -> tuple[Undo, ...]:
-        return (ReleaseUnit(unit=self.unit),)
+    def undo(self) -> tuple[UndoStep, ...]:
+        return (AllowUnitStart(unit=self.unit),)
 
 
-CHANGES = (HoldUnit(unit="example.service"),)
+CHANGES = (BlockUnitStart(unit="example.service"),)
 ANSWERS: Answers = {LIST_EDITED_UNITS: lambda _: ""}

@@ -6,7 +6,7 @@ from typing import Literal
 
 from blackstart.model.faults.changes import RestartUnit
 from blackstart.model.faults.network_changes import is_network_unit
-from blackstart.model.faults.steps import PATIENCE_S, Change, Simulated, Undo
+from blackstart.model.faults.steps import PATIENCE_S, FaultStep, SimulatedHostProtocol, UndoStep
 from blackstart.model.faults.undo import StartUnit, Unit, unit_argument
 
 
@@ -25,7 +25,7 @@ def kill_command(unit: str) -> str:
     )
 
 
-class UnitChainChange(Change):
+class UnitChainChange(FaultStep):
     """Base of the changes to a unit; ``along`` are the units that may stop with it."""
 
     unit: Unit
@@ -34,7 +34,7 @@ class UnitChainChange(Change):
     def cuts_network(self) -> bool:
         return any(map(is_network_unit, (self.unit, *self.along)))
 
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         return tuple(StartUnit(unit=unit) for unit in (self.unit, *self.along))
 
 
@@ -51,7 +51,7 @@ class RestartUnitChain(UnitChainChange):
         return RestartUnit(unit=self.unit).command()
 
 
-class StartMainProcess(Undo):
+class StartMainProcess(UndoStep):
     """Give a unit a main process again.
 
     ``systemctl start`` is not enough: it does nothing if ``RemainAfterExit=`` keeps the unit
@@ -81,10 +81,10 @@ class StartMainProcess(Undo):
         pid = f"$(systemctl show --property=MainPID --value {unit_argument(self.unit)})"
         return f'{{ {StartUnit(unit=self.unit).proof()} && [ "{pid}" -gt 0 ]; }}'
 
-    def simulate(self, host: Simulated) -> None:
+    def simulate(self, host: SimulatedHostProtocol) -> None:
         host.start(self.unit)
 
-    def simulate_proof(self, host: Simulated) -> bool:
+    def simulate_proof(self, host: SimulatedHostProtocol) -> bool:
         return host.active(self.unit)
 
 
@@ -100,8 +100,8 @@ class KillUnit(UnitChainChange):
     def command(self) -> str:
         return f"{self.possible()} && {kill_command(self.unit)}"
 
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         return (StartMainProcess(unit=self.unit), *(StartUnit(unit=unit) for unit in self.along))
 
-    def simulate(self, host: Simulated) -> None:
+    def simulate(self, host: SimulatedHostProtocol) -> None:
         host.restart(self.unit)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pydantic import TypeAdapter, ValidationError
 
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, scenario_error
 from blackstart.linux.systemd import listed_units, parse_blocks
 from blackstart.model.faults.changes import RestartUnit, StopUnit
@@ -21,7 +21,7 @@ UNIT_TYPES = frozenset(
 """The unit name suffixes defined in systemd.unit(5)."""
 
 
-def first_active_unit(site: Site, host: str, units: tuple[str, ...]) -> str:
+def first_active_unit(site: SiteDrivers, host: str, units: tuple[str, ...]) -> str:
     """Return the first of the units that is active on a host. Raises ``Rejected`` if none is."""
     for unit in units:
         active = RestartUnit(unit=unit).possible()
@@ -30,7 +30,7 @@ def first_active_unit(site: Site, host: str, units: tuple[str, ...]) -> str:
     raise Rejected(f"{host}: none of these units is active: {', '.join(units)}")
 
 
-def read_invocation_id(site: Site, host: str, unit: str) -> str:
+def read_invocation_id(site: SiteDrivers, host: str, unit: str) -> str:
     """Return a unit's systemd invocation id. Raises ``Rejected`` if it has none."""
     command = f"systemctl show --property=InvocationID --value {unit_argument(unit)}"
     result = site.runner.run(host, command, timeout_s=LOOK_TIMEOUT_S)
@@ -101,7 +101,7 @@ class UnitState:
 
 
 @dataclass(frozen=True, slots=True)
-class Chain:
+class UnitStopChain:
     """The running units that must be stopped together with ``unit``.
 
     ``along`` are its dependents, and ``triggers`` the sockets, timers and paths that would restart
@@ -125,12 +125,12 @@ def _quoted(unit: str) -> str:
     return "'" + unit.replace("'", "") + "'"
 
 
-def read_unit_states(site: Site, host: str, units: Iterable[str]) -> Mapping[str, UnitState]:
+def read_unit_states(site: SiteDrivers, host: str, units: Iterable[str]) -> Mapping[str, UnitState]:
     """Read the state and dependencies of units, keyed by the given name. Raises ``DriverError``."""
     return _read_states(site, host, tuple(_require_supported_unit(host, unit) for unit in units))
 
 
-def _read_states(site: Site, host: str, asked: tuple[str, ...]) -> Mapping[str, UnitState]:
+def _read_states(site: SiteDrivers, host: str, asked: tuple[str, ...]) -> Mapping[str, UnitState]:
     result = site.runner.run(host, unit_state_command(asked), timeout_s=LOOK_TIMEOUT_S)
     blocks = parse_blocks(result.stdout.splitlines())
     if not result.ok or len(blocks) != len(asked):
@@ -142,7 +142,7 @@ def _read_states(site: Site, host: str, asked: tuple[str, ...]) -> Mapping[str, 
     }
 
 
-def find_dependent_units(site: Site, host: str, unit: str) -> Chain:
+def find_dependent_units(site: SiteDrivers, host: str, unit: str) -> UnitStopChain:
     """Find the running units that would stop with ``unit``, directly or indirectly.
 
     Raises ``Rejected`` if the undo could not restart one of them: a target, or a transient unit.
@@ -155,10 +155,10 @@ def find_dependent_units(site: Site, host: str, unit: str) -> Chain:
     triggers = tuple(name for name in named if seen[name].state in RUNS)
     _require_startable(host, (seen[name] for name in (*stopped, *triggers)))
     along = (name for name in stopped if name != unit and name not in triggers)
-    return Chain(unit=unit, along=tuple(along), triggers=triggers)
+    return UnitStopChain(unit=unit, along=tuple(along), triggers=triggers)
 
 
-def find_units_stopping_with(site: Site, host: str, unit: str) -> tuple[str, ...]:
+def find_units_stopping_with(site: SiteDrivers, host: str, unit: str) -> tuple[str, ...]:
     """Return the running dependents of a unit. Raises ``Rejected`` if one cannot be started."""
     seen = _read_stop_propagation(site, host, unit)
     along = [state for name, state in seen.items() if name != unit and state.state in RUNS]
@@ -166,7 +166,7 @@ def find_units_stopping_with(site: Site, host: str, unit: str) -> tuple[str, ...
     return tuple(state.name for state in along)
 
 
-def _read_stop_propagation(site: Site, host: str, unit: str) -> dict[str, UnitState]:
+def _read_stop_propagation(site: SiteDrivers, host: str, unit: str) -> dict[str, UnitState]:
     """Read a unit and every unit to which its stop propagates, whether running or not."""
     seen: dict[str, UnitState] = {}
     waiting = [_require_supported_unit(host, unit)]
@@ -190,7 +190,7 @@ def _require_startable(host: str, units: Iterable[UnitState]) -> None:
             )
 
 
-def stop_steps_for_unit(site: Site, host: str, unit: str) -> tuple[StopUnit, ...]:
+def stop_steps_for_unit(site: SiteDrivers, host: str, unit: str) -> tuple[StopUnit, ...]:
     """Return the steps that stop ``unit``, its dependents, and the units that trigger it.
 
     Each gets its own step so that the undo starts it again. The undo runs in reverse, triggers

@@ -16,16 +16,16 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from blackstart.drills.faults.base import (
+    Confirmation,
     FaultPlan,
-    Proof,
     Reversibility,
-    Stop,
+    ShutdownResult,
     manual_command,
     poll_until_proven,
 )
 from blackstart.drills.faults.cold_start import manual_power_on_command
-from blackstart.drills.faults.reboot import Sighting, read_boot
-from blackstart.drivers.base import Site
+from blackstart.drills.faults.reboot import BootStatus, read_boot
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.sections import ShellFile
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Refusal, Rejected, TimedOut, Unreachable, scenario_error
@@ -54,7 +54,7 @@ def shutdown_script(root: str = "") -> str:
     return _SH("script", ROOT=shlex.quote(root))
 
 
-def _run_script(site: Site, node: str, request: str) -> dict[str, str]:
+def _run_script(site: SiteDrivers, node: str, request: str) -> dict[str, str]:
     """Run the script on the node; return its lines keyed by first word. Raises ``DriverError``."""
     result = site.runner.run(
         node, f"{COMMAND} {request}", stdin=shutdown_script(), timeout_s=SCRIPT_S
@@ -68,12 +68,12 @@ def _run_script(site: Site, node: str, request: str) -> dict[str, str]:
 class _ShutdownWatcher:
     """Polls a node to tell whether its shutdown is merely slow to begin, or is not happening."""
 
-    site: Site
+    site: SiteDrivers
     plan: FaultPlan
     since: float | None = None
     """Since when every poll has found the old boot id and no sign of a shutdown."""
 
-    def poll(self) -> tuple[Sighting, bool]:
+    def poll(self) -> tuple[BootStatus, bool]:
         """Return the node's boot state, and whether it stays up. Raises ``DriverError``."""
         since, self.since = self.since, None
         seen = read_boot(self.site, self.plan.target)
@@ -97,7 +97,7 @@ class UpsShutdown:
     _has_alarm: bool = field(default=False, init=False)
     _switched_at: float | None = field(default=None, init=False)
 
-    def plan(self, site: Site) -> FaultPlan:
+    def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the shutdown; raise a non-waivable ``Refusal`` if it could affect others."""
         inventory, node = site.inventory, self.target
         try:
@@ -131,7 +131,7 @@ class UpsShutdown:
             state_before={"boot_id": read_boot(site, node).boot_id},
         )
 
-    def inject(self, site: Site, plan: FaultPlan) -> None:
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Check the node again, set the wake alarm and start the shutdown, all in one login."""
         self._ordered_at = site.clock.monotonic()
         try:
@@ -142,14 +142,14 @@ class UpsShutdown:
             raise Rejected(f"{self.target} was not shut down: {answer.get('refused', 'no answer')}")
         self._ordered_at, self._has_alarm = site.clock.monotonic(), "alarm" in answer
 
-    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Wait until the BMC reports the node as off, and return the shutdown time or a hang."""
         node, clock, watcher = self.target, site.clock, _ShutdownWatcher(site, plan)
         command = f"the shutdown command of {plan.parameters['program']}"
-        no_effect = Proof(False, f"{node} is still running after {command}")
+        no_effect = Confirmation(False, f"{node} is still running after {command}")
         logged_in_at = self._ordered_at
 
-        def check_powered_off() -> Proof | None:
+        def check_powered_off() -> Confirmation | None:
             nonlocal logged_in_at
             with suppress(DriverError):  # also for a state between on and off
                 if site.power.state(node) == "off":
@@ -166,7 +166,9 @@ class UpsShutdown:
             finally:
                 logged_in_at = clock.monotonic()
             if seen.boot_id != plan.state_before["boot_id"]:
-                return Proof(False, f"{node} rebooted after {command} instead of staying off")
+                return Confirmation(
+                    False, f"{node} rebooted after {command} instead of staying off"
+                )
             return no_effect if stays else None
 
         within_s = float(plan.parameters["within_s"])
@@ -181,28 +183,30 @@ class UpsShutdown:
                     site, clock.monotonic() - self._ordered_at, command
                 )
         except DriverError as error:
-            return Proof(False, f"could not determine whether {node} powered off: {error}")
+            return Confirmation(False, f"could not determine whether {node} powered off: {error}")
         late = f"{node} is still on {format_duration(within_s)} after {command}"
-        return Stop(True, f"{late}; check its console to see what it is waiting for", None)
+        return ShutdownResult(
+            True, f"{late}; check its console to see what it is waiting for", None
+        )
 
-    def _confirm_powered_off(self, site: Site, stop_s: float, command: str) -> Proof:
-        """Return the ``Stop`` proof for a node that is reported off, unless it accepts a login."""
+    def _confirm_powered_off(self, site: SiteDrivers, stop_s: float, command: str) -> Confirmation:
+        """Return the ``ShutdownResult`` of a node reported off, unless it accepts a login."""
         site.runner.forget(self.target)
         with suppress(DriverError):
             read_boot(site, self.target)
-            return Proof(
+            return Confirmation(
                 False, f"the BMC reports {self.target} as off, but the node accepts logins"
             )
         alarm = "a wake alarm is set" if self._has_alarm else "blackstart set no wake alarm"
         detail = f"{self.target} was off {format_duration(stop_s)} after {command}; {alarm}"
-        return Stop(True, detail, round(stop_s, 1))
+        return ShutdownResult(True, detail, round(stop_s, 1))
 
-    def prove_lasting(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Check that the node is still off."""
         state = site.power.state(self.target)
-        return Proof(state == "off", f"the BMC reports {self.target} as {state}")
+        return Confirmation(state == "off", f"the BMC reports {self.target} as {state}")
 
-    def revert(self, site: Site, plan: FaultPlan) -> None:
+    def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Switch the node on if it is off. A node that is still shutting down is left to finish."""
         now, last = site.clock.monotonic(), self._switched_at
         if last is not None and now - last < SWITCH_EVERY_S:
@@ -211,28 +215,28 @@ class UpsShutdown:
             site.power.power_on(self.target)
             self._switched_at = now
 
-    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
         """Switch the node on once it is off, wait for its boot, and clear the wake alarm.
 
         Waits at most for the shutdown timeout plus the boot budget.
         """
         node, watcher = self.target, _ShutdownWatcher(site, plan)
 
-        def check_booted_again() -> Proof:
+        def check_booted_again() -> Confirmation:
             with suppress(DriverError):  # a person may have switched it on
                 self.revert(site, plan)
             seen, stays = watcher.poll()
             rebooted = seen.boot_id != plan.state_before["boot_id"]
             if not stays and not (rebooted and seen.has_finished_booting):
-                return Proof(False, f"systemd state is {seen.state}")
+                return Confirmation(False, f"systemd state is {seen.state}")
             wake_at = int(plan.parameters["wake_at"])
             if wake_at and _run_script(site, node, f"clear {wake_at}").get("alarm") != "cleared":
-                return Proof(False, "blackstart's wake alarm is still set")
+                return Confirmation(False, "blackstart's wake alarm is still set")
             if stays:
-                return Proof(True, f"{node} never shut down; systemd state is {seen.state}")
+                return Confirmation(True, f"{node} never shut down; systemd state is {seen.state}")
             by = "its BMC" if self._switched_at is not None else "something else"
             boots = f"boot id {plan.state_before['boot_id']} became {seen.boot_id}"
-            return Proof(True, f"{node} was switched on by {by}; {boots}: {seen.state}")
+            return Confirmation(True, f"{node} was switched on by {by}; {boots}: {seen.state}")
 
         bound = float(plan.parameters["within_s"]) + float(plan.parameters["boot_budget_s"])
         late = f"{node} did not recover within {bound:.0f} s; blackstart will not force it off"

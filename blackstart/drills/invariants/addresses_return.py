@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.network.dhcp_clients import ClientRecord, NicAddress
+from blackstart.model.network.dhcp_clients import DhcpClientRecord, NicAddress
 from blackstart.model.outages.samples import (
-    Outage,
-    Series,
+    ProbeOutage,
+    ProbeSeries,
     longest_silence_s,
     outages,
     why_samples_are_unreliable,
@@ -33,7 +33,7 @@ MIN_SILENCE_S = 2.0
 
 
 def judge_clients(
-    evidence: DrillEvidence, records: Mapping[str, ClientRecord]
+    evidence: DrillEvidence, records: Mapping[str, DhcpClientRecord]
 ) -> tuple[Judgement, ...]:
     """Judge each host that lost an address or went silent, and then the others together."""
     judgements: list[Judgement] = []
@@ -41,7 +41,9 @@ def judge_clients(
     for host, record in records.items():
         nics = _nics_to_judge(evidence, host, record)
         results = [
-            result for nic in nics if (result := _Client(evidence, host, record, nic).evaluate())
+            result
+            for nic in nics
+            if (result := _DhcpClientEvidence(evidence, host, record, nic).evaluate())
         ]
         judgements += (
             Judgement(name=NAME, target=host, verdict=verdict, reason=f"{host} {reason}")
@@ -62,7 +64,7 @@ def _declared_address(evidence: DrillEvidence, host: str) -> str:
 
 
 def _nics_to_judge(
-    evidence: DrillEvidence, host: str, record: ClientRecord
+    evidence: DrillEvidence, host: str, record: DhcpClientRecord
 ) -> Iterator[NicAddress]:
     """Yield a host's declared address, followed by its other leased ones."""
     declared, guest = _declared_address(evidence, host), evidence.inventory.guests.get(host)
@@ -73,12 +75,12 @@ def _nics_to_judge(
 
 
 @dataclass(frozen=True)
-class _Client:
+class _DhcpClientEvidence:
     """The evidence about one address of one host."""
 
     evidence: DrillEvidence
     host: str
-    record: ClientRecord
+    record: DhcpClientRecord
     nic: NicAddress
 
     def evaluate(self) -> tuple[Verdict, str] | None:
@@ -108,7 +110,7 @@ class _Client:
         return self.evidence.began_at + self.evidence.fault_duration_s
 
     @cached_property
-    def _series(self) -> Series | None:
+    def _series(self) -> ProbeSeries | None:
         """The samples of the probe of this address, if there is a reliable one."""
         evidence = self.evidence
         name = subject("node" if self.host in evidence.inventory.nodes else "guest", self.host)
@@ -124,7 +126,7 @@ class _Client:
         return next(reliable, None) if self._is_declared else None
 
     @cached_property
-    def _silence(self) -> Outage | None:
+    def _silence(self) -> ProbeOutage | None:
         """The longest time for which the address did not answer, from the injection on."""
         if self._series is None:
             return None

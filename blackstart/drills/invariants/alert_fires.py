@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import Findings
+from blackstart.drills.invariants.findings import TargetFindings
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.values.durations import format_duration_compact, parse_duration
 
@@ -19,7 +19,7 @@ class AlertFires:
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
         """Return one judgement for the fault's target."""
-        findings, alerting = Findings(self.name, evidence.target), evidence.alerting
+        findings, alerting = TargetFindings(self.name, evidence.target), evidence.alerting
         if alerting is None:
             findings.unproven(
                 "no monitor was read; declare yours under `monitors:`, and drill the real site"

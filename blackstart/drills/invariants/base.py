@@ -10,9 +10,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Protocol, runtime_checkable
 
-from blackstart.model.outages.samples import Series
+from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.results.host_comparison import HostComparison
-from blackstart.model.results.monitor_results import Alerting
+from blackstart.model.results.monitor_results import AlertingResult
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
@@ -32,7 +32,7 @@ class DrillEvidence:
     """The names of everything that was expected to go down."""
     before: SiteFacts
     """The site's facts before the fault."""
-    probe_series: tuple[Series, ...]
+    probe_series: tuple[ProbeSeries, ...]
     """The samples of every probe, from before the fault until the end of the drill."""
     after: SiteFacts
     """The site's facts after recovery."""
@@ -57,7 +57,7 @@ class DrillEvidence:
     migrated_guests: frozenset[str] = frozenset()
     """The declared guests that kept their memory, as in a live migration to another node and back.
     """
-    alerting: Alerting | None = None
+    alerting: AlertingResult | None = None
     """Whether and when the outage raised an alert, if the site has a monitor."""
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.outages.samples import Outage, Series, longest_silence_s, outages
+from blackstart.model.outages.samples import ProbeOutage, ProbeSeries, longest_silence_s, outages
 from blackstart.model.outages.subjects import host_of_subject
 from blackstart.model.site.hosting import dhcp_hosts
 from blackstart.model.site.inventory import Inventory
@@ -48,7 +48,7 @@ def _is_on_host(inventory: Inventory, host: str, item: str) -> bool:
     return kind == "compose" and inventory.compose[name].host == host
 
 
-def longest_outage(series: Series, evidence: DrillEvidence) -> Outage | None:
+def longest_outage(series: ProbeSeries, evidence: DrillEvidence) -> ProbeOutage | None:
     """Return a probe's longest outage between injection and the end of the recovery wait."""
     began, ended = evidence.began_at, evidence.recovery_wait_ended_at
     asked = [sample for sample in series.samples if began <= sample.at <= ended]

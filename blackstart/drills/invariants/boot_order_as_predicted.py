@@ -10,15 +10,19 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import Findings, nothing_to_judge
+from blackstart.drills.invariants.findings import TargetFindings, nothing_to_judge
 from blackstart.model.outages.boot_graph import (
     SEEN,
     BootGraph,
     BootGraphPartKind,
     time_dependencies_are_met,
 )
-from blackstart.model.outages.boot_schedule import BootPrediction, Expected
-from blackstart.model.outages.samples import Series, longest_silence_s, why_samples_are_unreliable
+from blackstart.model.outages.boot_schedule import BootPredictionInputs, PredictedReadyTime
+from blackstart.model.outages.samples import (
+    ProbeSeries,
+    longest_silence_s,
+    why_samples_are_unreliable,
+)
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.values.durations import format_duration
 
@@ -29,7 +33,7 @@ varies, and it is the budgets that decide what is too slow.
 
 
 @dataclass(frozen=True, slots=True)
-class Came:
+class RecoveryInterval:
     """When a part came back: between its last failed and first successful probe.
 
     Times are seconds since power returned. ``margin_s`` is the possible sampling error.
@@ -44,7 +48,7 @@ class Came:
 class BootOrderAsPredicted:
     """Compares a drill's recovery with a boot prediction made before the fault."""
 
-    prediction: BootPrediction
+    prediction: BootPredictionInputs
     name: str = "boot-order-as-predicted"
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
@@ -71,9 +75,9 @@ class BootOrderAsPredicted:
         return tuple(judged)
 
     def _judge_stage(
-        self, number: int, parts: Sequence[Expected], seen: _ObservedBoot
+        self, number: int, parts: Sequence[PredictedReadyTime], seen: _ObservedBoot
     ) -> Judgement:
-        findings = Findings(self.name, f"stage {number}")
+        findings = TargetFindings(self.name, f"stage {number}")
         for item in parts:
             near = _with_intermediate_dependencies(self.prediction.graph, item.part)
             for gap in self.prediction.graph.unknown:
@@ -93,7 +97,11 @@ class BootOrderAsPredicted:
         )
 
     def _check_dependency_order(
-        self, findings: Findings, item: Expected, came: Came, seen: _ObservedBoot
+        self,
+        findings: TargetFindings,
+        item: PredictedReadyTime,
+        came: RecoveryInterval,
+        seen: _ObservedBoot,
     ) -> None:
         for link in self.prediction.graph.needs[item.part]:
             earliest = seen.earliest_up_s(link.before)
@@ -106,7 +114,7 @@ class BootOrderAsPredicted:
                 )
 
     def _judge_never_starting(self, parts: Sequence[str], seen: _ObservedBoot) -> Judgement:
-        findings = Findings(self.name, "never")
+        findings = TargetFindings(self.name, "never")
         for part in parts:
             came = seen.recovery_time(part)
             if isinstance(came, str):
@@ -128,7 +136,9 @@ def _with_intermediate_dependencies(graph: BootGraph, part: str) -> frozenset[st
     return frozenset(found)
 
 
-def _check_boot_time(findings: Findings, item: Expected, came: Came) -> None:
+def _check_boot_time(
+    findings: TargetFindings, item: PredictedReadyTime, came: RecoveryInterval
+) -> None:
     predicted = format_duration(item.at_s)
     least = "at least " if item.lower_bound else ""
     findings.seen(
@@ -153,12 +163,12 @@ class _ObservedBoot:
     evidence: DrillEvidence
     _earliest: dict[str, float] = field(default_factory=dict)
 
-    def recovery_time(self, part: str) -> Came | str | None:
+    def recovery_time(self, part: str) -> RecoveryInterval | str | None:
         """Return when a part came back, ``None`` if it did not, or a reason why that is unknown."""
         asked = [series for series in self.evidence.probe_series if series.subject == part]
         if not asked:
             return f"{part} was not probed during the drill"
-        found: list[Came] = []
+        found: list[RecoveryInterval] = []
         for series in asked:
             doubt = why_samples_are_unreliable(
                 series, self.evidence.began_at, self.evidence.recovery_wait_ended_at
@@ -166,7 +176,7 @@ class _ObservedBoot:
             if doubt is not None:
                 return doubt
             came = _comeback_from_samples(series, self.evidence)
-            if not isinstance(came, Came):
+            if not isinstance(came, RecoveryInterval):
                 return came
             found.append(came)
         return max(found, key=lambda item: item.upper_s)
@@ -186,7 +196,7 @@ class _ObservedBoot:
                 self.earliest_up_s(link.before, above | {part}) for link in self.graph.needs[part]
             ]
             own = self.recovery_time(part) if declared.kind is not BootGraphPartKind.MOUNT else None
-            seen_s = own.lower_s - own.margin_s if isinstance(own, Came) else 0.0
+            seen_s = own.lower_s - own.margin_s if isinstance(own, RecoveryInterval) else 0.0
             self._earliest[part] = max(
                 seen_s, min(time_dependencies_are_met(declared, needed), _END_S)
             )
@@ -196,7 +206,9 @@ class _ObservedBoot:
 _END_S = 10.0**9
 
 
-def _comeback_from_samples(series: Series, evidence: DrillEvidence) -> Came | str | None:
+def _comeback_from_samples(
+    series: ProbeSeries, evidence: DrillEvidence
+) -> RecoveryInterval | str | None:
     power = evidence.began_at + evidence.fault_duration_s
     since = [item for item in series.samples if power <= item.at <= evidence.recovery_wait_ended_at]
     if not since or since[0].ok:
@@ -207,13 +219,13 @@ def _comeback_from_samples(series: Series, evidence: DrillEvidence) -> Came | st
     back = next((place for place, item in enumerate(since) if item.ok), None)
     if back is None:
         return None
-    return Came(
+    return RecoveryInterval(
         lower_s=since[back - 1].at - power,
         upper_s=since[back].at + since[back].latency_s - power,
         margin_s=longest_silence_s(series.period_s),
     )
 
 
-def boot_order_as_predicted(prediction: BootPrediction) -> BootOrderAsPredicted:
+def boot_order_as_predicted(prediction: BootPredictionInputs) -> BootOrderAsPredicted:
     """Require that everything comes back in the predicted order, or not at all if so predicted."""
     return BootOrderAsPredicted(prediction)

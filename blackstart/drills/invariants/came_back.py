@@ -15,9 +15,9 @@ from blackstart.model.results.monitor_results import MonitorResults
 from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.assessment import Assessment, ItemResult, assess
+from blackstart.observe.hoststate.assessment import ItemResult, RecoveryAssessment, assess
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import Rules, rules_for
+from blackstart.observe.hoststate.comparison import ComparisonOptions, rules_for
 from blackstart.observe.hoststate.diagnosis import with_diagnoses
 from blackstart.observe.hoststate.dns_losses import (
     DnsLoss,
@@ -37,7 +37,7 @@ NAME = "came-back"
 
 
 @dataclass(frozen=True, slots=True)
-class HostRecord:
+class HostStatesAroundFault:
     """One host's states around a fault.
 
     Attributes:
@@ -61,11 +61,11 @@ class HostRecord:
     fault: FaultWindow | None = None
     monitors: MonitorResults = field(default_factory=MonitorResults)
 
-    def rules(self, inventory: Inventory, host: str) -> Rules:
+    def rules(self, inventory: Inventory, host: str) -> ComparisonOptions:
         """Return the rules by which this host's states are compared."""
         return replace(rules_for(inventory, host, self.peers), fault=self.fault)
 
-    def assess(self, inventory: Inventory, host: str, today: date) -> Assessment | None:
+    def assess(self, inventory: Inventory, host: str, today: date) -> RecoveryAssessment | None:
         """Compare the two states; return ``None`` if one of them could not be read."""
         if self.before is None or self.after is None:
             return None
@@ -81,7 +81,11 @@ class HostRecord:
 
 
 def judge_hosts(
-    inventory: Inventory, records: Mapping[str, HostRecord], today: date, *, twin: bool = False
+    inventory: Inventory,
+    records: Mapping[str, HostStatesAroundFault],
+    today: date,
+    *,
+    twin: bool = False,
 ) -> list[tuple[list[Judgement], HostComparison]]:
     """Judge each host, and report a lost resolver or Kubernetes workload only once."""
     results = {host: record.assess(inventory, host, today) for host, record in records.items()}
@@ -98,7 +102,12 @@ def judge_hosts(
 
 
 def judge_host(
-    inventory: Inventory, host: str, record: HostRecord, today: date, *, twin: bool = False
+    inventory: Inventory,
+    host: str,
+    record: HostStatesAroundFault,
+    today: date,
+    *,
+    twin: bool = False,
 ) -> tuple[list[Judgement], HostComparison]:
     """Return one judgement for each cause of a loss, or one for the host, and the table of both."""
     return judge_hosts(inventory, {host: record}, today, twin=twin)[0]
@@ -106,7 +115,7 @@ def judge_host(
 
 def _judge_result(
     inventory: Inventory,
-    result: Assessment,
+    result: RecoveryAssessment,
     reported: set[str],
     symptoms: Mapping[str, Sequence[DnsLoss]],
     *,
@@ -139,7 +148,7 @@ def _judge_result(
 
 
 def judge_damage(
-    inventory: Inventory, host: str, record: HostRecord, today: date
+    inventory: Inventory, host: str, record: HostStatesAroundFault, today: date
 ) -> list[Judgement]:
     """Return a failure for each damaged file system, which needs no wait for the recovery."""
     result = record.assess(inventory, host, today)
@@ -157,7 +166,7 @@ def _judgement(host: str, verdict: Verdict, reason: str, *evidence: str) -> Judg
 
 
 def judge_unreadable(
-    host: str, record: HostRecord, *, twin: bool
+    host: str, record: HostStatesAroundFault, *, twin: bool
 ) -> tuple[list[Judgement], HostComparison]:
     """Judge a host that could not be read before the fault, or after it."""
     error = record.error.removeprefix(f"{host}: ") or "the drill ended first"

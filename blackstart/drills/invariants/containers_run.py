@@ -11,13 +11,13 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import Findings, ForEachDeclared
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
 from blackstart.model.site.inventory import ComposeProject, Inventory
-from blackstart.model.snapshots.facts import ABSENT, ComposeFacts, Container
+from blackstart.model.snapshots.facts import ABSENT, ComposeContainer, ComposeFacts
 
 
 @dataclass(frozen=True, slots=True)
-class ContainersRun(ForEachDeclared[ComposeProject]):
+class ContainersRun(PerTargetInvariant[ComposeProject]):
     """Checks the containers and the sentinel file of every declared Compose project."""
 
     name: str = "containers-run"
@@ -28,7 +28,7 @@ class ContainersRun(ForEachDeclared[ComposeProject]):
         return inventory.compose
 
     def examine(
-        self, findings: Findings, evidence: DrillEvidence, name: str, project: ComposeProject
+        self, findings: TargetFindings, evidence: DrillEvidence, name: str, project: ComposeProject
     ) -> str:
         """Check that a project's containers and its sentinel file are the same as before."""
         before, after = evidence.before.compose.get(name), evidence.after.compose.get(name)
@@ -47,7 +47,7 @@ class ContainersRun(ForEachDeclared[ComposeProject]):
 
 
 def _compare_sentinel(
-    findings: Findings,
+    findings: TargetFindings,
     project: ComposeProject,
     before: ComposeFacts | None,
     after: ComposeFacts | None,
@@ -69,12 +69,12 @@ def _compare_sentinel(
     return intact
 
 
-def _count_running_by_service(containers: Iterable[Container]) -> Counter[str]:
+def _count_running_by_service(containers: Iterable[ComposeContainer]) -> Counter[str]:
     return Counter(item.service for item in containers if item.state == "running")
 
 
 def _check_running_before(
-    findings: Findings, project: ComposeProject, was: tuple[Container, ...]
+    findings: TargetFindings, project: ComposeProject, was: tuple[ComposeContainer, ...]
 ) -> None:
     for service in project.services:
         if not _count_running_by_service(was)[service]:
@@ -82,9 +82,9 @@ def _check_running_before(
 
 
 def _compare_containers(
-    findings: Findings,
+    findings: TargetFindings,
     project: ComposeProject,
-    containers: tuple[tuple[Container, ...], tuple[Container, ...]],
+    containers: tuple[tuple[ComposeContainer, ...], tuple[ComposeContainer, ...]],
     *,
     intact: bool,
 ) -> None:
@@ -108,12 +108,14 @@ def _compare_containers(
             )
 
 
-def _format_restart_policies(containers: tuple[Container, ...], service: str) -> str:
+def _format_restart_policies(containers: tuple[ComposeContainer, ...], service: str) -> str:
     found = {item.restart_policy or "no" for item in containers if item.service == service}
     return ", ".join(sorted(found)) or "none"
 
 
-def _describe_count_mismatch(service: str, containers: tuple[tuple[Container, ...], ...]) -> str:
+def _describe_count_mismatch(
+    service: str, containers: tuple[tuple[ComposeContainer, ...], ...]
+) -> str:
     was, now = containers
     ran, runs = _count_running_by_service(was)[service], _count_running_by_service(now)[service]
     states = ", ".join(sorted(item.state for item in now if item.service == service)) or "gone"

@@ -9,9 +9,9 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import Findings, nothing_to_judge
+from blackstart.drills.invariants.findings import TargetFindings, nothing_to_judge
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
-from blackstart.model.outages.samples import Series
+from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.subjects import subject
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.hosting import other_name_servers
@@ -20,7 +20,7 @@ from blackstart.model.values.durations import format_duration
 
 
 @dataclass(frozen=True, slots=True)
-class OthersResolve:
+class OtherDnsServersResolve:
     """Checks every DNS server other than the fault's target, for the duration of the hold."""
 
     name: str = "others-resolve"
@@ -46,7 +46,7 @@ class OthersResolve:
     def _judge_server(
         self, evidence: DrillEvidence, dns: Dns, name: str, server: NameServer
     ) -> Judgement:
-        findings, asked = Findings(self.name, name), subject("dns", name)
+        findings, asked = TargetFindings(self.name, name), subject("dns", name)
         ended_at = evidence.began_at + evidence.fault_duration_s
         asked_of = tuple(
             _with_cached_answers_failed(series)
@@ -88,7 +88,7 @@ class OthersResolve:
         return findings.judgement(good)
 
 
-def _with_cached_answers_failed(series: Series) -> Series:
+def _with_cached_answers_failed(series: ProbeSeries) -> ProbeSeries:
     """Return DNS samples with answers from a cache marked as failures.
 
     Such an answer does not show that the server can resolve: it expires with its TTL.
@@ -100,6 +100,6 @@ def _with_cached_answers_failed(series: Series) -> Series:
     return series.model_copy(update={"samples": tuple(samples)})
 
 
-def dns_stays_available() -> OthersResolve:
+def dns_stays_available() -> OtherDnsServersResolve:
     """Require that every other DNS server keeps resolving while the target is down."""
-    return OthersResolve()
+    return OtherDnsServersResolve()

@@ -6,9 +6,14 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 
-from blackstart.model.outages.samples import Sample, Series, longest_silence_s, outages
+from blackstart.model.outages.samples import ProbeSample, ProbeSeries, longest_silence_s, outages
 from blackstart.model.results.verdict import Judgement, Verdict
-from blackstart.model.snapshots.cluster import Cluster, Health, Member, Resource
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterMember,
+    FailoverResource,
+    MemberHealth,
+)
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, join_names
 
@@ -20,7 +25,7 @@ ELECTION_S = 30.0
 
 
 @dataclass(frozen=True, slots=True)
-class Service:
+class FloatingPortSamples:
     """The requests to one port of a floating address.
 
     Attributes:
@@ -29,12 +34,12 @@ class Service:
     """
 
     title: str
-    series: Series
+    series: ProbeSeries
     standbys: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
-class Sighting:
+class ClusterObservation:
     """A cluster as its remaining members saw it; ``is_away`` if the others were down then."""
 
     at: float
@@ -43,7 +48,7 @@ class Sighting:
 
 
 @dataclass(frozen=True, slots=True)
-class Failover:
+class FailoverRecord:
     """What was observed of one cluster during a fault.
 
     Attributes:
@@ -53,13 +58,13 @@ class Failover:
     """
 
     before: Cluster
-    lost: tuple[Member, ...]
+    lost: tuple[ClusterMember, ...]
     expected: MemberLossOutcome | None
-    sightings: tuple[Sighting, ...]
-    services: tuple[Service, ...] = ()
+    sightings: tuple[ClusterObservation, ...]
+    services: tuple[FloatingPortSamples, ...] = ()
 
 
-def judge_failover(failover: Failover) -> Iterator[Judgement]:
+def judge_failover(failover: FailoverRecord) -> Iterator[Judgement]:
     """Yield what happened to each address and role, and whether the quorum held."""
     cluster = failover.before
     results = [_judge_resource(failover, resource) for resource in cluster.resources]
@@ -72,21 +77,23 @@ def judge_failover(failover: Failover) -> Iterator[Judgement]:
 _Result = tuple[Verdict, str]
 
 
-def _longest_run(sightings: Sequence[Sighting], matching: Sequence[Sighting]) -> list[Sighting]:
+def _longest_run(
+    sightings: Sequence[ClusterObservation], matching: Sequence[ClusterObservation]
+) -> list[ClusterObservation]:
     """Return the longest run of consecutive sightings that are all among ``matching``."""
     times = {sighting.at for sighting in matching}
     runs = ([*run] for is_in, run in groupby(sightings, lambda it: it.at in times) if is_in)
     return max(runs, key=_length_s, default=[])
 
 
-def _length_s(run: Sequence[Sighting]) -> float:
+def _length_s(run: Sequence[ClusterObservation]) -> float:
     return run[-1].at - run[0].at if run else 0.0
 
 
-def _judge_resource(failover: Failover, resource: Resource) -> _Result | None:
+def _judge_resource(failover: FailoverRecord, resource: FailoverResource) -> _Result | None:
     old, sightings = failover.before.holders(resource), failover.sightings
 
-    def successors(sighting: Sighting) -> list[Member]:
+    def successors(sighting: ClusterObservation) -> list[ClusterMember]:
         holders = sighting.cluster.holders(resource)
         return [member for member in holders if not any(map(member.is_same_as, old))]
 
@@ -113,23 +120,28 @@ def _judge_resource(failover: Failover, resource: Resource) -> _Result | None:
     )
 
 
-def _has_served(service: Service, sightings: Sequence[Sighting]) -> bool:
+def _has_served(service: FloatingPortSamples, sightings: Sequence[ClusterObservation]) -> bool:
     away = _longest_run(sightings, [it for it in sightings if it.is_away])
     return any(sample.ok for sample in _samples_during(service, away))
 
 
-def _samples_during(service: Service, run: Sequence[Sighting]) -> list[Sample]:
+def _samples_during(
+    service: FloatingPortSamples, run: Sequence[ClusterObservation]
+) -> list[ProbeSample]:
     return [sample for sample in service.series.samples if run[0].at <= sample.at <= run[-1].at]
 
 
-def _judge_unmoved(failover: Failover, resource: Resource) -> _Result | None:
+def _judge_unmoved(failover: FailoverRecord, resource: FailoverResource) -> _Result | None:
     """Report an outage of an address that had no reason to move."""
     texts = [*_describe_outages(failover.services, resource)] if resource.address else []
     return (Verdict.PASS, f"{resource.title} did not move; {'; '.join(texts)}") if texts else None
 
 
 def _judge_takeover(
-    failover: Failover, resource: Resource, standby: Member, held: Sequence[Sighting]
+    failover: FailoverRecord,
+    resource: FailoverResource,
+    standby: ClusterMember,
+    held: Sequence[ClusterObservation],
 ) -> _Result:
     host, held_s = standby.machine, _length_s(held)
     services = [it for it in failover.services if it.series.kind != "icmp"] or failover.services
@@ -153,13 +165,15 @@ def _judge_takeover(
     return (Verdict.FAIL, "; ".join(failures)) if failures else (Verdict.PASS, "; ".join(texts))
 
 
-def _describe_outages(services: Sequence[Service], resource: Resource) -> Iterator[str]:
+def _describe_outages(
+    services: Sequence[FloatingPortSamples], resource: FailoverResource
+) -> Iterator[str]:
     for service in [it for it in services if it.series.kind != "icmp"] or services:
         if not all(sample.ok for sample in service.series.samples):
             yield f"{service.title} at {resource.address} {_describe_downtime(service.series)}"
 
 
-def _describe_downtime(series: Series) -> str:
+def _describe_downtime(series: ProbeSeries) -> str:
     """Describe the sum of a service's outages; one that moves back has two."""
     found = outages(series.samples, longest_silence_s(series.period_s))
     if not found:
@@ -170,18 +184,18 @@ def _describe_downtime(series: Series) -> str:
     return f"was away for {'at least ' if found[0].upper_s is None else ''}{total}"
 
 
-def _judge_quorum(failover: Failover) -> _Result | None:
+def _judge_quorum(failover: FailoverRecord) -> _Result | None:
     cluster, sightings = failover.before, failover.sightings
     names = join_names(member.machine for member in failover.lost)
 
-    def votes(sighting: Sighting, *healths: Health) -> int:
+    def votes(sighting: ClusterObservation, *healths: MemberHealth) -> int:
         remaining = (
             it for it in sighting.cluster.members if not any(map(it.is_same_as, failover.lost))
         )
         return sum(member.votes for member in remaining if member.health in healths)
 
     away = [sighting for sighting in sightings if sighting.is_away]
-    possible = (Health.HEALTHY, Health.UNKNOWN, Health.RECOVERING)
+    possible = (MemberHealth.HEALTHY, MemberHealth.UNKNOWN, MemberHealth.RECOVERING)
     stopped = _longest_run(sightings, [it for it in away if votes(it, *possible) < cluster.needed])
     if _length_s(stopped) >= ELECTION_S:
         lost = {member.host for member in failover.lost}
@@ -193,7 +207,7 @@ def _judge_quorum(failover: Failover) -> _Result | None:
             f"{cluster.title} had no quorum for {format_duration(_length_s(stopped))} while "
             f"{names} was away{cause}"
         )
-    if away and votes(away[-1], Health.HEALTHY) >= cluster.needed:
+    if away and votes(away[-1], MemberHealth.HEALTHY) >= cluster.needed:
         return Verdict.PASS, f"{cluster.title} kept its quorum without {names}"
     if not away:
         return None

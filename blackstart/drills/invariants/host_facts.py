@@ -9,20 +9,26 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from blackstart.model.snapshots import facts
-from blackstart.model.snapshots.differences import NOTHING, Difference
+from blackstart.model.snapshots.differences import NOTHING, FactDifference
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import HostState, Interface, Mount, Unit, Units
+from blackstart.observe.hoststate.model import (
+    AddressInterface,
+    HostState,
+    MountedFilesystemState,
+    SystemdState,
+    SystemdUnit,
+)
 from blackstart.observe.hoststate.subjects.mounts import KERNEL_NAME, is_lasting_mount
 
 
 def host_differences(
     host: str, before: facts.HostFacts, after: facts.HostFacts
-) -> Iterator[Difference]:
+) -> Iterator[FactDifference]:
     """Yield what a host has lost, under the paths of its facts."""
     for problem in compare(_as_state(before), _as_state(after)).lost:
         is_unit = problem.part == "units"
-        yield Difference(
+        yield FactDifference(
             path=f"hosts/{host}/{'failed_units' if is_unit else problem.part}/{problem.subject}",
             before=NOTHING if is_unit else problem.before,
             after="present" if is_unit else problem.after or NOTHING,
@@ -44,13 +50,15 @@ def _as_state(host: facts.HostFacts) -> HostState:
     )
 
 
-def _units(failed: Iterable[str]) -> Units:
-    return Units(state="running", units=dict.fromkeys(failed, Unit(active="failed", sub="failed")))
+def _units(failed: Iterable[str]) -> SystemdState:
+    return SystemdState(
+        state="running", units=dict.fromkeys(failed, SystemdUnit(active="failed", sub="failed"))
+    )
 
 
-def _mounts(mounts: Iterable[facts.Mount]) -> dict[str, Mount]:
+def _mounts(mounts: Iterable[facts.Mount]) -> dict[str, MountedFilesystemState]:
     return {
-        it.target: Mount(
+        it.target: MountedFilesystemState(
             source=it.source,
             type=it.fstype,
             identity="" if KERNEL_NAME.fullmatch(it.source) else it.source,
@@ -60,10 +68,10 @@ def _mounts(mounts: Iterable[facts.Mount]) -> dict[str, Mount]:
     }
 
 
-def _addresses(interfaces: Mapping[str, Iterable[str]]) -> dict[str, Interface]:
+def _addresses(interfaces: Mapping[str, Iterable[str]]) -> dict[str, AddressInterface]:
     """Return the IPv4 addresses; the facts do not say which IPv6 addresses are temporary."""
     return {
-        address: Interface(name=name)
+        address: AddressInterface(name=name)
         for name, addresses in interfaces.items()
         for address in addresses
         if ":" not in address and name != "lo"

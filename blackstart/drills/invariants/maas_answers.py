@@ -9,14 +9,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import Findings, ForEachDeclared
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.outages.subjects import MAAS_API, maas_budget_s
 from blackstart.model.site.inventory import Inventory
 
 
 @dataclass(frozen=True, slots=True)
-class MaasAnswers(ForEachDeclared[float]):
+class MaasAnswers(PerTargetInvariant[float]):
     """Checks that MAAS answers, and runs the services that it ran before the fault."""
 
     name: str = "maas-answers"
@@ -26,7 +26,9 @@ class MaasAnswers(ForEachDeclared[float]):
         """Return the budget of MAAS, if the inventory declares it."""
         return {"api": maas_budget_s(inventory)} if inventory.maas is not None else {}
 
-    def examine(self, findings: Findings, evidence: DrillEvidence, _: str, budget_s: float) -> str:
+    def examine(
+        self, findings: TargetFindings, evidence: DrillEvidence, _: str, budget_s: float
+    ) -> str:
         """Check the MAAS probe against the budget, and quote its last error."""
         recoveries = check_recovery_budget(findings, evidence, MAAS_API, budget_s)
         probed = (it for it in evidence.probe_series if it.subject == MAAS_API)

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import Findings, ForEachDeclared
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.network.ipv6_records import compare_records
 from blackstart.model.outages.subjects import subject
@@ -21,7 +21,7 @@ from blackstart.model.values.ip_addresses import format_addresses
 
 
 @dataclass(frozen=True, slots=True)
-class NamesResolve(ForEachDeclared[NameServer]):
+class NamesResolve(PerTargetInvariant[NameServer]):
     """Checks every declared name on every declared DNS server."""
 
     name: str = "names-resolve"
@@ -32,7 +32,7 @@ class NamesResolve(ForEachDeclared[NameServer]):
         return inventory.dns.servers if inventory.dns and inventory.dns.names else {}
 
     def examine(
-        self, findings: Findings, evidence: DrillEvidence, name: str, server: NameServer
+        self, findings: TargetFindings, evidence: DrillEvidence, name: str, server: NameServer
     ) -> str:
         """Check every declared name on one DNS server, and the server's recovery time."""
         dns = evidence.inventory.dns
@@ -46,7 +46,7 @@ class NamesResolve(ForEachDeclared[NameServer]):
         return "; ".join([f"{len(dns.names)} names resolve", took, *filter(None, warnings)])
 
     def _check_ipv6_records(
-        self, findings: Findings, evidence: DrillEvidence, server: str, name: str
+        self, findings: TargetFindings, evidence: DrillEvidence, server: str, name: str
     ) -> str:
         """Check that a name keeps its undeclared AAAA records; return a warning, if any."""
         key, after = f"{server}/{name}", evidence.after
@@ -68,7 +68,11 @@ class NamesResolve(ForEachDeclared[NameServer]):
         return f"warning: {name} has a new IPv6 prefix ({old} before, now {new})"
 
     def _check_name(
-        self, findings: Findings, evidence: DrillEvidence, asked: tuple[str, str], right: set[str]
+        self,
+        findings: TargetFindings,
+        evidence: DrillEvidence,
+        asked: tuple[str, str],
+        right: set[str],
     ) -> None:
         server, name = asked
         was_seen = _dns_answer(evidence.before, server, name)

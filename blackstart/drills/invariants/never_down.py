@@ -12,11 +12,11 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import Findings
+from blackstart.drills.invariants.findings import TargetFindings
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.samples import (
-    Sample,
-    Series,
+    ProbeSample,
+    ProbeSeries,
     certain_downtime_periods,
     gaps,
     longest_silence_s,
@@ -45,7 +45,7 @@ class NeverAllDown:
         return tuple(self._judge_group(evidence, name, group) for name, group in groups)
 
     def _judge_group(self, evidence: DrillEvidence, name: str, group: NeverDown) -> Judgement:
-        findings, members = Findings(self.name, name), ", ".join(group.any_of)
+        findings, members = TargetFindings(self.name, name), ", ".join(group.any_of)
         began_at, ended_at = evidence.began_at, evidence.recovery_wait_ended_at
         down: list[Sequence[Stretch]] = []
         in_doubt: list[Sequence[Stretch]] = []
@@ -82,7 +82,7 @@ class NeverAllDown:
 
 
 def _possible_outages(
-    series: Series, asked: Sequence[Sample], began: float, ended: float
+    series: ProbeSeries, asked: Sequence[ProbeSample], began: float, ended: float
 ) -> list[Stretch]:
     """Return the intervals in which a subject may have been down, including gaps in the samples."""
     found = [

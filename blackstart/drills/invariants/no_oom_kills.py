@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import Findings, ForEachDeclared
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
 from blackstart.model.hosts.oom import OOM_KILL, killed_guest
 from blackstart.model.hypervisors.guest_ids import name_of_oom_killed_guest
 from blackstart.model.site.hosting import maas_hosts
@@ -20,7 +20,7 @@ from blackstart.model.snapshots.facts import HostFacts
 
 
 @dataclass(frozen=True, slots=True)
-class NobodyKilled(ForEachDeclared[None]):
+class NoOomKills(PerTargetInvariant[None]):
     """Checks every node that runs guests or MAAS for OOM kills during the drill."""
 
     name: str = "nobody-killed"
@@ -33,7 +33,7 @@ class NobodyKilled(ForEachDeclared[None]):
             [*nodes, *(it for it in maas_hosts(inventory) if it in inventory.nodes)]
         )
 
-    def examine(self, findings: Findings, evidence: DrillEvidence, node: str, _: None) -> str:
+    def examine(self, findings: TargetFindings, evidence: DrillEvidence, node: str, _: None) -> str:
         """Report each new OOM kill on a node, quoting the kernel's log line."""
         before, after = evidence.before.hosts.get(node), evidence.after.hosts.get(node)
         same_boot = self._check_same_boot(findings, node, before, after)
@@ -56,7 +56,7 @@ class NobodyKilled(ForEachDeclared[None]):
         return f"the OOM killer on {node} killed no process"
 
     def _check_same_boot(
-        self, findings: Findings, node: str, before: HostFacts | None, after: HostFacts | None
+        self, findings: TargetFindings, node: str, before: HostFacts | None, after: HostFacts | None
     ) -> bool:
         """Return whether the node is still in the same boot; a reboot resets the kill records."""
         was = findings.before(before.boot_id if before else None, f"the boot id of {node}")
@@ -74,6 +74,6 @@ def _new_oom_lines(before: HostFacts | None, after: HostFacts | None) -> list[tu
     return [(line, log.source) for line in log.value or () if OOM_KILL in line and line not in old]
 
 
-def no_oom_kills() -> NobodyKilled:
+def no_oom_kills() -> NoOomKills:
     """Require that the OOM killer kills nothing on any node that runs guests or MAAS."""
-    return NobodyKilled()
+    return NoOomKills()

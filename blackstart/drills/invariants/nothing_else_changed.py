@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import date
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import Findings
+from blackstart.drills.invariants.findings import TargetFindings
 from blackstart.drills.invariants.host_facts import host_differences
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.subjects import subject
@@ -20,7 +20,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.virtual_addresses import without_virtual
 from blackstart.model.site.without_ssh import is_nas_without_login
 from blackstart.model.snapshots.differences import (
-    Difference,
+    FactDifference,
     compare,
     describe_uncompared_facts,
     find_expired_tolerance,
@@ -38,7 +38,7 @@ class NothingElseChanged:
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
         """Return a single judgement for the whole site."""
         inventory = evidence.inventory
-        findings = Findings(self.name, inventory.site)
+        findings = TargetFindings(self.name, inventory.site)
         found = differences_after_drill(evidence)
         found = tuple(item for item in found if not _is_inside_stopped_guest(item.path, inventory))
         for item in unexpected_differences(found, inventory.tolerate, self.today):
@@ -62,7 +62,7 @@ class NothingElseChanged:
             good += f"; undeclared guests compared: {others}"
         return (findings.judgement(good),)
 
-    def _expired_tolerance_hint(self, item: Difference, inventory: Inventory) -> str:
+    def _expired_tolerance_hint(self, item: FactDifference, inventory: Inventory) -> str:
         gone = find_expired_tolerance(item.path, inventory.tolerate, self.today)
         return f" (tolerated until {gone.until})" if gone is not None else ""
 
@@ -81,7 +81,7 @@ def hosts_with_expected_oom_kill(evidence: DrillEvidence) -> frozenset[str]:
     return frozenset({evidence.target}) if killing and others else frozenset()
 
 
-def differences_after_drill(evidence: DrillEvidence) -> tuple[Difference, ...]:
+def differences_after_drill(evidence: DrillEvidence) -> tuple[FactDifference, ...]:
     """Return every difference after the drill, with the fault's expected effects marked."""
     was, now = (
         without_virtual(evidence.inventory, facts) for facts in (evidence.before, evidence.after)
@@ -129,7 +129,7 @@ def _is_inside_stopped_guest(path: str, inventory: Inventory) -> bool:
     return guest is not None and not guest.running
 
 
-def _fix_hint(item: Difference) -> str:
+def _fix_hint(item: FactDifference) -> str:
     """Return the suggested fix for an undeclared guest or mount that did not come back."""
     if not item.path.startswith("undeclared/"):
         return ""

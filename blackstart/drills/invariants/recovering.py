@@ -12,10 +12,10 @@ from dataclasses import dataclass, replace
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.blast_radius import is_in_blast_radius, longest_outage
-from blackstart.drills.invariants.findings import Findings
+from blackstart.drills.invariants.findings import TargetFindings
 from blackstart.model.outages.samples import (
-    Outage,
-    Series,
+    ProbeOutage,
+    ProbeSeries,
     healthy_since,
     longest_silence_s,
     why_samples_are_unreliable,
@@ -24,7 +24,7 @@ from blackstart.model.values.durations import format_duration
 
 
 @dataclass(frozen=True, slots=True)
-class Recovery:
+class ProbeRecoveryTime:
     """The recovery time that one probe measured, in seconds since the injection.
 
     The time for which the fault was held is not counted.
@@ -44,8 +44,12 @@ class Recovery:
 
 
 def measure_recovery(
-    series: Series, began_at: float, ended_at: float, hold_s: float, fault_duration_s: float = 0.0
-) -> Recovery:
+    series: ProbeSeries,
+    began_at: float,
+    ended_at: float,
+    hold_s: float,
+    fault_duration_s: float = 0.0,
+) -> ProbeRecoveryTime:
     """Compute one probe's recovery time from its samples between ``began_at`` and ``ended_at``."""
     counted_from = began_at + fault_duration_s
     seen = [sample for sample in series.samples if sample.at <= ended_at]
@@ -54,23 +58,25 @@ def measure_recovery(
     since = healthy_since(seen, silence_s)
     if since is None or ended_at - seen[-1].at > silence_s:
         lower_s = max(0.0, failures[-1] - counted_from) if failures else 0.0
-        return Recovery(lower_s, None, None, fell=bool(failures))
+        return ProbeRecoveryTime(lower_s, None, None, fell=bool(failures))
     last = max((at for at in failures if at < since), default=began_at)
     lower_s = max(0.0, last - counted_from)
     held_s = ended_at - since
     first = next(sample for sample in seen if sample.at == since)
     upper_s = max(0.0, since + first.latency_s - counted_from) if since > began_at else 0.0
-    return Recovery(lower_s, upper_s if held_s >= hold_s else None, held_s, fell=bool(failures))
+    return ProbeRecoveryTime(
+        lower_s, upper_s if held_s >= hold_s else None, held_s, fell=bool(failures)
+    )
 
 
 def check_recovery_budget(
-    findings: Findings, evidence: DrillEvidence, subject: str, budget_s: float
-) -> tuple[Recovery, ...]:
+    findings: TargetFindings, evidence: DrillEvidence, subject: str, budget_s: float
+) -> tuple[ProbeRecoveryTime, ...]:
     """Check every probe of a subject against its budget, and return their recovery times."""
     asked = [series for series in evidence.probe_series if series.subject == subject]
     if not asked:
         findings.unproven(f"{subject} was not probed during the drill")
-    seen: list[Recovery] = []
+    seen: list[ProbeRecoveryTime] = []
     for series in asked:
         doubt = why_samples_are_unreliable(
             series, evidence.began_at, evidence.recovery_wait_ended_at
@@ -95,7 +101,7 @@ def check_recovery_budget(
     return tuple(seen)
 
 
-def _extend_to_outage(found: Recovery, outage: Outage | None) -> Recovery:
+def _extend_to_outage(found: ProbeRecoveryTime, outage: ProbeOutage | None) -> ProbeRecoveryTime:
     if outage is None:
         return found
     upper_s = found.upper_s
@@ -105,7 +111,7 @@ def _extend_to_outage(found: Recovery, outage: Outage | None) -> Recovery:
 
 
 def _compare_with_budget(
-    findings: Findings, found: Recovery, probe: str, budget_s: float, hold_s: float
+    findings: TargetFindings, found: ProbeRecoveryTime, probe: str, budget_s: float, hold_s: float
 ) -> None:
     budget = format_duration(budget_s)
     lower = format_duration(found.lower_s)
@@ -132,7 +138,7 @@ def _compare_with_budget(
         )
 
 
-def _describe_recovery(found: Recovery) -> str:
+def _describe_recovery(found: ProbeRecoveryTime) -> str:
     if found.upper_s is None:
         return f"not recovered, last failure {format_duration(found.lower_s)} after the fault"
     if not found.fell:
@@ -140,13 +146,13 @@ def _describe_recovery(found: Recovery) -> str:
     return f"recovered after {format_duration(found.lower_s)} to {format_duration(found.upper_s)}"
 
 
-def _describe_budget(found: Recovery | None, budget_s: float) -> str:
+def _describe_budget(found: ProbeRecoveryTime | None, budget_s: float) -> str:
     if found is not None and not found.timed:
         return "no budget applies to a twin"
     return f"budget {format_duration(budget_s)}"
 
 
-def describe_slowest_recovery(recoveries: tuple[Recovery, ...], budget_s: float) -> str:
+def describe_slowest_recovery(recoveries: tuple[ProbeRecoveryTime, ...], budget_s: float) -> str:
     """Describe the slowest recovery and the budget, for the reason of a passing judgement."""
     ended = [item for item in recoveries if item.upper_s is not None]
     slowest = max(ended, key=lambda item: item.upper_s or 0.0, default=None)

@@ -11,13 +11,18 @@ from dataclasses import dataclass
 
 from blackstart.drills.invariants.addresses_stable import AddressesStable
 from blackstart.drills.invariants.base import Invariant
-from blackstart.drills.invariants.came_back import HostRecord
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.invariants.containers_run import ContainersRun
 from blackstart.drills.invariants.findings import explain_missing_targets
 from blackstart.drills.invariants.guests_boot import GuestsBoot
 from blackstart.drills.invariants.names_resolve import NamesResolve
-from blackstart.model.results.coverage import Coverage, count_items
-from blackstart.model.results.questions import ON_HOST, ROW_INVARIANTS, Missing, Question
+from blackstart.model.results.coverage import ComparisonCoverage, count_items
+from blackstart.model.results.questions import (
+    ON_HOST,
+    ROW_INVARIANTS,
+    UnrecoveredItem,
+    VerdictCategory,
+)
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import join_first
@@ -27,10 +32,10 @@ from blackstart.observe.hoststate.questions import question_of_kind
 
 MAX_NAMES = 5
 _NOUNS = {
-    Question.GUESTS: "guest",
-    Question.DNS: "DNS server",
-    Question.CONTAINERS: "container",
-    Question.ADDRESSES: "address",
+    VerdictCategory.GUESTS: "guest",
+    VerdictCategory.DNS: "DNS server",
+    VerdictCategory.CONTAINERS: "container",
+    VerdictCategory.ADDRESSES: "address",
 }
 _LABELS = {Verdict.FAIL: "lost", Verdict.UNPROVEN: "unproven", Verdict.PASS: "tolerated"}
 
@@ -40,7 +45,7 @@ class ComparedHost:
     """One host's baseline, comparison and ``came-back`` verdict; ``None`` if a read failed."""
 
     before: HostState | None
-    coverage: Coverage | None
+    coverage: ComparisonCoverage | None
     verdict: Verdict
 
 
@@ -56,7 +61,7 @@ def explain_nothing_to_judge(
     invariants: Sequence[Invariant],
     inventory: Inventory,
     target: str,
-    records: Mapping[str, HostRecord],
+    records: Mapping[str, HostStatesAroundFault],
 ) -> str:
     """Return why no invariant has a declared or a compared item, or "" if one of them has."""
     reasons = [explain_missing_targets(item, inventory, target) for item in invariants]
@@ -68,7 +73,7 @@ def explain_nothing_to_judge(
     return f"none of the scenario's invariants applies to this site: {listed}"
 
 
-def _has_items(invariant: Invariant, records: Mapping[str, HostRecord]) -> bool:
+def _has_items(invariant: Invariant, records: Mapping[str, HostStatesAroundFault]) -> bool:
     """Return whether the hosts' baselines contain anything for an invariant to judge."""
     return any(
         _count(assess(host, before, before).coverage, ROW_INVARIANTS[invariant.name])
@@ -105,14 +110,14 @@ def judge_row(
     )
 
 
-def _count(coverage: Coverage, question: Question) -> int:
-    if question is Question.DNS:
+def _count(coverage: ComparisonCoverage, question: VerdictCategory) -> int:
+    if question is VerdictCategory.DNS:
         return len(coverage.dns_items)
     counts = coverage.compared.items()
     return sum(number for kind, number in counts if question_of_kind(kind) is question)
 
 
-def _judge_host(question: Question, host: ComparedHost) -> tuple[Verdict, str] | None:
+def _judge_host(question: VerdictCategory, host: ComparedHost) -> tuple[Verdict, str] | None:
     """Return the verdict and the reason for one host's items, or ``None`` if it has none."""
     if host.coverage is None:
         return Verdict.UNPROVEN, "the host could not be read"
@@ -126,12 +131,12 @@ def _judge_host(question: Question, host: ComparedHost) -> tuple[Verdict, str] |
     if verdict is Verdict.FAIL and host.verdict is Verdict.UNPROVEN:
         verdict = Verdict.UNPROVEN  # a twin's service may only be slow to start
     counts = f"{total - len(named)} of {count_items(_NOUNS[question], total)} came back"
-    if question is Question.DNS and total > len(host.coverage.dns_servers):
+    if question is VerdictCategory.DNS and total > len(host.coverage.dns_servers):
         counts = f"{total - len(named)} of {total} DNS servers and clients work again"
     return verdict, "; ".join((counts, *_describe_missing(named), *unread))
 
 
-def _describe_missing(missing: Sequence[Missing]) -> Iterator[str]:
+def _describe_missing(missing: Sequence[UnrecoveredItem]) -> Iterator[str]:
     for verdict, label in _LABELS.items():
         names = [
             f"{entry.name} in {entry.guest}" if entry.guest else entry.name
@@ -142,17 +147,17 @@ def _describe_missing(missing: Sequence[Missing]) -> Iterator[str]:
             yield f"{label}: {join_first(names, MAX_NAMES)}"
 
 
-def _judge_absence(question: Question, before: HostState | None) -> tuple[Verdict, str]:
+def _judge_absence(question: VerdictCategory, before: HostState | None) -> tuple[Verdict, str]:
     """Judge a host on which nothing of a row was compared."""
     noun = _NOUNS[question]
-    if before is None or question is Question.ADDRESSES:
+    if before is None or question is VerdictCategory.ADDRESSES:
         return Verdict.UNPROVEN, f"no {noun} was compared"
-    if question is Question.DNS and _may_serve_dns(before) and not _has_dns_query(before):
+    if question is VerdictCategory.DNS and _may_serve_dns(before) and not _has_dns_query(before):
         return Verdict.UNPROVEN, "no DNS query was sent; declare the server and its names in `dns:`"
-    listing = before.guests if question is Question.GUESTS else before.containers
-    if question is not Question.DNS and not listing.known:
+    listing = before.guests if question is VerdictCategory.GUESTS else before.containers
+    if question is not VerdictCategory.DNS and not listing.known:
         return Verdict.UNPROVEN, f"the {noun}s could not be listed: {listing.error}"
-    action = "resolved a name" if question is Question.DNS else "ran"
+    action = "resolved a name" if question is VerdictCategory.DNS else "ran"
     return Verdict.PASS, f"not applicable: no {noun} {action} here before the fault"
 
 

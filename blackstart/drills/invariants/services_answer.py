@@ -10,14 +10,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import Findings, ForEachDeclared
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import Inventory
 
 
 @dataclass(frozen=True, slots=True)
-class ServicesAnswer(ForEachDeclared[float]):
+class ServicesAnswer(PerTargetInvariant[float]):
     """Checks that every declared service responds again within its budget."""
 
     name: str = "services-answer"
@@ -28,7 +28,7 @@ class ServicesAnswer(ForEachDeclared[float]):
         return {name: service.budget for name, service in inventory.services.items()}
 
     def examine(
-        self, findings: Findings, evidence: DrillEvidence, name: str, budget_s: float
+        self, findings: TargetFindings, evidence: DrillEvidence, name: str, budget_s: float
     ) -> str:
         """Check the service's probes against its budget."""
         seen = check_recovery_budget(findings, evidence, subject("service", name), budget_s)

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import Findings, ForEachDeclared
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
 from blackstart.model.site.inventory import Inventory, VirtualAddress
 from blackstart.model.site.virtual_addresses import reported_addresses
 from blackstart.model.snapshots.cluster import Cluster
@@ -19,7 +19,7 @@ from blackstart.observe.clusters.rules import is_damaged
 
 
 @dataclass(frozen=True, slots=True)
-class VirtualAddressesHeld(ForEachDeclared[VirtualAddress]):
+class VirtualAddressesHeld(PerTargetInvariant[VirtualAddress]):
     """Checks that exactly one host holds each virtual address that declares ``held_by``."""
 
     name: str = "virtual-addresses-held"
@@ -30,7 +30,11 @@ class VirtualAddressesHeld(ForEachDeclared[VirtualAddress]):
         return {name: it for name, it in inventory.virtual_addresses.items() if it.held_by}
 
     def examine(
-        self, findings: Findings, evidence: DrillEvidence, _name: str, declared: VirtualAddress
+        self,
+        findings: TargetFindings,
+        evidence: DrillEvidence,
+        _name: str,
+        declared: VirtualAddress,
     ) -> str:
         """Check that exactly one host holds the address; moving to another holder is fine."""
         for name in declared.held_by:

@@ -9,7 +9,7 @@ from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hosts.fstab import server_in
 from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
 from blackstart.model.network.address_map import address_map
-from blackstart.model.outages.impact import Impact
+from blackstart.model.outages.impact import OperationImpact
 from blackstart.model.outages.subjects import mounts_to_probe
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.ip_addresses import canonical_address
@@ -19,7 +19,7 @@ _REPLICATED = ("ceph", "rbd", "gluster")
 
 
 @dataclass(frozen=True, slots=True)
-class Reach:
+class BlastRadius:
     """What an operation takes down, and what depends on that.
 
     Attributes:
@@ -28,7 +28,7 @@ class Reach:
         aliases: Maps each name and address of a machine that goes down to that machine.
     """
 
-    impact: Impact
+    impact: OperationImpact
     clients: Mapping[str, str] = field(default_factory=dict)
     backup_servers: Mapping[str, str] = field(default_factory=dict)
     aliases: Mapping[str, str] = field(default_factory=dict)
@@ -39,11 +39,11 @@ class Reach:
 
 
 def find_reach(
-    impact: Impact,
+    impact: OperationImpact,
     facts: SiteFacts,
     boots: Mapping[str, HostBootFacts],
     storages: Sequence[StorageDefinition],
-) -> Reach:
+) -> BlastRadius:
     """Return the reach of an operation, from the hosts' mounts and the storages of Proxmox VE."""
     inventory, down = impact.inventory, impact.hosts
     machines = address_map(inventory, facts)
@@ -71,4 +71,4 @@ def find_reach(
             elif machine:
                 clients |= dict.fromkeys(storage.nodes or members, machine)
     clients = {host: machine for host, machine in clients.items() if host not in down}
-    return Reach(impact, clients, backup_servers, aliases)
+    return BlastRadius(impact, clients, backup_servers, aliases)

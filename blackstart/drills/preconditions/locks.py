@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from blackstart.drills.preconditions.dependents import Reach
-from blackstart.drills.preconditions.problem import Effect, Problem
+from blackstart.drills.preconditions.dependents import BlastRadius
+from blackstart.drills.preconditions.problem import PreconditionProblem, PreconditionSeverity
 from blackstart.drills.preconditions.running_work import CONSOLES
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.snapshots.facts import SiteFacts
@@ -13,8 +13,8 @@ from blackstart.model.snapshots.precondition_facts import RunningTask
 
 
 def lock_problems(
-    reach: Reach, facts: SiteFacts, tasks: Sequence[RunningTask] = ()
-) -> list[Problem]:
+    reach: BlastRadius, facts: SiteFacts, tasks: Sequence[RunningTask] = ()
+) -> list[PreconditionProblem]:
     """Return a problem for each locked guest that goes down, or whose node loses a share.
 
     A lock has no effect of its own if one of the ``tasks`` explains it. For a guest that goes down,
@@ -29,7 +29,9 @@ def lock_problems(
         if config is None or config.value is None:
             error = config.error if config else "no data"
             text = f"could not determine whether guest {name} is locked ({error})"
-            problems.append(Problem(effect=Effect.NONE, key=name, text=text))
+            problems.append(
+                PreconditionProblem(effect=PreconditionSeverity.NONE, key=name, text=text)
+            )
         elif lock := config.value.get("lock"):
             own = guest_id_and_tool(inventory, name)
             has_task = any(
@@ -41,8 +43,10 @@ def lock_problems(
             is_new = lock == "backup" if goes_down else lock != "suspended" and guest.running
             share = f"{guest.node} uses a share of {reach.clients.get(guest.node)}"
             problems.append(
-                Problem(
-                    effect=Effect.BLOCKS if is_new and not has_task else Effect.NONE,
+                PreconditionProblem(
+                    effect=PreconditionSeverity.BLOCKS
+                    if is_new and not has_task
+                    else PreconditionSeverity.NONE,
                     key=name,
                     text=f"guest {name} is locked ({lock})",
                     reason="a reboot would interrupt its backup" if goes_down else share,

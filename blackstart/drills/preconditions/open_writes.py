@@ -10,14 +10,14 @@ from pathlib import PurePosixPath
 
 from blackstart.model.faults.table import ShareScope
 from blackstart.model.hosts.open_writes import (
+    ClientOpenFile,
+    ClientTraffic,
+    FileOpenForWriting,
     HostWrites,
     NfsExport,
-    OpenFile,
-    ServedFile,
     ServerWrites,
     ShareMount,
     ShareProtocol,
-    Traffic,
 )
 from blackstart.model.network.address_map import address_map
 from blackstart.model.site.inventory import Inventory, NfsMount
@@ -31,7 +31,7 @@ MIN_UPLOAD_BYTES = 16 * 1024
 
 
 @dataclass(frozen=True)
-class Outage:
+class PlannedShareOutage:
     """A planned interruption of shares.
 
     ``mounts`` are the declared mounts that it affects. ``is_long`` says that it may last longer
@@ -51,13 +51,13 @@ class WritesAtRisk:
     """The rules, applied to one outage and the hosts that could be read."""
 
     inventory: Inventory
-    outage: Outage
+    outage: PlannedShareOutage
     hosts: Mapping[str, HostWrites]
 
     def on_clients(self) -> Iterator[str]:
         """Describe the disks, images and databases whose writes would fail or time out."""
         for host, writes in self.hosts.items():
-            groups: dict[tuple[str, ShareMount], list[OpenFile]] = {}
+            groups: dict[tuple[str, ShareMount], list[FileOpenForWriting]] = {}
             for file in writes.files:
                 if file.content is not None and self._is_interrupted(host, file.mount):
                     groups.setdefault((file.holder.partition(" (")[0], file.mount), []).append(file)
@@ -72,7 +72,7 @@ class WritesAtRisk:
 
     def on_server(self) -> Iterator[str]:
         """Describe the writes that only the server knows of."""
-        by_client: dict[tuple[str, ShareProtocol], list[ServedFile]] = {}
+        by_client: dict[tuple[str, ShareProtocol], list[ClientOpenFile]] = {}
         for file in self._served.files:
             if self._is_withdrawn(file) and self._is_unaccounted(file):
                 by_client.setdefault((file.client, file.protocol), []).append(file)
@@ -96,7 +96,7 @@ class WritesAtRisk:
                 f"{_and_more(len(locks))} on {self.outage.target}"
             )
 
-    def _risk_on(self, mount: ShareMount, files: list[OpenFile]) -> str | None:
+    def _risk_on(self, mount: ShareMount, files: list[FileOpenForWriting]) -> str | None:
         if mount.mode != "hard":
             return "where writes fail instead of waiting"
         if self.outage.scope == "exports":
@@ -162,7 +162,7 @@ class WritesAtRisk:
     def _served(self) -> ServerWrites:
         return self.hosts.get(self.outage.target, HostWrites()).served
 
-    def _is_unaccounted(self, file: ServedFile) -> bool:
+    def _is_unaccounted(self, file: ClientOpenFile) -> bool:
         """Return whether the client is unreadable, or omits a disk or database that it has open.
 
         It omits those of a user-space client, and of a guest behind its NAT.
@@ -175,7 +175,7 @@ class WritesAtRisk:
         # SQLite's rollback journal exists only during a transaction.
         return file.content is not None and name.removesuffix("-journal") not in {*listed}
 
-    def _foreign_traffic(self, protocol: ShareProtocol) -> list[Traffic]:
+    def _foreign_traffic(self, protocol: ShareProtocol) -> list[ClientTraffic]:
         return [
             traffic
             for traffic in self._served.traffic
@@ -238,7 +238,7 @@ class WritesAtRisk:
             PurePosixPath(each.path).is_relative_to(exports[0].path) for each in withdrawn
         )
 
-    def _is_withdrawn(self, file: ServedFile) -> bool:
+    def _is_withdrawn(self, file: ClientOpenFile) -> bool:
         if file.protocol not in self.outage.protocols:
             return False
         if self._withdrawn_exports is None:

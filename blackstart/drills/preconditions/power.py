@@ -5,7 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from blackstart.drills.preconditions.problem import Effect, Problem, unreadable
+from blackstart.drills.preconditions.problem import (
+    PreconditionProblem,
+    PreconditionSeverity,
+    unreadable,
+)
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hosts.power import WatchedUps
 from blackstart.model.hosts.ups_status import ups_queries, without_false_discharge
@@ -57,7 +61,9 @@ def advice_for(status: str) -> str | None:
     return advice or (None if words & _ON_MAINS else _WAIT)
 
 
-def power_problems(readings: Iterable[UpsReading], down: Collection[str]) -> list[Problem]:
+def power_problems(
+    readings: Iterable[UpsReading], down: Collection[str]
+) -> list[PreconditionProblem]:
     """Return a problem for each UPS that is on battery, offers no protection, or is unreadable."""
     problems = []
     for reading in readings:
@@ -68,27 +74,29 @@ def power_problems(readings: Iterable[UpsReading], down: Collection[str]) -> lis
                 f"{title} cannot be queried: there is no login on {reading.server} or any of its "
                 "secondaries"
             )
-            effect = Effect.GAP if matters else Effect.NONE
+            effect = PreconditionSeverity.GAP if matters else PreconditionSeverity.NONE
             problems.append(
-                Problem(effect=effect, key=label, text=text, fix="declare an ssh login")
+                PreconditionProblem(effect=effect, key=label, text=text, fix="declare an ssh login")
             )
         elif status.value is None:
             problem = unreadable(label, f"the status of {title}", status, matters=matters)
             problems.append(problem.model_copy(update={"fix": "check the UPS first"}))
         elif advice := advice_for(status.value):
-            effect = _effect_of({*status.value.split()}) if matters else Effect.WARNS
+            effect = _effect_of({*status.value.split()}) if matters else PreconditionSeverity.WARNS
             text = f"{title} reports {status.value}"
-            reason = "it is on battery" if effect is Effect.BLOCKS else ""
-            problems.append(Problem(effect=effect, key=label, text=text, reason=reason, fix=advice))
+            reason = "it is on battery" if effect is PreconditionSeverity.BLOCKS else ""
+            problems.append(
+                PreconditionProblem(effect=effect, key=label, text=text, reason=reason, fix=advice)
+            )
     return problems
 
 
-def _effect_of(words: set[str]) -> Effect:
+def _effect_of(words: set[str]) -> PreconditionSeverity:
     if words & _ON_BATTERY:
-        return Effect.BLOCKS
+        return PreconditionSeverity.BLOCKS
     if words & _NO_CONTACT or words.isdisjoint({*_ON_MAINS, *_ADVICE}):
-        return Effect.UNPROVEN
-    return Effect.WARNS
+        return PreconditionSeverity.UNPROVEN
+    return PreconditionSeverity.WARNS
 
 
 def declared_readings(

@@ -9,7 +9,7 @@ from blackstart.model.results.cause import Cause
 from blackstart.model.values.observed import Observed, Record
 
 
-class Effect(StrEnum):
+class PreconditionSeverity(StrEnum):
     """What a problem means for ``verify --before``. The most severe comes first."""
 
     BLOCKS = "blocks"
@@ -22,7 +22,7 @@ class Effect(StrEnum):
     """It does not concern the operation, or a check reports it."""
 
 
-class Problem(Record):
+class PreconditionProblem(Record):
     """One reason not to take machines down now.
 
     Attributes:
@@ -32,7 +32,7 @@ class Problem(Record):
         because: A root cause that it shares with other findings.
     """
 
-    effect: Effect
+    effect: PreconditionSeverity
     key: str
     text: str
     reason: str = ""
@@ -41,10 +41,10 @@ class Problem(Record):
     because: Cause | None = None
 
 
-def unreadable(key: str, what: str, seen: Observed[Any], *, matters: bool) -> Problem:
+def unreadable(key: str, what: str, seen: Observed[Any], *, matters: bool) -> PreconditionProblem:
     """Return the problem that a fact could not be read."""
-    return Problem(
-        effect=Effect.UNPROVEN if matters else Effect.NONE,
+    return PreconditionProblem(
+        effect=PreconditionSeverity.UNPROVEN if matters else PreconditionSeverity.NONE,
         key=key,
         text=f"could not determine {what} ({seen.source}: {seen.error or 'no value'})",
         because=seen.because,

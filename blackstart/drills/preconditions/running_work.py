@@ -4,9 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from blackstart.drills.preconditions.dependents import Reach
-from blackstart.drills.preconditions.problem import Effect, Problem, unreadable
-from blackstart.model.snapshots.precondition_facts import MIGRATIONS, RunningTask, Work, WorkKind
+from blackstart.drills.preconditions.dependents import BlastRadius
+from blackstart.drills.preconditions.problem import (
+    PreconditionProblem,
+    PreconditionSeverity,
+    unreadable,
+)
+from blackstart.model.snapshots.precondition_facts import (
+    MIGRATIONS,
+    JobInterruptionEffect,
+    RunningJob,
+    RunningTask,
+)
 from blackstart.model.values.observed import Observed
 
 CONSOLES = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell"})
@@ -22,10 +31,10 @@ _WAIT = "wait for it to finish"
 
 
 def work_problems(
-    reach: Reach,
+    reach: BlastRadius,
     tasks: Observed[tuple[RunningTask, ...]],
-    work: Mapping[str, Observed[tuple[Work, ...]]],
-) -> list[Problem]:
+    work: Mapping[str, Observed[tuple[RunningJob, ...]]],
+) -> list[PreconditionProblem]:
     """Return a problem for each task of the cluster, and each piece of work on a host."""
     running = [task for task in tasks.value or () if task.kind not in CONSOLES]
     problems = [_task_problem(reach, task) for task in running]
@@ -39,45 +48,54 @@ def work_problems(
     return problems
 
 
-def _tasks_matter(reach: Reach) -> bool:
+def _tasks_matter(reach: BlastRadius) -> bool:
     """Return whether the operation could interrupt a task of Proxmox VE."""
     nodes = reach.impact.inventory.nodes
     members = (name for name, node in nodes.items() if node.api == "proxmox")
     return bool(reach.backup_servers) or any(map(reach.concerns, members))
 
 
-def _task_problem(reach: Reach, task: RunningTask) -> Problem:
+def _task_problem(reach: BlastRadius, task: RunningTask) -> PreconditionProblem:
     effect, reason = _effect_on_task(reach, task)
     text = f"{task.kind} of {task.subject or task.node} by {task.user} on {task.node}"
     key = f"{task.node}/{task.kind}"
-    return Problem(effect=effect, key=key, text=text, reason=reason, fix=_WAIT)
+    return PreconditionProblem(effect=effect, key=key, text=text, reason=reason, fix=_WAIT)
 
 
-def _effect_on_task(reach: Reach, task: RunningTask) -> tuple[Effect, str]:
+def _effect_on_task(reach: BlastRadius, task: RunningTask) -> tuple[PreconditionSeverity, str]:
     inventory, down = reach.impact.inventory, reach.impact.hosts
-    result = Effect.WARNS, _unrelated(task.node)
+    result = PreconditionSeverity.WARNS, _unrelated(task.node)
     if task.kind in _HARMLESS_TASKS:
-        result = Effect.WARNS, "a reboot does it no harm"
+        result = PreconditionSeverity.WARNS, "a reboot does it no harm"
     elif task.node in down:
-        result = Effect.BLOCKS, "a reboot would interrupt it"
+        result = PreconditionSeverity.BLOCKS, "a reboot would interrupt it"
     elif task.node in reach.clients:
-        result = Effect.BLOCKS, f"{task.node} uses a share of {reach.clients[task.node]}"
+        result = (
+            PreconditionSeverity.BLOCKS,
+            f"{task.node} uses a share of {reach.clients[task.node]}",
+        )
     elif task.kind in MIGRATIONS and task.target in down:
-        result = Effect.BLOCKS, f"its target is {task.target}"
+        result = PreconditionSeverity.BLOCKS, f"its target is {task.target}"
     elif task.kind in _BACKUP_TASKS and task.target in reach.backup_servers:
-        result = Effect.BLOCKS, f"its target is {reach.backup_servers[task.target]}"
+        result = PreconditionSeverity.BLOCKS, f"its target is {reach.backup_servers[task.target]}"
     elif not task.target:
         has_member = any(inventory.nodes[node].api == "proxmox" for node in reach.impact.nodes)
         if (task.kind in MIGRATIONS and has_member) or (
             task.kind in _BACKUP_TASKS and reach.backup_servers
         ):
-            result = Effect.UNPROVEN, "its log does not show whether it needs a host that goes down"
+            result = (
+                PreconditionSeverity.UNPROVEN,
+                "its log does not show whether it needs a host that goes down",
+            )
     return result
 
 
 def _host_problems(
-    reach: Reach, host: str, seen: Observed[tuple[Work, ...]], tasks: Sequence[RunningTask]
-) -> Iterator[Problem]:
+    reach: BlastRadius,
+    host: str,
+    seen: Observed[tuple[RunningJob, ...]],
+    tasks: Sequence[RunningTask],
+) -> Iterator[PreconditionProblem]:
     if seen.value is None:
         what = f"the maintenance activity on {host}"
         yield unreadable(host, what, seen, matters=reach.concerns(host))
@@ -90,8 +108,8 @@ def _host_problems(
         effect, reason = _effect_on_work(reach, host, work)
         is_repeated = work.name in parts or work.name in reported
         reported.add(work.name)
-        yield Problem(
-            effect=Effect.NONE if is_repeated else effect,
+        yield PreconditionProblem(
+            effect=PreconditionSeverity.NONE if is_repeated else effect,
             key=f"{host}/{work.name}",
             text=f"{host}: {work.text}",
             reason=reason,
@@ -99,17 +117,19 @@ def _host_problems(
         )
 
 
-def _effect_on_work(reach: Reach, host: str, work: Work) -> tuple[Effect, str]:
+def _effect_on_work(
+    reach: BlastRadius, host: str, work: RunningJob
+) -> tuple[PreconditionSeverity, str]:
     if host in reach.impact.hosts:
-        if work.kind is WorkKind.RESUMABLE:
-            return Effect.WARNS, "a reboot only delays it"
-        return Effect.BLOCKS, "a reboot would interrupt it"
-    if work.kind is WorkKind.TRANSFER:
+        if work.kind is JobInterruptionEffect.RESUMABLE:
+            return PreconditionSeverity.WARNS, "a reboot only delays it"
+        return PreconditionSeverity.BLOCKS, "a reboot would interrupt it"
+    if work.kind is JobInterruptionEffect.TRANSFER:
         if host in reach.clients:
-            return Effect.BLOCKS, f"{host} uses a share of {reach.clients[host]}"
+            return PreconditionSeverity.BLOCKS, f"{host} uses a share of {reach.clients[host]}"
         if targets := [reach.aliases[peer] for peer in work.peers if peer in reach.aliases]:
-            return Effect.BLOCKS, f"it is connected to {targets[0]}"
-    return Effect.WARNS, _unrelated(host)
+            return PreconditionSeverity.BLOCKS, f"it is connected to {targets[0]}"
+    return PreconditionSeverity.WARNS, _unrelated(host)
 
 
 def _unrelated(host: str) -> str:

@@ -8,18 +8,22 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.drills.preconditions.problem import Effect, Problem, unreadable
-from blackstart.model.snapshots.precondition_facts import StorageHealth, Store
+from blackstart.drills.preconditions.problem import (
+    PreconditionProblem,
+    PreconditionSeverity,
+    unreadable,
+)
+from blackstart.model.snapshots.precondition_facts import NodeStorage, StorageHealth
 from blackstart.model.values.observed import Observed
 
 
 def storage_problems(
-    stores: tuple[Store, ...], hosts: Mapping[str, Observed[StorageHealth]]
-) -> list[Problem]:
+    stores: tuple[NodeStorage, ...], hosts: Mapping[str, Observed[StorageHealth]]
+) -> list[PreconditionProblem]:
     """Return a problem for each inactive storage, and for each damage on a host."""
     problems = [
-        Problem(
-            effect=Effect.NONE,
+        PreconditionProblem(
+            effect=PreconditionSeverity.NONE,
             key=f"{store.node}/{store.name}",
             text=f"storage {store.name} is not active on {store.node}",
         )
@@ -31,5 +35,9 @@ def storage_problems(
             what = f"the state of the storage on {host}"
             problems.append(unreadable(host, what, seen, matters=False))
         for damage in seen.value.damage if seen.value else ():
-            problems.append(Problem(effect=Effect.NONE, key=host, text=f"{host}: {damage}"))
+            problems.append(
+                PreconditionProblem(
+                    effect=PreconditionSeverity.NONE, key=host, text=f"{host}: {damage}"
+                )
+            )
     return problems

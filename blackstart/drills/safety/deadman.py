@@ -17,8 +17,15 @@ from dataclasses import dataclass, field
 
 from blackstart.drivers.base import Clock, CommandRunner, DeadManControl
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.faults.deadman import FIRED, HOME, RUN, START_RECORDS, UNIT_PREFIX, DeadMan
-from blackstart.model.faults.undo import Undo
+from blackstart.model.faults.deadman import (
+    FIRED,
+    HOME,
+    RUN,
+    START_RECORDS,
+    UNIT_PREFIX,
+    DeadManTimer,
+)
+from blackstart.model.faults.undo import UndoStep
 from blackstart.pace import paced, paced_seconds
 
 UNITS = "/etc/systemd/system"
@@ -82,12 +89,12 @@ AccuracySec=200ms
 
 
 @dataclass(frozen=True, slots=True)
-class DeadMen:
+class DeadManTimers:
     """Arms, renews and removes dead-man timers on hosts, through a command runner."""
 
     runner: CommandRunner
 
-    def arm(self, deadman: DeadMan, actions: Sequence[Undo]) -> None:
+    def arm(self, deadman: DeadManTimer, actions: Sequence[UndoStep]) -> None:
         """Install and verify a dead-man timer with the undo actions that belong to its host.
 
         Raises ``DriverError`` unless it is confirmed armed; no fault may be injected in that case.
@@ -119,7 +126,7 @@ class DeadMen:
             said = result.stderr.strip()
             raise Rejected(f"{deadman.host}: the dead-man timer could not be armed: {said}")
 
-    def renew(self, deadman: DeadMan) -> None:
+    def renew(self, deadman: DeadManTimer) -> None:
         """Renew a dead-man timer's lease.
 
         Raises ``Rejected`` if the timer has fired, so that the fault may already be undone, or
@@ -134,7 +141,7 @@ class DeadMen:
             said = result.stderr.strip() or f"exit {result.exit_code}"
             raise DriverError(f"{deadman.host}: the dead-man timer could not be renewed: {said}")
 
-    def disarm(self, deadman: DeadMan) -> tuple[str, ...]:
+    def disarm(self, deadman: DeadManTimer) -> tuple[str, ...]:
         """Remove a dead-man timer after a confirmed revert, and return any files or units left.
 
         Safe to repeat. Raises ``DriverError``.
@@ -163,7 +170,7 @@ class DeadMen:
         return tuple(result.stdout.split())
 
 
-def deadman_files(deadman: DeadMan, actions: Sequence[Undo]) -> dict[str, str]:
+def deadman_files(deadman: DeadManTimer, actions: Sequence[UndoStep]) -> dict[str, str]:
     """Return the scripts and unit files of a dead-man timer, keyed by their path on the host."""
     check = CHECK.format(
         home=deadman.persistent_directory,
@@ -183,7 +190,7 @@ def deadman_files(deadman: DeadMan, actions: Sequence[Undo]) -> dict[str, str]:
     }
 
 
-def undo_script(actions: Sequence[Undo]) -> str:
+def undo_script(actions: Sequence[UndoStep]) -> str:
     """Return a script that runs every undo action with a timeout, and exits 0 once all are
     confirmed.
 
@@ -196,7 +203,7 @@ def undo_script(actions: Sequence[Undo]) -> str:
     return "\n".join([*lines, "exit $held", ""])
 
 
-def _removal_command(deadman: DeadMan) -> str:
+def _removal_command(deadman: DeadManTimer) -> str:
     """Return the command that removes a dead-man timer; safe to repeat or to run from the timer."""
     units = f"{deadman.unit}.timer {deadman.unit}.service"
     paths = f"{UNITS}/{deadman.unit}.timer {UNITS}/{deadman.unit}.service"
@@ -222,14 +229,14 @@ RETRY_S = 5.0
 
 
 @dataclass
-class Renewal:
+class DeadManRenewer:
     """Renews one dead-man timer's lease while the drill makes progress, and detects firing.
 
     ``is_hung`` returns whether the drill has stopped making progress.
     """
 
     deadmen: DeadManControl
-    deadman: DeadMan
+    deadman: DeadManTimer
     clock: Clock
     is_hung: Callable[[], bool]
     _fired: str | None = None

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from blackstart.drivers.base import CommandRunner, Site
+from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.drivers.sections import require_outputs, run, shell_section
 from blackstart.errors import DriverError, Refusal, Rejected
 from blackstart.model.site.site_kind import SiteKind
@@ -36,7 +36,7 @@ _BACKUP_KEYS = 'cd {} && for key in priv/storage/*.enc; do [ ! -e "$key" ] || ec
 
 
 @dataclass(frozen=True, slots=True)
-class EtcPve:
+class EtcPveContents:
     """The contents of ``/etc/pve`` by relative path, with secrets removed.
 
     ``encrypted`` names the storages whose backups need an encryption key, which the copy omits.
@@ -57,7 +57,7 @@ class EtcPve:
         return packed.getvalue()
 
 
-def read(runner: CommandRunner, node: str) -> EtcPve:
+def read(runner: CommandRunner, node: str) -> EtcPveContents:
     """Read ``/etc/pve`` of a node in one round trip. Raises ``DriverError``."""
     directory = shlex.quote(DIRECTORY)
     sections = (
@@ -69,7 +69,7 @@ def read(runner: CommandRunner, node: str) -> EtcPve:
         files = dict(_extract_without_secrets(base64.b64decode("".join(lines["archive"]))))
     except (tarfile.TarError, ValueError, EOFError, OSError) as error:
         raise Rejected(f"the archive of {DIRECTORY} is damaged: {error}") from error
-    return EtcPve(files, tuple(PurePosixPath(key).stem for key in lines["keys"] if key))
+    return EtcPveContents(files, tuple(PurePosixPath(key).stem for key in lines["keys"] if key))
 
 
 def _extract_without_secrets(archive: bytes) -> Iterator[tuple[str, str]]:
@@ -82,7 +82,7 @@ def _extract_without_secrets(archive: bytes) -> Iterator[tuple[str, str]]:
                 yield str(path), "".join(f"{line}\n" for line in redact_config_lines(lines))
 
 
-def save_copies(site: Site, nodes: Iterable[str], directory: Path) -> list[Path]:
+def save_copies(site: SiteDrivers, nodes: Iterable[str], directory: Path) -> list[Path]:
     """Save a copy from each Proxmox VE node in ``nodes``, unless a backup is declared.
 
     Returns the files. Raises ``Refusal`` if a copy cannot be read or written.

@@ -11,77 +11,81 @@ from collections.abc import Iterable, Mapping
 from blackstart.drills.safety.guards.alerts import NoCriticalAlert
 from blackstart.drills.safety.guards.base import (
     IN_MEMORY,
-    AsksOwner,
     Guard,
+    GuardApproval,
+    GuardContext,
     GuardRecord,
-    Pass,
-    Request,
+    PermissionRequired,
 )
 from blackstart.drills.safety.guards.blockers import NoKnownBlocker
-from blackstart.drills.safety.guards.cluster import NotFenced, QuorumSurvives, SurvivorsHaveMemory
+from blackstart.drills.safety.guards.cluster import NoHaFencing, QuorumSurvives, SurvivorsHaveMemory
 from blackstart.drills.safety.guards.condition import (
     GuestsUnlocked,
-    Healthy,
     NeverDownSurvives,
-    NoDrift,
-    NoLeftovers,
+    NoLeftoverTimers,
+    NoReplayDrift,
+    SiteHealthy,
 )
 from blackstart.drills.safety.guards.consent import (
-    Armed,
-    Consented,
+    NoOpenFaults,
     NotHalted,
-    NothingOpen,
-    WithinWindow,
+    SiteArmed,
+    TargetsConsented,
+    WithinMaintenanceWindow,
 )
 from blackstart.drills.safety.guards.etc_pve import EtcPveBackedUp
-from blackstart.drills.safety.guards.identity import GuestsAreMeant
-from blackstart.drills.safety.guards.maintenance import NothingAtWork, OnMains, StorageSound
+from blackstart.drills.safety.guards.identity import GuestIdsMatch
+from blackstart.drills.safety.guards.maintenance import (
+    NoMaintenanceRunning,
+    StorageHealthy,
+    UpsOnMains,
+)
 from blackstart.drills.safety.guards.open_writes import NoOpenWrites
-from blackstart.drills.safety.guards.path import OutOfBandProven, OwnPathSurvives
-from blackstart.drills.safety.guards.practised import Practised
+from blackstart.drills.safety.guards.path import ControlPathSurvives, PowerControlResponds
+from blackstart.drills.safety.guards.practised import PassedAttendedRuns
 from blackstart.drills.safety.guards.redundancy import ClustersSurvive
 from blackstart.drills.safety.guards.undeclared import WithUndeclaredGuests
-from blackstart.drills.safety.guards.witness import Witnessed
+from blackstart.drills.safety.guards.witness import PowerOnGuaranteed
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.site.document import did_you_mean
 
 __all__ = [
     "GUARDS",
     "Guard",
+    "GuardApproval",
+    "GuardContext",
     "GuardRecord",
-    "Pass",
-    "Request",
     "check_waivers",
     "guard_names",
     "run_guards",
 ]
 
 GUARDS: tuple[Guard, ...] = (
-    Armed(),
-    Consented(),
+    SiteArmed(),
+    TargetsConsented(),
     NotHalted(),
-    Practised(),
-    NothingOpen(),
-    GuestsAreMeant(),
-    Healthy(),
+    PassedAttendedRuns(),
+    NoOpenFaults(),
+    GuestIdsMatch(),
+    SiteHealthy(),
     NoKnownBlocker(),
     NoCriticalAlert(),
     WithUndeclaredGuests(QuorumSurvives()),
     WithUndeclaredGuests(ClustersSurvive()),
     SurvivorsHaveMemory(),
     EtcPveBackedUp(),
-    NothingAtWork(),
-    StorageSound(),
+    NoMaintenanceRunning(),
+    StorageHealthy(),
     NoOpenWrites(),
-    WithUndeclaredGuests(NotFenced()),
-    OnMains(),
+    WithUndeclaredGuests(NoHaFencing()),
+    UpsOnMains(),
     WithUndeclaredGuests(GuestsUnlocked()),
-    NoLeftovers(),
-    NoDrift(),
-    OutOfBandProven(),
-    Witnessed(),
-    WithinWindow(),
-    WithUndeclaredGuests(OwnPathSurvives()),
+    NoLeftoverTimers(),
+    NoReplayDrift(),
+    PowerControlResponds(),
+    PowerOnGuaranteed(),
+    WithinMaintenanceWindow(),
+    WithUndeclaredGuests(ControlPathSurvives()),
     NeverDownSurvives(),
 )
 NEVER_WAIVED = frozenset(
@@ -126,7 +130,7 @@ def check_waivers(waive: Mapping[str, str]) -> None:
             raise UsageError(f"the guard '{name}' is waived without a reason; write {name}=REASON")
 
 
-def run_guards(request: Request, guards: Iterable[Guard] = GUARDS) -> tuple[GuardRecord, ...]:
+def run_guards(request: GuardContext, guards: Iterable[Guard] = GUARDS) -> tuple[GuardRecord, ...]:
     """Run the site's guards in order and return the answers; a driver error counts as a refusal.
 
     Raises ``UsageError`` for an invalid waiver.
@@ -142,9 +146,9 @@ def run_guards(request: Request, guards: Iterable[Guard] = GUARDS) -> tuple[Guar
         except DriverError as error:
             said = f"this guard could not be evaluated: {error}"
         refusal = said if isinstance(said, str) else None
-        because = said.because if isinstance(said, Pass) else ""
+        because = said.because if isinstance(said, GuardApproval) else ""
         asks_the_owner = refusal is not None and (
-            guard.name in PERMISSIONS or isinstance(refusal, AsksOwner)
+            guard.name in PERMISSIONS or isinstance(refusal, PermissionRequired)
         )
         if refusal is not None and request.site.twin:
             refusal += ON_TWINS

@@ -18,7 +18,7 @@ from pydantic import ValidationError
 
 from blackstart.drills.faults.base import PLAN, FaultPlan
 from blackstart.drills.safety.drill_cache import DrillCache
-from blackstart.drills.safety.journal import BY_HAND, FILE_NAME, Reading, journals, read
+from blackstart.drills.safety.journal import BY_HAND, FILE_NAME, ParsedJournal, journals, read
 from blackstart.drills.safety.open_drills import (
     read_open_drills,
     sites_with_open_drills,
@@ -52,7 +52,7 @@ class OpenFault:
         return f"{self.plan.fault} on {self.plan.target} ({self.journal})"
 
 
-def open_plans_in(reading: Reading) -> tuple[dict[str, Any], ...]:
+def open_plans_in(reading: ParsedJournal) -> tuple[dict[str, Any], ...]:
     """Return the raw plans of the faults that one journal leaves open, newest first."""
     waiting: list[dict[str, Any]] = []
     for entry in reading.entries:
@@ -65,7 +65,7 @@ def open_plans_in(reading: Reading) -> tuple[dict[str, Any], ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class Survey:
+class OpenFaultScan:
     """A site's open faults, newest first, and the errors of journals that could not be read."""
 
     open: tuple[OpenFault, ...]
@@ -74,11 +74,11 @@ class Survey:
 
 def find_open_faults(
     drills: Path, site: str, leases: Path | None = None, *, since: float = 0.0
-) -> Survey:
+) -> OpenFaultScan:
     """Find every open fault of a site; an unreadable journal does not hide the others.
 
     This searches the drills directory and, if ``leases`` is given, the list of open drills. Drills
-    that began before ``since`` are ignored (see ``Site.made_at``).
+    that began before ``since`` are ignored (see ``SiteDrivers.made_at``).
     """
     found: list[OpenFault] = []
     entries, unread = read_open_drills(leases, site, since) if leases is not None else ([], [])
@@ -102,7 +102,7 @@ def find_open_faults(
             found.extend(replace(fault, listed_by=looked[path]) for fault in waiting)
         except JournalError as error:
             unread.append(error)
-    return Survey(tuple(found), tuple(unread))
+    return OpenFaultScan(tuple(found), tuple(unread))
 
 
 def _has_no_open_fault(directory: Path) -> bool:
@@ -115,7 +115,7 @@ def _has_no_open_fault(directory: Path) -> bool:
 _CLOSED = DrillCache("closed", bool, _has_no_open_fault)
 
 
-def open_faults_of_other_sites(drills: Path, site: str, leases: Path) -> dict[str, Survey]:
+def open_faults_of_other_sites(drills: Path, site: str, leases: Path) -> dict[str, OpenFaultScan]:
     """Return the open faults of every other site on this machine's list of open drills."""
     return {
         name: find_open_faults(drills, name, leases)

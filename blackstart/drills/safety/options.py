@@ -18,21 +18,24 @@ AUTO: Final = "auto"
 """The duration of a scenario whose fault lasts as long as the real event, within its consent."""
 
 
-class NoteKind(StrEnum):
+class ProgressMessageKind(StrEnum):
     """The topic of a progress message, so that observers can filter without parsing its text."""
 
     DETAIL = "detail"
     """Anything without a kind of its own, such as proofs and judgements."""
     GUARD_PASSED = "guard-passed"
-    """A guard allows the drill. ``Note.data`` has ``guard``."""
+    """A guard allows the drill. ``ProgressMessage.data`` has ``guard``."""
     GUARD_REFUSED = "guard-refused"
-    """A guard refuses the drill and was not waived. ``Note.data`` has ``guard``."""
+    """A guard refuses the drill and was not waived. ``ProgressMessage.data`` has ``guard``."""
     FORECAST = "forecast"
-    """The forecast's headline. ``Note.data["timed"]`` is whether it predicts any recovery time."""
+    """The forecast's headline.
+
+    ``ProgressMessage.data["timed"]`` is whether it predicts any recovery time.
+    """
     FORECAST_DETAIL = "forecast-detail"
     """A further line of the forecast."""
     BLAST_RADIUS = "blast-radius"
-    """What one fault affects. ``Note.data`` has ``fault``, ``target`` and ``radius``."""
+    """What one fault affects. ``ProgressMessage.data`` has ``fault``, ``target`` and ``radius``."""
     PROGRESS = "progress"
     """How many probed subjects respond. It may be sent every second."""
     WAITING = "waiting"
@@ -49,22 +52,24 @@ class NoteKind(StrEnum):
     """A message from ``drill.note``."""
 
 
-class Note(str):
+class ProgressMessage(str):
     """The text of a progress message, together with its kind and the values in it."""
 
     __slots__ = ("data", "kind")
-    kind: NoteKind
+    kind: ProgressMessageKind
     data: Mapping[str, Any]
 
-    def __new__(cls, text: str, kind: NoteKind = NoteKind.DETAIL, **data: Any) -> Note:
+    def __new__(
+        cls, text: str, kind: ProgressMessageKind = ProgressMessageKind.DETAIL, **data: Any
+    ) -> ProgressMessage:
         note = super().__new__(cls, text)
         note.kind, note.data = kind, data
         return note
 
     @classmethod
-    def of(cls, text: str) -> Note:
+    def of(cls, text: str) -> ProgressMessage:
         """Return ``text`` as a note; a plain string has the kind ``DETAIL``."""
-        return text if isinstance(text, Note) else cls(text)
+        return text if isinstance(text, ProgressMessage) else cls(text)
 
 
 class DrillObserver(Protocol):
@@ -77,14 +82,14 @@ class DrillObserver(Protocol):
         """Handle the end of the latest phase; ``detail`` is ``done`` or ``interrupted``."""
 
     def note(self, text: str) -> None:
-        """Show a progress message. ``Note.of(text).kind`` gives its topic."""
+        """Show a progress message. ``ProgressMessage.of(text).kind`` gives its topic."""
 
     def drill_end(self, directory: Path) -> None:
         """Handle the end of a drill, whose journal is closed; its files are in ``directory``."""
 
 
 @dataclass(frozen=True, slots=True)
-class Terms:
+class DrillOptions:
     """The options and paths of one drill run.
 
     - ``budget_s``: the seconds after the injection within which every target must recover.

@@ -21,7 +21,7 @@ from ipaddress import IPv4Address
 
 from blackstart.drivers.timeouts import call_with_timeout
 from blackstart.errors import Rejected, TimedOut, UsageError
-from blackstart.model.network.dhcp_facts import LeaseTrial
+from blackstart.model.network.dhcp_facts import LeaseTestResult
 from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
 
@@ -41,7 +41,7 @@ _MIN_MESSAGE_BYTES = 300
 NOWHERE = IPv4Address(0)
 
 
-class Kind(IntEnum):
+class DhcpMessageType(IntEnum):
     """DHCP message types (RFC 2132, section 9.6)."""
 
     DISCOVER = 1
@@ -54,7 +54,7 @@ class Kind(IntEnum):
     INFORM = 8
 
 
-class Option(IntEnum):
+class DhcpOption(IntEnum):
     """The DHCP options that this client sends or reads; all others are skipped."""
 
     PAD = 0
@@ -72,14 +72,14 @@ class Malformed(ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class Message:
+class DhcpMessage:
     """The fields of a DHCP message that this client uses.
 
     ``given`` is ``yiaddr`` and ``held`` is ``ciaddr``. ``secs`` is how long the client has been
     trying (0 to 65535 seconds); a server's reply does not set it.
     """
 
-    kind: Kind
+    kind: DhcpMessageType
     xid: int
     mac: str
     given: IPv4Address = NOWHERE
@@ -90,7 +90,7 @@ class Message:
     secs: int = 0
 
 
-def encode(message: Message) -> bytes:
+def encode(message: DhcpMessage) -> bytes:
     """Encode a client's message, requesting a broadcast reply (RFC 2131, section 4.1)."""
     hardware = bytes.fromhex(message.mac.replace(":", ""))
     fixed = _FIXED.pack(
@@ -98,18 +98,18 @@ def encode(message: Message) -> bytes:
         *(message.held.packed, bytes(4), bytes(4), bytes(4), hardware, b"", b"", _COOKIE),
     )
     options = [
-        (Option.MESSAGE_TYPE, bytes([message.kind])),
-        (Option.CLIENT_IDENTIFIER, bytes([_ETHERNET]) + hardware),
+        (DhcpOption.MESSAGE_TYPE, bytes([message.kind])),
+        (DhcpOption.CLIENT_IDENTIFIER, bytes([_ETHERNET]) + hardware),
     ]
     if message.requested is not None:
-        options.append((Option.REQUESTED_ADDRESS, message.requested.packed))
+        options.append((DhcpOption.REQUESTED_ADDRESS, message.requested.packed))
     if message.server is not None:
-        options.append((Option.SERVER_IDENTIFIER, message.server.packed))
+        options.append((DhcpOption.SERVER_IDENTIFIER, message.server.packed))
     body = b"".join(bytes([code, len(value)]) + value for code, value in options)
-    return (fixed + body + bytes([Option.END])).ljust(_MIN_MESSAGE_BYTES, b"\0")
+    return (fixed + body + bytes([DhcpOption.END])).ljust(_MIN_MESSAGE_BYTES, b"\0")
 
 
-def decode(data: bytes) -> Message:
+def decode(data: bytes) -> DhcpMessage:
     """Decode a server's message. Raises ``Malformed`` if it is invalid or truncated."""
     if len(data) < _FIXED.size:
         raise Malformed(
@@ -123,24 +123,24 @@ def decode(data: bytes) -> Message:
     if cookie != _COOKIE:
         raise Malformed("the message is BOOTP without the DHCP magic cookie")
     options = _parse_options(data[_FIXED.size :], name, file)
-    kind = options.get(Option.MESSAGE_TYPE, b"")
-    if len(kind) != 1 or kind[0] not in set(Kind):
+    kind = options.get(DhcpOption.MESSAGE_TYPE, b"")
+    if len(kind) != 1 or kind[0] not in set(DhcpMessageType):
         raise Malformed(f"invalid DHCP message type: {kind.hex() or 'missing'}")
-    lease = options.get(Option.LEASE_TIME)
+    lease = options.get(DhcpOption.LEASE_TIME)
     if lease is not None and len(lease) != 4:
         raise Malformed(f"the lease time option has {len(lease)} bytes instead of 4")
-    return Message(
-        kind=Kind(kind[0]),
+    return DhcpMessage(
+        kind=DhcpMessageType(kind[0]),
         xid=xid,
         mac=chaddr[:_MAC_BYTES].hex(":"),
         given=IPv4Address(given),
         held=IPv4Address(held),
-        server=_address_option(options, Option.SERVER_IDENTIFIER),
+        server=_address_option(options, DhcpOption.SERVER_IDENTIFIER),
         lease_s=int.from_bytes(lease, "big") if lease is not None else None,
     )
 
 
-def _address_option(options: dict[int, bytes], option: Option) -> IPv4Address | None:
+def _address_option(options: dict[int, bytes], option: DhcpOption) -> IPv4Address | None:
     value = options.get(option)
     if value is not None and len(value) != 4:
         raise Malformed(f"option {option} has {len(value)} bytes, so it is not an IPv4 address")
@@ -151,7 +151,7 @@ def _parse_options(body: bytes, name: bytes, file: bytes) -> dict[int, bytes]:
     """Parse all options, including overloaded fields, and join repeated ones (RFC 3396)."""
     found: dict[int, bytes] = {}
     _merge_options(found, body)
-    overload = found.get(Option.OVERLOAD, b"\0")
+    overload = found.get(DhcpOption.OVERLOAD, b"\0")
     if len(overload) != 1 or overload[0] > 3:
         raise Malformed(f"invalid value of the overload option: {overload.hex()}")
     for bit, field in ((1, file), (2, name)):
@@ -169,10 +169,10 @@ def _iter_options(field: bytes) -> Iterator[tuple[int, bytes]]:
     at = 0
     while at < len(field):
         code = field[at]
-        if code == Option.END:
+        if code == DhcpOption.END:
             return
         at += 1
-        if code == Option.PAD:
+        if code == DhcpOption.PAD:
             continue
         length = field[at] if at < len(field) else len(field)
         value = field[at + 1 : at + 1 + length]
@@ -209,7 +209,7 @@ _OWN_MAC = re.compile(r"[0-9a-f][26ae](:[0-9a-f]{2}){5}")
 
 
 @dataclass(frozen=True, slots=True)
-class Wire:
+class DhcpEndpoints:
     """The interface that DHCP packets are bound to, and the server and client endpoints."""
 
     interface: str
@@ -235,7 +235,7 @@ class Wire:
 
 
 @dataclass(frozen=True, slots=True)
-class Lease:
+class ClientLease:
     """An address that a DHCP server has offered or leased to this client.
 
     ``xid`` is the transaction id, which must be repeated to accept an offer (RFC 2131, 4.4.1).
@@ -253,7 +253,7 @@ class Lease:
 class DhcpClient:
     """A DHCP client for one interface and one MAC address. Timeouts are in seconds."""
 
-    def __init__(self, wire: Wire, mac: str = MAC) -> None:
+    def __init__(self, wire: DhcpEndpoints, mac: str = MAC) -> None:
         """Create a client. Raises ``UsageError`` if the MAC address may belong to a real NIC."""
         if not _OWN_MAC.fullmatch(mac):
             raise UsageError(
@@ -264,57 +264,63 @@ class DhcpClient:
 
     async def discover_offers(
         self, window_s: float, until: IPv4Address | None = None
-    ) -> tuple[Lease, ...]:
+    ) -> tuple[ClientLease, ...]:
         """Send DISCOVER and return one offer per server, sorted by server.
 
         Listens for the whole window, or until the server ``until`` has made an offer. Raises
         ``OSError`` if this machine cannot send the request.
         """
-        found: dict[IPv4Address, Lease] = {}
+        found: dict[IPv4Address, ClientLease] = {}
         async with aclosing(
-            self._send_and_receive(self._new_message(Kind.DISCOVER), window_s)
+            self._send_and_receive(self._new_message(DhcpMessageType.DISCOVER), window_s)
         ) as answers:
             async for answer in answers:
-                offered = _lease_from_reply(answer, Kind.OFFER)
+                offered = _lease_from_reply(answer, DhcpMessageType.OFFER)
                 if offered is not None:
                     found.setdefault(offered.server, offered)
                 if until in found:
                     break
         return tuple(found[server] for server in sorted(found))
 
-    async def accept_offer(self, offered: Lease, timeout_s: float) -> Lease:
+    async def accept_offer(self, offered: ClientLease, timeout_s: float) -> ClientLease:
         """Accept an offer and return the lease. Raises the same errors as ``keep``."""
         accept = replace(
-            self._new_message(Kind.REQUEST, requested=offered.address, server=offered.server),
+            self._new_message(
+                DhcpMessageType.REQUEST, requested=offered.address, server=offered.server
+            ),
             xid=offered.xid,
             secs=offered.secs,
         )
         return await self._request_lease(offered, accept, timeout_s)
 
-    async def keep(self, lease: Lease, timeout_s: float) -> Lease:
+    async def keep(self, lease: ClientLease, timeout_s: float) -> ClientLease:
         """Confirm that a lease is still valid, as a rebooted client does (INIT-REBOOT).
 
         An ordinary renewal would not work, because the server replies to the leased address, which
         this machine does not use. Raises ``Rejected`` for a NAK or a different address, and
         ``TimedOut`` if there is no reply.
         """
-        ask = self._new_message(Kind.REQUEST, requested=lease.address)
+        ask = self._new_message(DhcpMessageType.REQUEST, requested=lease.address)
         return await self._request_lease(lease, ask, timeout_s)
 
-    def release_lease(self, lease: Lease) -> None:
+    def release_lease(self, lease: ClientLease) -> None:
         """Release a lease; servers do not reply to this. Raises ``OSError``."""
-        release = self._new_message(Kind.RELEASE, held=lease.address, server=lease.server)
+        release = self._new_message(
+            DhcpMessageType.RELEASE, held=lease.address, server=lease.server
+        )
         with self._wire.open() as sock:
             sock.sendto(encode(release), (str(lease.server), self._wire.server[1]))
 
-    async def _request_lease(self, lease: Lease, message: Message, timeout_s: float) -> Lease:
+    async def _request_lease(
+        self, lease: ClientLease, message: DhcpMessage, timeout_s: float
+    ) -> ClientLease:
         async with aclosing(self._send_and_receive(message, timeout_s)) as answers:
             async for answer in answers:
                 if answer.server != lease.server:
                     continue
-                if answer.kind is Kind.NAK:
+                if answer.kind is DhcpMessageType.NAK:
                     raise Rejected(f"{lease.server} refused the request for {lease.address} (NAK)")
-                given = _lease_from_reply(answer, Kind.ACK)
+                given = _lease_from_reply(answer, DhcpMessageType.ACK)
                 if given is not None and given.address != lease.address:
                     raise Rejected(
                         f"{lease.server} assigned {given.address} instead of {lease.address}"
@@ -323,7 +329,9 @@ class DhcpClient:
                     return given
         raise TimedOut(f"{lease.server} did not answer within {timeout_s:g} s")
 
-    async def _send_and_receive(self, message: Message, window_s: float) -> AsyncGenerator[Message]:
+    async def _send_and_receive(
+        self, message: DhcpMessage, window_s: float
+    ) -> AsyncGenerator[DhcpMessage]:
         """Send a DHCP message every 2 s, and yield the replies until ``window_s`` has passed.
 
         One request is not enough: dhcpd ignores a client while it pings the address that it is
@@ -333,7 +341,7 @@ class DhcpClient:
         a threshold. A REQUEST that accepts an offer keeps the value of its DISCOVER instead (RFC
         2131, 4.4.1). Each reply carries the ``secs`` that was sent last.
         """
-        accepts = message.kind is Kind.REQUEST and message.server is not None
+        accepts = message.kind is DhcpMessageType.REQUEST and message.server is not None
         loop = asyncio.get_running_loop()
         again = time.monotonic()
         began, until = again, again + window_s
@@ -354,17 +362,17 @@ class DhcpClient:
 
     def _new_message(
         self,
-        kind: Kind,
+        kind: DhcpMessageType,
         *,
         held: IPv4Address = NOWHERE,
         requested: IPv4Address | None = None,
         server: IPv4Address | None = None,
-    ) -> Message:
+    ) -> DhcpMessage:
         xid = secrets.randbits(32)
-        return Message(kind, xid, self._mac, held=held, requested=requested, server=server)
+        return DhcpMessage(kind, xid, self._mac, held=held, requested=requested, server=server)
 
 
-def _decode_own_reply(data: bytes, asked: Message) -> Message | None:
+def _decode_own_reply(data: bytes, asked: DhcpMessage) -> DhcpMessage | None:
     """Decode a reply to this request; return ``None`` for invalid or other clients' replies."""
     try:
         answer = decode(data)
@@ -373,13 +381,13 @@ def _decode_own_reply(data: bytes, asked: Message) -> Message | None:
     return answer if (answer.xid, answer.mac) == (asked.xid, asked.mac) else None
 
 
-def _lease_from_reply(answer: Message, kind: Kind) -> Lease | None:
+def _lease_from_reply(answer: DhcpMessage, kind: DhcpMessageType) -> ClientLease | None:
     """Extract the lease from a reply of the given type; ``None`` if a field is missing."""
     if answer.kind is not kind or answer.server is None or answer.lease_s is None:
         return None
     if answer.given == NOWHERE:
         return None
-    return Lease(answer.given, answer.server, answer.lease_s, answer.xid, answer.secs)
+    return ClientLease(answer.given, answer.server, answer.lease_s, answer.xid, answer.secs)
 
 
 # --- Testing a server with a real lease
@@ -390,15 +398,17 @@ def _lease_from_reply(answer: Message, kind: Kind) -> Lease | None:
 GRACE_S = paced(3.0)
 
 
-class DhcpLeases:
-    """The ``LeaseAttempt`` implementation, based on ``DhcpClient``."""
+class DhcpLeaseTester:
+    """The ``LeaseTester`` implementation, based on ``DhcpClient``."""
 
-    def __init__(self, *, answer_s: float = OFFER_S, wire: Callable[[str], Wire] = Wire) -> None:
+    def __init__(
+        self, *, answer_s: float = OFFER_S, wire: Callable[[str], DhcpEndpoints] = DhcpEndpoints
+    ) -> None:
         """Set ``answer_s`` as the timeout of each of the three requests."""
         self._answer_s = answer_s
         self._wire = wire
 
-    def test_lease_cycle(self, interface: str, server: IPv4Address) -> Observed[LeaseTrial]:
+    def test_lease_cycle(self, interface: str, server: IPv4Address) -> Observed[LeaseTestResult]:
         """Take, renew and release one lease. A problem on this machine is the fact's error."""
         source = f"dhcp {interface}: REQUEST to {server}"
         client = DhcpClient(self._wire(interface))
@@ -417,41 +427,43 @@ class DhcpLeases:
             )
         return Observed(source=source, value=trial)
 
-    async def _try_lease(self, client: DhcpClient, server: IPv4Address) -> LeaseTrial:
+    async def _try_lease(self, client: DhcpClient, server: IPv4Address) -> LeaseTestResult:
         offers = await client.discover_offers(self._answer_s, until=server)
         offered = next((offer for offer in offers if offer.server == server), None)
         if offered is None:
-            return LeaseTrial(refused=f"made no DHCP offer within {self._answer_s:g} s")
+            return LeaseTestResult(refused=f"made no DHCP offer within {self._answer_s:g} s")
         try:
             return await self._take_and_renew(client, offered)
         finally:
             # Release even without an acknowledgement, which may only have been lost.
             client.release_lease(offered)
 
-    async def _take_and_renew(self, client: DhcpClient, offered: Lease) -> LeaseTrial:
+    async def _take_and_renew(self, client: DhcpClient, offered: ClientLease) -> LeaseTestResult:
         address = str(offered.address)
         try:
             taken = await client.accept_offer(offered, self._answer_s)
         except (Rejected, TimedOut) as error:
-            return LeaseTrial(
+            return LeaseTestResult(
                 address=address, refused=f"offered an address but granted no lease: {error}"
             )
         try:
             kept = await client.keep(taken, self._answer_s)
         except (Rejected, TimedOut) as error:
-            return LeaseTrial(
+            return LeaseTestResult(
                 address=address, refused=f"granted a lease but did not renew it: {error}"
             )
-        return LeaseTrial(address=address, lease_s=kept.lease_s)
+        return LeaseTestResult(address=address, lease_s=kept.lease_s)
 
 
 # --- Discovering the DHCP servers that answer an unknown client
 
 
-class DhcpOffers:
-    """The ``OfferLook`` implementation, based on ``DhcpClient``."""
+class DhcpOfferScanner:
+    """The ``DhcpDiscovery`` implementation, based on ``DhcpClient``."""
 
-    def __init__(self, *, window_s: float = LISTEN_S, wire: Callable[[str], Wire] = Wire) -> None:
+    def __init__(
+        self, *, window_s: float = LISTEN_S, wire: Callable[[str], DhcpEndpoints] = DhcpEndpoints
+    ) -> None:
         """Set how long to listen; the whole window is always used, to catch a second server."""
         self._window_s = window_s
         self._wire = wire

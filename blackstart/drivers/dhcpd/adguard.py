@@ -12,10 +12,10 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Any
 
-from blackstart.drivers.dhcpd.conf import Configuration
-from blackstart.drivers.dhcpd.files import Files
+from blackstart.drivers.dhcpd.conf import DhcpServerConfig
+from blackstart.drivers.dhcpd.files import DhcpConfigFiles
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import AddressRange, HostEntry, Lease
+from blackstart.model.network.dhcp_facts import AddressRange, DhcpHostEntry, DhcpLease
 from blackstart.model.values.ip_addresses import family
 
 USUAL = "/opt/AdGuardHome"
@@ -25,7 +25,7 @@ DAY_S = 24 * 3600
 _SETTING = re.compile(r"""^\s+(\w+):\s*["']?([^"'#\s]*)""")
 
 
-def read_adguard(config: str, leases: str, files: Files) -> Configuration | None:
+def read_adguard(config: str, leases: str, files: DhcpConfigFiles) -> DhcpServerConfig | None:
     """Parse AdGuard Home's configuration and reservations. Raises ``Malformed``.
 
     Returns ``None`` if a file has not been fetched yet, or if DHCP is disabled.
@@ -37,9 +37,9 @@ def read_adguard(config: str, leases: str, files: Files) -> Configuration | None
     first, last = (settings.get(name, "") for name in ("range_start", "range_end"))
     if family(first) != family(last) or not settings.get("lease_duration", "0").isdigit():
         raise Malformed(1, "the dhcpv4 settings of AdGuard Home are invalid", path=config)
-    return Configuration(
+    return DhcpServerConfig(
         hosts=tuple(
-            HostEntry(
+            DhcpHostEntry(
                 name=item.get("hostname") or item["ip"],
                 mac=item["mac"].lower(),
                 addresses=(item["ip"],),
@@ -56,11 +56,11 @@ def read_adguard(config: str, leases: str, files: Files) -> Configuration | None
     )
 
 
-def read_adguard_leases(text: str) -> tuple[Lease, ...]:
+def read_adguard_leases(text: str) -> tuple[DhcpLease, ...]:
     """Parse AdGuard Home's dynamic leases. Raises ``Malformed``."""
     try:
         return tuple(
-            Lease(
+            DhcpLease(
                 address=item["ip"],
                 mac=item["mac"].lower(),
                 hostname=item.get("hostname") or None,

@@ -11,11 +11,11 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network
 
 from blackstart.drivers.dhcpd import values
-from blackstart.drivers.dhcpd.files import Files
+from blackstart.drivers.dhcpd.files import DhcpConfigFiles
 from blackstart.drivers.dhcpd.grammar import MAX_DEPTH, Statement, parse_statements
 from blackstart.drivers.dhcpd.keywords import PARAMETERS
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import AddressRange, HostEntry
+from blackstart.model.network.dhcp_facts import AddressRange, DhcpHostEntry
 
 _CONTAINER_BLOCKS = frozenset({"group", "pool", "shared-network", "subnet"})
 # Blocks that cannot contain a host or an IPv4 range.
@@ -30,7 +30,7 @@ _QUOTE = '"'
 
 
 @dataclass(frozen=True, slots=True)
-class Configuration:
+class DhcpServerConfig:
     """The parts of a DHCP server's configuration that assign addresses.
 
     - ``partners``: the failover peers that some pool uses.
@@ -40,7 +40,7 @@ class Configuration:
       empty, missing files mean that there are no leases.
     """
 
-    hosts: tuple[HostEntry, ...]
+    hosts: tuple[DhcpHostEntry, ...]
     ranges: tuple[AddressRange, ...]
     partners: tuple[str, ...]
     lease_s: int
@@ -52,10 +52,10 @@ class Configuration:
 class _ParserState:
     """The parser's state: ``files`` can be included, and ``path`` is being parsed."""
 
-    files: Files | None = None
+    files: DhcpConfigFiles | None = None
     path: str = ""
     depth: int = 0
-    hosts: dict[str, HostEntry] = field(default_factory=dict)
+    hosts: dict[str, DhcpHostEntry] = field(default_factory=dict)
     networks: list[IPv4Network] = field(default_factory=list)
     ranges: list[tuple[AddressRange, int]] = field(default_factory=list)
     peers: set[str] = field(default_factory=set)
@@ -69,7 +69,7 @@ class _ParserState:
     """The number of ranges for which no completely parsed block sets a lease time."""
 
 
-def read_configuration(text: str, files: Files | None = None) -> Configuration:
+def read_configuration(text: str, files: DhcpConfigFiles | None = None) -> DhcpServerConfig:
     """Parse ``dhcpd.conf``. Raises ``Malformed`` for a statement that dhcpd would reject.
 
     An ``include`` without ``files`` is an error too, as the other file may have hosts and ranges.
@@ -79,7 +79,7 @@ def read_configuration(text: str, files: Files | None = None) -> Configuration:
         _parse_statement(statement, found)
     for item, line in found.ranges:
         _require_range_in_subnet(item, line, found.networks)
-    return Configuration(
+    return DhcpServerConfig(
         hosts=tuple(found.hosts.values()),
         ranges=tuple(item for item, _ in found.ranges),
         partners=tuple(sorted(found.peers & found.used_peers)),

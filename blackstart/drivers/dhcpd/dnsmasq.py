@@ -11,11 +11,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from ipaddress import AddressValueError, IPv4Address
 
-from blackstart.drivers.dhcpd.conf import Configuration
-from blackstart.drivers.dhcpd.files import Files
+from blackstart.drivers.dhcpd.conf import DhcpServerConfig
+from blackstart.drivers.dhcpd.files import DhcpConfigFiles
 from blackstart.drivers.dhcpd.grammar import MAX_DEPTH
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import AddressRange, HostEntry, Lease
+from blackstart.model.network.dhcp_facts import AddressRange, DhcpHostEntry, DhcpLease
 
 LEASES = "/var/lib/misc/dnsmasq.leases"
 _COMMENT = re.compile(r"(^|\s)#.*")
@@ -36,8 +36,8 @@ _FLAGS = {"-9": "leasefile-ro", "-Z": "read-ethers", "-h": "no-hosts"}
 
 @dataclass(slots=True)
 class _ParserState:
-    files: Files
-    hosts: list[HostEntry] = field(default_factory=list)
+    files: DhcpConfigFiles
+    hosts: list[DhcpHostEntry] = field(default_factory=list)
     ranges: list[AddressRange] = field(default_factory=list)
     serves: bool = False
     lease_times: list[int] = field(default_factory=list)
@@ -67,7 +67,7 @@ def arguments_as_config(words: Sequence[str]) -> str:
     return "\n".join(lines)
 
 
-def read_dnsmasq(text: str, files: Files) -> Configuration | None:
+def read_dnsmasq(text: str, files: DhcpConfigFiles) -> DhcpServerConfig | None:
     """Parse a configuration and its includes; return ``None`` if it serves no DHCP.
 
     Raises ``Malformed`` for an invalid reservation.
@@ -76,7 +76,7 @@ def read_dnsmasq(text: str, files: Files) -> Configuration | None:
     _parse_config(text, found, "", 0)
     if not found.serves:
         return None
-    return Configuration(
+    return DhcpServerConfig(
         hosts=tuple(_resolve_host_addresses(found)),
         ranges=tuple(found.ranges),
         partners=(),
@@ -138,7 +138,7 @@ def _conf_dir_includes(path: str, suffixes: Sequence[str]) -> bool:
     return not name.endswith(never) and (not only or name.endswith(only))
 
 
-def _parse_dhcp_host(value: str, line: int, path: str) -> Iterator[HostEntry]:
+def _parse_dhcp_host(value: str, line: int, path: str) -> Iterator[DhcpHostEntry]:
     """Yield an entry per MAC address of a ``dhcp-host``, or one entry if it names none."""
     macs: list[str] = []
     addresses: list[str] = []
@@ -161,7 +161,7 @@ def _parse_dhcp_host(value: str, line: int, path: str) -> Iterator[HostEntry]:
     owners: list[str | None] = [*macs] or [None]
     for mac in owners:
         called = name or mac or ", ".join(addresses)
-        yield HostEntry(name=called, mac=mac, addresses=tuple(addresses), line=line, file=path)
+        yield DhcpHostEntry(name=called, mac=mac, addresses=tuple(addresses), line=line, file=path)
 
 
 def _normalize_mac(text: str) -> str:
@@ -204,7 +204,7 @@ def _read_ethers(found: _ParserState) -> None:
                 found.hosts += _parse_dhcp_host(",".join(words[:2]), number, path)
 
 
-def _resolve_host_addresses(found: _ParserState) -> Iterator[HostEntry]:
+def _resolve_host_addresses(found: _ParserState) -> Iterator[DhcpHostEntry]:
     """Yield the host entries, resolving those with only a name from dnsmasq's hosts files."""
     known: dict[str, str] = {}
     if any(host.name and not host.addresses for host in found.hosts):
@@ -221,7 +221,7 @@ def _resolve_host_addresses(found: _ParserState) -> Iterator[HostEntry]:
             yield host.model_copy(update={"addresses": (known[host.name],)})
 
 
-def read_dnsmasq_leases(text: str) -> tuple[Lease, ...]:
+def read_dnsmasq_leases(text: str) -> tuple[DhcpLease, ...]:
     """Parse dnsmasq's IPv4 leases, ``EXPIRY MAC ADDRESS NAME CLIENT`` on each line.
 
     An expiry of 0 means never. The IPv6 leases after the ``duid`` line are ignored.
@@ -237,7 +237,7 @@ def read_dnsmasq_leases(text: str) -> tuple[Lease, ...]:
             raise Malformed(number, "invalid lease record")
         mac = _MAC.fullmatch(words[1])
         found.append(
-            Lease(
+            DhcpLease(
                 address=words[2],
                 mac=_normalize_mac(mac[2]) if mac else None,
                 hostname=None if words[3] == "*" else words[3],

@@ -10,7 +10,7 @@ File = tuple[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class Files:
+class DhcpConfigFiles:
     """The configuration files of one DHCP server that have been fetched so far.
 
     ``known`` maps each requested path to its file, or to all files of a directory. If a parser asks

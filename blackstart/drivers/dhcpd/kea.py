@@ -10,11 +10,11 @@ from collections.abc import Iterator, Mapping
 from ipaddress import AddressValueError, IPv4Address, IPv4Network
 from typing import Any
 
-from blackstart.drivers.dhcpd.conf import Configuration
-from blackstart.drivers.dhcpd.files import Files
+from blackstart.drivers.dhcpd.conf import DhcpServerConfig
+from blackstart.drivers.dhcpd.files import DhcpConfigFiles
 from blackstart.drivers.dhcpd.grammar import MAX_DEPTH
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import AddressRange, HostEntry, Lease
+from blackstart.model.network.dhcp_facts import AddressRange, DhcpHostEntry, DhcpLease
 
 DATA = "/var/lib/kea"
 """The data directory of Kea's distribution packages."""
@@ -31,7 +31,7 @@ _OLDER = (".completed", ".2", ".1", "")
 Part = Mapping[str, Any]
 
 
-def read_kea(path: str, files: Files, data: str = DATA) -> Configuration | None:
+def read_kea(path: str, files: DhcpConfigFiles, data: str = DATA) -> DhcpServerConfig | None:
     """Parse Kea's configuration; return ``None`` if a file has not been fetched yet.
 
     ``data`` is the directory for a lease file with a relative name. Raises ``Malformed``.
@@ -53,7 +53,7 @@ def _keep_only_strings(found: re.Match[str]) -> str:
     return found["string"] or ""
 
 
-def _expand_includes(path: str, files: Files, depth: int) -> str:
+def _expand_includes(path: str, files: DhcpConfigFiles, depth: int) -> str:
     """Return a file's text with comments removed and includes expanded."""
     if depth > MAX_DEPTH:
         raise Malformed(1, f"includes are nested more than {MAX_DEPTH} levels deep", path=path)
@@ -66,7 +66,7 @@ def _expand_includes(path: str, files: Files, depth: int) -> str:
     return "".join(_TOKEN.sub(expand_token, text) for _, text in files.files_at_path(path))
 
 
-def _build_configuration(server: Part, data: str) -> Configuration:
+def _build_configuration(server: Part, data: str) -> DhcpServerConfig:
     hosts = [*_parse_reservations(server, "global")] if _reservation_modes(server)["global"] else []
     ranges, times = [], []
     default_s = server.get("valid-lifetime", _DEFAULT_S)
@@ -76,7 +76,7 @@ def _build_configuration(server: Part, data: str) -> Configuration:
         if modes["subnet"]:
             hosts += _parse_reservations(network, network["subnet"])
     lease_files, without = _lease_files(server.get("lease-database") or {}, data)
-    return Configuration(
+    return DhcpServerConfig(
         hosts=tuple(hosts),
         ranges=tuple(ranges),
         partners=tuple(_failover_partners(server)),
@@ -127,12 +127,12 @@ def _iter_subnets(server: Part) -> Iterator[tuple[Part, Mapping[str, bool]]]:
             )
 
 
-def _parse_reservations(part: Part, where: str) -> Iterator[HostEntry]:
+def _parse_reservations(part: Part, where: str) -> Iterator[DhcpHostEntry]:
     """Yield a scope's reservations; those by client id or switch port have no MAC address."""
     for item in part.get("reservations", ()):
         mac = item.get("hw-address")
         address = item.get("ip-address")
-        yield HostEntry(
+        yield DhcpHostEntry(
             name=f"{mac or address} in {where}",
             mac=_normalize_mac(mac) if mac else None,
             addresses=(address,) if address else (),
@@ -163,10 +163,10 @@ def _failover_partners(server: Part) -> Iterator[str]:
             yield from (peer["name"] for peer in group.get("peers", ()) if peer["name"] != own)
 
 
-def read_kea_leases(text: str) -> tuple[Lease, ...]:
+def read_kea_leases(text: str) -> tuple[DhcpLease, ...]:
     """Parse Kea's concatenated CSV lease files, keeping the last record of each address."""
     heading: list[str] = []
-    found: dict[str, Lease] = {}
+    found: dict[str, DhcpLease] = {}
     for number, row in enumerate(csv.reader(text.splitlines()), 1):
         if row[:1] == ["address"]:
             heading = row
@@ -177,7 +177,7 @@ def read_kea_leases(text: str) -> tuple[Lease, ...]:
         try:
             address = str(IPv4Address(record["address"]))
             held = record["state"] == _ACTIVE and record["valid_lifetime"] != "0"
-            found[address] = Lease(
+            found[address] = DhcpLease(
                 address=address,
                 mac=record["hwaddr"].lower() or None,
                 hostname=record["hostname"] or None,

@@ -14,7 +14,7 @@ from blackstart.drivers.dhcpd import values
 from blackstart.drivers.dhcpd.grammar import Statement, parse_statements
 from blackstart.drivers.dhcpd.keywords import EXECUTABLE
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import FailoverState, HostEntry, Lease
+from blackstart.model.network.dhcp_facts import DhcpHostEntry, DhcpLease, FailoverState
 
 STATES = frozenset({"free", "active", "expired", "released", "abandoned", "reset", "backup"})
 _TIMES = frozenset({"starts", "ends", "tstp", "tsfp", "atsfp", "cltt"})
@@ -47,8 +47,8 @@ class LeaseFile:
     Deleted hosts are included, marked as deleted.
     """
 
-    leases: tuple[Lease, ...]
-    hosts: tuple[HostEntry, ...]
+    leases: tuple[DhcpLease, ...]
+    hosts: tuple[DhcpHostEntry, ...]
     failover: Mapping[str, FailoverState] = field(default_factory=dict)
 
 
@@ -57,8 +57,8 @@ def read_leases(text: str) -> LeaseFile:
 
     A file that is truncated between two records reads as an older state.
     """
-    leases: dict[str, Lease] = {}
-    hosts: dict[str, HostEntry] = {}
+    leases: dict[str, DhcpLease] = {}
+    hosts: dict[str, DhcpHostEntry] = {}
     peers: dict[str, FailoverState] = {}
     for record in parse_statements(_drop_superseded_leases(text)):
         if record.keyword == "lease":
@@ -88,7 +88,7 @@ def _drop_superseded_leases(text: str) -> str:
     )
 
 
-def _parse_host(record: Statement) -> HostEntry:
+def _parse_host(record: Statement) -> DhcpHostEntry:
     host = values.parse_host_entry(record, other=_OTHERS_OF_HOST, names=False)
     identified = host.mac is not None or any(
         item.keyword in ("uid", "hardware") for item in record.block or ()
@@ -102,7 +102,7 @@ def _parse_host(record: Statement) -> HostEntry:
     return host
 
 
-def _validate_host_update(was: HostEntry | None, now: HostEntry) -> None:
+def _validate_host_update(was: DhcpHostEntry | None, now: DhcpHostEntry) -> None:
     """Raise ``Malformed`` if a host record contradicts the previous record of the same name.
 
     dhcpd deletes a host entry before it reuses the name, and would ignore a second live entry
@@ -121,7 +121,7 @@ def _validate_host_update(was: HostEntry | None, now: HostEntry) -> None:
         )
 
 
-def _parse_lease(record: Statement) -> Lease:
+def _parse_lease(record: Statement) -> DhcpLease:
     if record.block is None or len(record.arguments) != 1:
         raise Malformed(record.line, "expected `lease ADDRESS` and a block")
     found: dict[str, Statement] = {}
@@ -138,7 +138,7 @@ def _parse_lease(record: Statement) -> Lease:
         raise Malformed(record.line, "the lease has no binding state")
     if states["binding"] == "active" and not ("ends" in times and {"hardware", "uid"} & {*found}):
         raise Malformed(record.line, "an active lease has no end time or no client")
-    return Lease(
+    return DhcpLease(
         address=values.parse_ipv4(record.arguments[0], record.line),
         mac=values.parse_hardware_address(found["hardware"]) if "hardware" in found else None,
         hostname=_parse_string_argument(found["client-hostname"])

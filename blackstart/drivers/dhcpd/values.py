@@ -8,7 +8,7 @@ from ipaddress import AddressValueError, IPv4Address
 
 from blackstart.drivers.dhcpd.grammar import Statement
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import HostEntry
+from blackstart.model.network.dhcp_facts import DhcpHostEntry
 
 _HARDWARE_TYPES = ("ethernet", "token-ring", "fddi", "infiniband")
 _OCTETS = re.compile(r"[0-9a-f]{1,2}(:[0-9a-f]{1,2})*", re.IGNORECASE)
@@ -126,7 +126,7 @@ def parse_timestamp(statement: Statement) -> float | None:
     return when.timestamp()
 
 
-def parse_host_entry(statement: Statement, *, other: frozenset[str], names: bool) -> HostEntry:
+def parse_host_entry(statement: Statement, *, other: frozenset[str], names: bool) -> DhcpHostEntry:
     """Parse a ``host`` block. ``other`` lists the allowed keywords that set no address.
 
     Raises ``Malformed`` for any other keyword, so that a typo cannot hide an address.
@@ -144,7 +144,7 @@ def parse_host_entry(statement: Statement, *, other: frozenset[str], names: bool
         if flag in found:
             require_no_arguments(found[flag])
     mac, fixed = found.get("hardware"), found.get("fixed-address")
-    return HostEntry(
+    return DhcpHostEntry(
         name=name,
         mac=parse_hardware_address(mac) if mac else None,
         addresses=parse_fixed_addresses(fixed, names=names) if fixed else (),

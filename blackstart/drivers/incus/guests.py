@@ -24,7 +24,7 @@ from blackstart.drivers.sections import SectionOutput, ShellFile, run, shell_sec
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.undo import START_BOUND_S
-from blackstart.model.hosts.survey import Domains, DomainSeen
+from blackstart.model.hosts.survey import DiscoveredDomain, Domains
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, guests_on_hypervisor
 from blackstart.model.hypervisors.incus_guests import (
     DELAY,
@@ -39,7 +39,7 @@ from blackstart.model.hypervisors.incus_guests import (
 )
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import GuestFacts
-from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from blackstart.model.values.observed import (
     Observed,
     propagate_unknown,
@@ -67,7 +67,7 @@ Addresses = dict[str, tuple[str, ...]]
 
 
 @dataclass(frozen=True, slots=True)
-class _Listing:
+class _IncusHostListing:
     """The instances and storage pools of one host."""
 
     instances: Observed[tuple[IncusInstance, ...]]
@@ -75,7 +75,7 @@ class _Listing:
 
 
 @dataclass(frozen=True, slots=True)
-class _State:
+class _InstanceState:
     status: str
     uptime_s: int
     memory: int
@@ -103,7 +103,7 @@ class IncusGuests:
             timeout_s=STEP_S,
         )
         facts: dict[str, GuestFacts] = {}
-        listed: dict[str, tuple[str, IncusInstance, _Listing]] = {}
+        listed: dict[str, tuple[str, IncusInstance, _IncusHostListing]] = {}
         for name, (node, guest) in self._places.items():
             listing = listings[node]
             if isinstance(listing, DriverError):
@@ -124,11 +124,13 @@ class IncusGuests:
         """Return ``running``, ``stopped`` or another Incus state. Raises ``DriverError``."""
         return self._query_state(guest).status
 
-    def uptime_and_memory(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> GuestRuntimeStatus:
         """Return the uptime and memory use of the instance. Raises ``DriverError``."""
         state = self._query_state(guest)
         running = state.status == "running"
-        return Vitals(running=running, uptime_s=float(state.uptime_s), memory=state.memory)
+        return GuestRuntimeStatus(
+            running=running, uptime_s=float(state.uptime_s), memory=state.memory
+        )
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
         """Restart an instance. The daemon completes this even if the harness disappears.
@@ -164,7 +166,7 @@ class IncusGuests:
         except KeyError:
             raise Rejected(f"{guest}: the inventory has no Incus guest with this name") from None
 
-    def _query_state(self, guest: str) -> _State:
+    def _query_state(self, guest: str) -> _InstanceState:
         node, instance = self._node_and_id(guest)
         arguments = split_id(instance)[::-1]
         answers = run(self._runner, node, (STATE,), arguments=arguments, timeout_s=LOOK_S)
@@ -193,11 +195,11 @@ def survey_instances(
     return Observed(source=instances.source, value=tuple(seen.values()))
 
 
-def _list_instances(runner: CommandRunner, host: str, patience: int = 1) -> _Listing:
+def _list_instances(runner: CommandRunner, host: str, patience: int = 1) -> _IncusHostListing:
     answers = incus_host.reduce_to_records(
         run(runner, host, incus_host.OF_GUESTS, timeout_s=STEP_S, patience=patience)
     )
-    return _Listing(
+    return _IncusHostListing(
         incus_host.parse_records(host, answers, "instances", IncusInstance),
         incus_host.parse_records(host, answers, "pools", StoragePool),
     )
@@ -205,9 +207,9 @@ def _list_instances(runner: CommandRunner, host: str, patience: int = 1) -> _Lis
 
 def _read_instances(
     runner: CommandRunner,
-    listed: Mapping[str, tuple[str, IncusInstance, _Listing]],
+    listed: Mapping[str, tuple[str, IncusInstance, _IncusHostListing]],
     patience: int = 1,
-) -> dict[str, DomainSeen]:
+) -> dict[str, DiscoveredDomain]:
     """Describe the listed instances, querying the state of those that are running."""
     answers = gather(
         {
@@ -232,15 +234,15 @@ def _read_instances(
 def _describe_instance(
     node: str,
     instance: IncusInstance,
-    listing: _Listing,
+    listing: _IncusHostListing,
     answers: Mapping[str, SectionOutput] | DriverError | None,
-) -> DomainSeen:
+) -> DiscoveredDomain:
     source, inside = listing.instances.source, f"ssh {node}: incus exec {instance.id}"
     if not is_instance_id(instance.id):
         facts = unknown_record(
             GuestFacts, source, f"the Incus project name {instance.project} is not supported"
         )
-        return DomainSeen(name=instance.name, id=instance.id, facts=facts, outside={})
+        return DiscoveredDomain(name=instance.name, id=instance.id, facts=facts, outside={})
     outside: Addresses = {}
     if answers is None:
         booted = Observed[bool](source=source, value=False)
@@ -266,12 +268,12 @@ def _describe_instance(
         booted=booted,
         interfaces=interfaces,
     )
-    return DomainSeen(
+    return DiscoveredDomain(
         name=instance.name, id=instance.id, kind=instance.kind, facts=facts, outside=outside
     )
 
 
-def _parse_state(answer: SectionOutput) -> _State:
+def _parse_state(answer: SectionOutput) -> _InstanceState:
     """Parse an instance's status, uptime, memory and addresses. Raises ``Rejected``."""
     if answer.error is not None:
         raise Rejected(answer.error)
@@ -289,7 +291,7 @@ def _parse_state(answer: SectionOutput) -> _State:
             for name, card in (state["network"] or {}).items()
         ]
         memory = max(int(state["memory"]["usage"]), 0)
-        return _State(
+        return _InstanceState(
             normalize_status(state["status"]), int(answer.lines[0]), memory, addresses_by_mac(cards)
         )
     except SURPRISES as error:

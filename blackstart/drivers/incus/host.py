@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
     HIDDEN,
-    Section,
+    ScriptSection,
     SectionOutput,
     ShellFile,
     program_section,
@@ -92,7 +92,7 @@ DEVICE_KEYS = (
 _DEVICE_TYPES = ("disk", "nic", "unix-char", "unix-block")
 
 
-def paths_section(paths: Iterable[str]) -> Section:
+def paths_section(paths: Iterable[str]) -> ScriptSection:
     """Build the section that tests whether paths exist; it hangs on a dead mount."""
     return shell_section("paths", 6, HIDDEN + _SH("paths", PATHS=shlex.join(sorted(paths))))
 

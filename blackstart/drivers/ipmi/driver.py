@@ -16,7 +16,7 @@ from tempfile import TemporaryFile
 from typing import IO
 
 from blackstart.drivers.base import BackOn, PowerState
-from blackstart.drivers.ipmi.session import IpmiResult, Login, Request
+from blackstart.drivers.ipmi.session import IpmiLogin, IpmiRequest, IpmiResult
 from blackstart.drivers.timeouts import call_with_timeout
 from blackstart.errors import (
     NotOffered,
@@ -58,7 +58,7 @@ _SESSION = (sys.executable, "-P", str(Path(__file__).with_name("session.py")))
 
 
 @dataclass(frozen=True, slots=True)
-class Endpoint:
+class IpmiEndpoint:
     """The address and login of one machine's IPMI BMC."""
 
     address: str
@@ -69,15 +69,17 @@ class Endpoint:
     def __str__(self) -> str:
         return f"{self.address} port {self.port}"
 
-    def login_as_dict(self) -> Login:
+    def login_as_dict(self) -> IpmiLogin:
         """Return the login in the form that the subprocess reads from its standard input."""
-        return Login(address=self.address, port=self.port, user=self.user, password=self.password)
+        return IpmiLogin(
+            address=self.address, port=self.port, user=self.user, password=self.password
+        )
 
 
 class IpmiPower:
     """A ``PowerControl`` for the hosts that have an IPMI BMC."""
 
-    def __init__(self, endpoints: Mapping[str, Endpoint]) -> None:
+    def __init__(self, endpoints: Mapping[str, IpmiEndpoint]) -> None:
         """Raise ``UsageError`` if pyghmi is missing, or if a password is too long for IPMI."""
         if endpoints and find_spec("pyghmi") is None:
             raise missing_dependency_error(ModuleNotFoundError(name="pyghmi")) or UsageError(
@@ -166,7 +168,7 @@ class IpmiPower:
         endpoint = self._endpoints.get(host)
         if endpoint is None:
             raise Rejected(f"{host}: the inventory declares no IPMI BMC")
-        request = Request(
+        request = IpmiRequest(
             **endpoint.login_as_dict(),
             level=OPERATOR,
             netfn=CHASSIS,
@@ -190,7 +192,7 @@ class IpmiPower:
             raise self._classify_refusal(host, endpoint, said)
         return answer["data"]
 
-    def _run_subprocess(self, host: str, request: Request) -> IpmiResult:
+    def _run_subprocess(self, host: str, request: IpmiRequest) -> IpmiResult:
         try:
             done = subprocess.run(
                 _SESSION,
@@ -211,7 +213,7 @@ class IpmiPower:
             raise self._rejection(host, f"gave no valid IPMI 2.0 response: {last}", fix) from None
         return answer
 
-    def _classify_refusal(self, host: str, endpoint: Endpoint, said: str) -> Rejected:
+    def _classify_refusal(self, host: str, endpoint: IpmiEndpoint, said: str) -> Rejected:
         if any(words in said for words in PRIVILEGE):
             return self._rejection(
                 host,
@@ -266,22 +268,22 @@ _CONTROLS = re.compile(
 class IpmiConsoles:
     """A callable that starts to record a host's serial console."""
 
-    endpoints: Mapping[str, Endpoint]
+    endpoints: Mapping[str, IpmiEndpoint]
 
-    def __call__(self, host: str) -> Recording | None:
+    def __call__(self, host: str) -> IpmiConsoleRecording | None:
         """Return a running recording, or ``None`` for a host without an IPMI BMC. Never raises."""
         if host not in self.endpoints:
             return None
         try:
-            return Recording(self.endpoints[host])
+            return IpmiConsoleRecording(self.endpoints[host])
         except OSError:  # Out of memory or disk space. A drill works without a console.
             return None
 
 
-class Recording:
+class IpmiConsoleRecording:
     """A recording of one machine's serial console, which runs until ``end`` is called."""
 
-    def __init__(self, endpoint: Endpoint) -> None:
+    def __init__(self, endpoint: IpmiEndpoint) -> None:
         self._shown: IO[bytes] = TemporaryFile()  # noqa: SIM115 - closed by ``end``
         self._errors: IO[bytes] = TemporaryFile()  # noqa: SIM115
         self._program = subprocess.Popen(

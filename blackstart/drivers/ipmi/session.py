@@ -4,8 +4,8 @@ pyghmi keeps its sessions, sockets and an I/O thread for the whole process: two 
 same controller end each other's session. A process for each request separates them, and can be
 stopped. It imports nothing of blackstart, so that it starts quickly.
 
-Standard input is a JSON object (``Request``), and so is the last line of standard output
-(``IpmiResult``). With the argument ``console`` the first input line is a ``Login``, and the
+Standard input is a JSON object (``IpmiRequest``), and so is the last line of standard output
+(``IpmiResult``). With the argument ``console`` the first input line is an ``IpmiLogin``, and the
 console (Serial over LAN, IPMI 2.0, section 15) goes to standard output until standard input is
 closed, also because the caller has died.
 """
@@ -22,7 +22,7 @@ from typing import Any, Literal, TypedDict
 POLL_S = 0.5
 
 
-class Login(TypedDict):
+class IpmiLogin(TypedDict):
     """The address of a BMC, and an account on it."""
 
     address: str
@@ -31,7 +31,7 @@ class Login(TypedDict):
     password: str
 
 
-class Request(Login):
+class IpmiRequest(IpmiLogin):
     """One IPMI request, with the login for it.
 
     ``once`` forbids retries, for commands that would take effect twice. ``packet_s`` is the timeout
@@ -61,11 +61,11 @@ class IpmiResult(TypedDict, total=False):
 
 def answer_request() -> None:
     """Read a request from standard input, send it to the BMC, and print the result as JSON."""
-    request: Request = json.load(sys.stdin)
+    request: IpmiRequest = json.load(sys.stdin)
     print("\n" + json.dumps(_send(request)), flush=True)
 
 
-def _send(request: Request) -> IpmiResult:
+def _send(request: IpmiRequest) -> IpmiResult:
     from pyghmi.exceptions import IpmiException  # noqa: PLC0415
     from pyghmi.ipmi.private import session as library  # noqa: PLC0415
 
@@ -102,12 +102,12 @@ def _error_text(error: Exception) -> str:
     return "" if error.args in ((), (None,)) else str(error)
 
 
-def _send_with_retries(session: Any, request: Request) -> Any:
+def _send_with_retries(session: Any, request: IpmiRequest) -> Any:
     """Send a request and return the response. pyghmi retries a lost request or login."""
     return session.raw_command(request["netfn"], request["command"], data=request["data"])
 
 
-def _send_once(library: Any, session: Any, request: Request) -> Any:
+def _send_once(library: Any, session: Any, request: IpmiRequest) -> Any:
     """Send a request exactly once, and return the response or ``None``.
 
     pyghmi 1.6 resends a command whose response was lost, which can cut the power twice.
@@ -133,7 +133,7 @@ def record_console() -> None:
     from pyghmi.ipmi.console import Console  # noqa: PLC0415
     from pyghmi.ipmi.private.session import Session  # noqa: PLC0415
 
-    login: Login = json.loads(sys.stdin.readline())
+    login: IpmiLogin = json.loads(sys.stdin.readline())
     errors: list[str] = []
 
     def write_console_output(data: Any) -> None:

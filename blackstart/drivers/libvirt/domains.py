@@ -12,24 +12,30 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.libvirt.guests import addresses_seen_by_host, read_domain
 from blackstart.drivers.libvirt.hooks import hook_path, hooks_section, parse_hooks
 from blackstart.drivers.libvirt.needs import (
-    Named,
-    Seen,
+    DomainResourceChecks,
+    DomainResourceReference,
     bridge_created_by,
     need_sections,
     parse_xml_documents,
     required_resources,
     strip_definitions,
 )
-from blackstart.drivers.sections import Section, SectionOutput, ShellFile, run, shell_section
+from blackstart.drivers.sections import ScriptSection, SectionOutput, ShellFile, run, shell_section
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
-from blackstart.model.hosts.survey import Domains, DomainSeen
+from blackstart.model.hosts.survey import DiscoveredDomain, Domains
 from blackstart.model.hypervisors.domain_needs import DomainRequirement
 from blackstart.model.hypervisors.guest_tools import safe_domain_name_or_uuid
-from blackstart.model.hypervisors.libvirt_guests import CONNECTIONS, LXC, QEMU, TREES, Connection
+from blackstart.model.hypervisors.libvirt_guests import (
+    CONNECTIONS,
+    LXC,
+    QEMU,
+    TREES,
+    LibvirtConnection,
+)
 from blackstart.model.snapshots.facts import GuestFacts
 from blackstart.model.snapshots.readiness import (
-    Disk,
+    DomainDisk,
     DomainLogEvent,
     DomainLogEvents,
     DomainNic,
@@ -109,7 +115,7 @@ def parse_vlan_scripts(source: str, answer: SectionOutput) -> Observed[tuple[str
 _LINE = re.compile(r"(\S+ \S+?): (starting up|shutting down)(?:, reason=(\w+))?")
 
 
-def log_directory(connection: Connection) -> str:
+def log_directory(connection: LibvirtConnection) -> str:
     """Return the directory that holds the guest logs of a libvirt connection."""
     return f"/var/log/libvirt/{connection.driver}"
 
@@ -157,7 +163,7 @@ _DRIVES = "drives() { every 'domblklist --inactive --details' Type; }"
 _USED = re.compile(r"\s*<source (network|pool)='([^']*)'.*")
 
 
-def _build_sections(connection: Connection) -> tuple[Section, ...]:
+def _build_sections(connection: LibvirtConnection) -> tuple[ScriptSection, ...]:
     virsh, of_containers = connection.virsh, connection == LXC
     start = f"{connection.has_started}\n{_SH('every', VIRSH=virsh)}"
     drives = f"{TREES}\n{_SH('file_systems')}" if of_containers else f"{_DRIVES}\n"
@@ -186,7 +192,7 @@ LISTED = {
 
 
 def list_domains(
-    runner: CommandRunner, host: str, connection: Connection = QEMU
+    runner: CommandRunner, host: str, connection: LibvirtConnection = QEMU
 ) -> tuple[str, ...]:
     """Return the UUIDs of all domains. Raises ``Rejected`` or ``TimedOut``."""
     answer = run(runner, host, (LISTED[connection],), timeout_s=LIST_S)["listed"]
@@ -195,7 +201,7 @@ def list_domains(
 
 
 def collect_domains(
-    runner: CommandRunner, host: str, connection: Connection = QEMU
+    runner: CommandRunner, host: str, connection: LibvirtConnection = QEMU
 ) -> LibvirtFacts:
     """Read all domains of a host, running or not. Never raises ``DriverError``."""
     try:
@@ -205,11 +211,11 @@ def collect_domains(
 
 
 def query_domains(
-    runner: CommandRunner, host: str, connection: Connection
+    runner: CommandRunner, host: str, connection: LibvirtConnection
 ) -> Mapping[str, SectionOutput]:
     """Fetch the domain definitions, then test what they refer to. Raises ``DriverError``."""
     answers = dict(run(runner, host, SECTIONS[connection], timeout_s=TIMEOUT_S))
-    named: list[Named] = []
+    named: list[DomainResourceReference] = []
     if answers["domain_xml"].error is None:
         try:
             answers["domain_xml"] = SectionOutput(strip_definitions(answers["domain_xml"].lines))
@@ -226,7 +232,7 @@ def query_domains(
 
 
 def parse_domain_facts(
-    host: str, answers: Mapping[str, SectionOutput], connection: Connection
+    host: str, answers: Mapping[str, SectionOutput], connection: LibvirtConnection
 ) -> LibvirtFacts:
     """Parse the output of ``query_domains`` into facts; an unreadable fact has an error."""
     source = f"ssh {host}: virsh"
@@ -248,7 +254,9 @@ def parse_domain_facts(
     )
 
 
-def _resources_by_domain(answers: Mapping[str, SectionOutput]) -> dict[str, list[Named]]:
+def _resources_by_domain(
+    answers: Mapping[str, SectionOutput],
+) -> dict[str, list[DomainResourceReference]]:
     """Return the host resources that each domain refers to, by UUID. Raises ``ValueError``."""
     found = parse_xml_documents(answers["domain_xml"].lines)
     networks = [it for it in found if it.tag == "network"]
@@ -283,7 +291,7 @@ def _parse_needs(
     networks = (
         it for it in parse_xml_documents(answers["domain_xml"].lines) if it.tag == "network"
     )
-    seen = Seen.parse(
+    seen = DomainResourceChecks.parse(
         (line for it in ("needs", "need_makers", "needs_in_libvirt") for line in answers[it].lines),
         {bridge_created_by(it): it.findtext("name", "") for it in networks},
     )
@@ -294,7 +302,7 @@ def _parse_needs(
 def survey_domains(
     runner: CommandRunner,
     host: str,
-    connection: Connection = QEMU,
+    connection: LibvirtConnection = QEMU,
     skip: Collection[object] = (),
     patience: int = 1,
 ) -> Domains:
@@ -326,21 +334,25 @@ def survey_domains(
     return Observed(source=seen.source, value=tuple(found))
 
 
-def _unreadable_domain(item: LibvirtDomain, source: str, why: DriverError) -> DomainSeen:
+def _unreadable_domain(item: LibvirtDomain, source: str, why: DriverError) -> DiscoveredDomain:
     facts = unknown_record(GuestFacts, source, why)
-    return DomainSeen(
+    return DiscoveredDomain(
         name=item.name, id=safe_domain_name_or_uuid(item.name, item.uuid), facts=facts, outside={}
     )
 
 
 def _describe_domain(
-    runner: CommandRunner, host: str, item: LibvirtDomain, connection: Connection, patience: int
-) -> DomainSeen:
+    runner: CommandRunner,
+    host: str,
+    item: LibvirtDomain,
+    connection: LibvirtConnection,
+    patience: int,
+) -> DiscoveredDomain:
     facts = read_domain(runner, host, item.uuid, connection, patience)
     outside: Mapping[str, tuple[str, ...]] = {}
     if item.running and not any((facts.interfaces.value or {}).values()):
         outside = addresses_seen_by_host(runner, host, item.uuid, connection, patience)
-    return DomainSeen(
+    return DiscoveredDomain(
         name=item.name,
         id=safe_domain_name_or_uuid(item.name, item.uuid),
         facts=facts,
@@ -381,7 +393,7 @@ def _parse_domains(source: str, answer: SectionOutput) -> Observed[tuple[Libvirt
     return Observed(source=source, value=found)
 
 
-def _parse_disks(source: str, answer: SectionOutput) -> Observed[tuple[Disk, ...]]:
+def _parse_disks(source: str, answer: SectionOutput) -> Observed[tuple[DomainDisk, ...]]:
     if answer.error is not None:
         return answer.unknown_fact(source)
     rows = [line.split(" ", 5) for line in answer.lines if line.strip()]
@@ -389,7 +401,7 @@ def _parse_disks(source: str, answer: SectionOutput) -> Observed[tuple[Disk, ...
     if wrong:
         return Observed(source=source, error=f"the output could not be parsed: {wrong[0][:120]}")
     found = tuple(
-        Disk(
+        DomainDisk(
             domain=domain,
             kind=kind,
             device=device,

@@ -24,7 +24,7 @@ from itertools import count
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.guest_agent import addresses_by_mac
-from blackstart.drivers.sections import Section, SectionOutput, run, shell_section
+from blackstart.drivers.sections import ScriptSection, SectionOutput, run, shell_section
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.undo import START_BOUND_S
@@ -34,10 +34,10 @@ from blackstart.model.hypervisors.guest_ids import (
     libvirt_connection_of,
 )
 from blackstart.model.hypervisors.guest_tools import GuestId
-from blackstart.model.hypervisors.libvirt_guests import LXC, QEMU, TREES, Connection
+from blackstart.model.hypervisors.libvirt_guests import LXC, QEMU, TREES, LibvirtConnection
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import GuestFacts, Observed, unknown_record
-from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.model.values.observed import propagate_unknown
 from blackstart.pace import paced
@@ -124,7 +124,7 @@ exec nsenter --net --target "$first" ip -json address show""",
     # `virsh shutdown` sends SIGTERM to a system without /run/initctl, which systemd survives.
     shutdown=f"{LXC.virsh} lxc-enter-namespace --noseclabel {{domain}} /bin/kill -s RTMIN+4 1",
 )
-INSIDES: Mapping[Connection, GuestCommands] = {QEMU: _AGENT, LXC: _NAMESPACES}
+INSIDES: Mapping[LibvirtConnection, GuestCommands] = {QEMU: _AGENT, LXC: _NAMESPACES}
 
 
 # --- Guest control
@@ -146,7 +146,7 @@ _TARGET = re.compile(r"(vd|sd|hd|xvd)([a-z]+)")
 
 
 @cache
-def _build_sections(connection: Connection) -> tuple[Section, ...]:
+def _build_sections(connection: LibvirtConnection) -> tuple[ScriptSection, ...]:
     def virsh_script(question: str) -> str:
         return f"{connection.has_started}\nexec {connection.virsh} {question}"
 
@@ -163,7 +163,7 @@ def _build_sections(connection: Connection) -> tuple[Section, ...]:
 
 
 @cache
-def _addresses_section(connection: Connection) -> Section:
+def _addresses_section(connection: LibvirtConnection) -> ScriptSection:
     """Build the section that lists a guest's addresses from libvirt's leases and from ARP."""
     return shell_section(
         "addresses",
@@ -182,7 +182,7 @@ _ADDRESS = re.compile(
 )
 
 
-def _vitals_script(connection: Connection, domain: GuestId) -> str:
+def _vitals_script(connection: LibvirtConnection, domain: GuestId) -> str:
     """Build a script that prints a guest's state and, if it runs, its uptime and memory use.
 
     libvirt does not report uptime, so the age of the guest's process is used. The name is read with
@@ -201,7 +201,7 @@ name=$(printf '%s\n' "$info" | sed -n 's/^Name: *//p')
 true"""
 
 
-def _reboot_script(connection: Connection, domain: GuestId, unit: str) -> str:
+def _reboot_script(connection: LibvirtConnection, domain: GuestId, unit: str) -> str:
     """Build a script that shuts a guest down and starts it again.
 
     It runs in its own systemd unit, so that the guest is started even if the harness disappears or
@@ -223,7 +223,7 @@ while ! {virsh} domstate {domain} | grep -q "shut off"; do sleep 1; done && \
 }}"""
 
 
-def _autostart_finished_script(connection: Connection) -> str:
+def _autostart_finished_script(connection: LibvirtConnection) -> str:
     """Build a script that prints the host's boot time and whether autostart has finished.
 
     libvirt answers only after it has tried to start every guest. libvirt-guests.service starts the
@@ -268,7 +268,7 @@ class LibvirtGuests:
         """Return ``running``, ``stopped`` or another virsh state. Raises ``DriverError``."""
         return self._query_vitals(guest)[0]
 
-    def uptime_and_memory(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> GuestRuntimeStatus:
         """Return the uptime and memory use of the guest's process. Raises ``DriverError``."""
         return self._query_vitals(guest)[1]
 
@@ -302,7 +302,7 @@ class LibvirtGuests:
             f"{node}: cannot tell whether libvirt has finished starting its guests: {result.stderr}"
         )
 
-    def _connection_for(self, node: str) -> Connection:
+    def _connection_for(self, node: str) -> LibvirtConnection:
         return libvirt_connection_of(self._inventory, node)
 
     def _node_and_domain(self, guest: str) -> tuple[str, GuestId]:
@@ -311,7 +311,7 @@ class LibvirtGuests:
         except KeyError:
             raise Rejected(f"{guest}: the inventory has no libvirt guest with this name") from None
 
-    def _query_vitals(self, guest: str) -> tuple[str, Vitals]:
+    def _query_vitals(self, guest: str) -> tuple[str, GuestRuntimeStatus]:
         node, domain = self._node_and_domain(guest)
         line = _vitals_script(self._connection_for(node), domain)
         result = self._runner.run(node, line, timeout_s=LOOK_S)
@@ -328,7 +328,7 @@ class LibvirtGuests:
                 f"{guest}: libvirt reports the guest as running, but its process was not found"
             )
         uptime_s, memory_kib = map(int, numbers) if numbers else (0, 0)
-        return status, Vitals(
+        return status, GuestRuntimeStatus(
             running=status == "running", uptime_s=float(uptime_s), memory=memory_kib << 10
         )
 
@@ -337,7 +337,7 @@ def read_domain(
     runner: CommandRunner,
     node: str,
     domain: GuestId,
-    connection: Connection = QEMU,
+    connection: LibvirtConnection = QEMU,
     patience: int = 1,
 ) -> GuestFacts:
     """Read the facts of one guest. Raises ``DriverError`` if its host cannot be queried."""
@@ -375,7 +375,7 @@ def addresses_seen_by_host(
     runner: CommandRunner,
     node: str,
     domain: GuestId,
-    connection: Connection = QEMU,
+    connection: LibvirtConnection = QEMU,
     patience: int = 1,
 ) -> Mapping[str, tuple[str, ...]]:
     """Return a guest's addresses by MAC as its host sees them. Raises ``DriverError``."""

@@ -10,23 +10,23 @@ from __future__ import annotations
 from functools import cache
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import Section, SectionOutput, run, shell_section
+from blackstart.drivers.sections import ScriptSection, SectionOutput, run, shell_section
 from blackstart.errors import Rejected
-from blackstart.model.hypervisors.libvirt_guests import QEMU, Connection
-from blackstart.model.snapshots.readiness import Hook
+from blackstart.model.hypervisors.libvirt_guests import QEMU, LibvirtConnection
+from blackstart.model.snapshots.readiness import LibvirtHook
 from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
 
 LOOK_S = paced(10.0)
 
 
-def hook_path(connection: Connection) -> str:
+def hook_path(connection: LibvirtConnection) -> str:
     """Return the path of a connection's hook script; further ones are in ``PATH.d``."""
     return f"/etc/libvirt/hooks/{connection.driver}"
 
 
 @cache
-def hooks_section(connection: Connection) -> Section:
+def hooks_section(connection: LibvirtConnection) -> ScriptSection:
     """Build the script section that inspects the hooks; ``parse_hooks`` reads its output."""
     # `-x` would show what the login user may execute, so the mode is read instead. A file that is
     # neither executable nor a script is ignored. `^` stands for a Windows line ending.
@@ -60,20 +60,20 @@ for hook in {hook} {hook}.d/*; do
 done"""
 
 
-def parse_hooks(source: str, answer: SectionOutput) -> Observed[tuple[Hook, ...]]:
+def parse_hooks(source: str, answer: SectionOutput) -> Observed[tuple[LibvirtHook, ...]]:
     """Parse the hook scripts, in the order in which libvirt runs them."""
     if answer.error is not None:
         return answer.unknown_fact(source)
     rows = [line.split(" ", 2) for line in answer.lines if line]
     found = tuple(
-        Hook.model_validate({"state": state, "interpreter": interpreter, "path": path})
+        LibvirtHook.model_validate({"state": state, "interpreter": interpreter, "path": path})
         for state, interpreter, path in rows
     )
     return Observed(source=source, value=found)
 
 
 def require_guests_survive_restart(
-    runner: CommandRunner, host: str, connection: Connection = QEMU
+    runner: CommandRunner, host: str, connection: LibvirtConnection = QEMU
 ) -> None:
     """Raise ``DriverError`` if restarting libvirt would, or might, stop the running guests."""
     answer = run(runner, host, (hooks_section(connection),), timeout_s=LOOK_S)["hooks"]

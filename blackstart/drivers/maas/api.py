@@ -16,8 +16,15 @@ from pathlib import Path
 from typing import Any, Literal
 from urllib.parse import urlsplit
 
-from blackstart.drivers.https import Bounds, ConnectionBroken, HttpResponse, JsonApi, NoTls, Trust
-from blackstart.drivers.tls import TlsLook
+from blackstart.drivers.https import (
+    ConnectionBroken,
+    HttpResponse,
+    HttpTimeouts,
+    JsonApi,
+    NoTls,
+    TlsVerification,
+)
+from blackstart.drivers.tls import TlsCertificateReader
 from blackstart.errors import DriverError, Rejected, Unreachable, UsageError
 from blackstart.pace import paced
 from blackstart.runtime.redaction import register_secret
@@ -53,7 +60,7 @@ _TITLE = re.compile(r"<title>(.*?)</title>", re.IGNORECASE | re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
-class Key:
+class MaasApiKey:
     """A MAAS API key, ``CONSUMER:TOKEN:SECRET``; its repr shows neither token nor secret."""
 
     consumer: str
@@ -77,14 +84,14 @@ class Key:
         return "OAuth " + ", ".join(f'{name}="{value}"' for name, value in fields.items())
 
 
-def parse_key(text: str) -> Key:
+def parse_key(text: str) -> MaasApiKey:
     """Parse ``CONSUMER:TOKEN:SECRET``. Raises ``UsageError`` without showing the key."""
     parts = text.strip().split(":")
     if len(parts) != 3 or not all(re.fullmatch(r"[A-Za-z0-9]+", part) for part in parts):
         raise UsageError("the MAAS API key is not of the form CONSUMER:TOKEN:SECRET")
     for private in parts[1:]:
         register_secret(private)
-    return Key(*parts)
+    return MaasApiKey(*parts)
 
 
 class MaasApi:
@@ -94,7 +101,7 @@ class MaasApi:
         self,
         url: str,
         *,
-        key: Key,
+        key: MaasApiKey,
         ca: Path | None,
         fingerprint: str | None = None,
         declared: str = DECLARED,
@@ -111,7 +118,7 @@ class MaasApi:
             name="MAAS",
             declared=declared,
             headers=lambda: {"Authorization": key.authorization_header()},
-            trust=Trust(ca, fingerprint),
+            trust=TlsVerification(ca, fingerprint),
         )
 
     def get(self, path: str, /, **query: Any) -> Any:
@@ -139,7 +146,7 @@ class MaasApi:
     def _request(
         self, method: Literal["GET", "POST"], path: str, query: Mapping[str, Any]
     ) -> HttpResponse:
-        bounds = Bounds(CONNECT_S, READ_S, CALL_S)
+        bounds = HttpTimeouts(CONNECT_S, READ_S, CALL_S)
         try:
             answer = self._api.request(method, f"/{path}", bounds, query=query)
         except NoTls as error:
@@ -162,7 +169,7 @@ class MaasApi:
         """
         url = urlsplit(self._url)
         if url.scheme == "http":
-            look = TlsLook().look(url.hostname or "", url.port or 80, None)
+            look = TlsCertificateReader().look(url.hostname or "", url.port or 80, None)
             if look.fingerprint_sha256.known:
                 right = self._url.replace("http", "https", 1)
                 raise Rejected(f"MAAS: this port accepts only TLS; set the URL to {right}")

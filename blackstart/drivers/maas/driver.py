@@ -1,4 +1,4 @@
-"""The ``AddressSource`` and ``ImageSync`` for MAAS 3.4 to 3.7.
+"""The ``AddressSource`` and ``ImageImportControl`` for MAAS 3.4 to 3.7.
 
 Pitfalls of this API:
 
@@ -71,7 +71,7 @@ FILTERED = frozenset({HELD, NODES, DNS, RACKS, LOG})
 T = TypeVar("T")
 
 
-class Maas:
+class MaasDriver:
     """The driver for one MAAS: reads its facts and controls image imports. Thread-safe."""
 
     def __init__(self, api: MaasApi) -> None:

@@ -18,9 +18,8 @@ from blackstart.model.network.maas_facts import (
     BootImage,
     DnsRecord,
     DynamicRange,
-    Interface,
-    Link,
     MaasEvent,
+    MaasInterface,
     MaasNode,
     MaasVersion,
     RackController,
@@ -28,6 +27,7 @@ from blackstart.model.network.maas_facts import (
     Reservation,
     ReservationKind,
     Subnet,
+    SubnetLink,
 )
 
 SERIES = ("3.4", "3.5", "3.6", "3.7")
@@ -256,12 +256,12 @@ def _parse_node(entry: Json, kind: str) -> MaasNode:
     )
 
 
-def _parse_interface(entry: Json) -> Interface:
-    return Interface(
+def _parse_interface(entry: Json) -> MaasInterface:
+    return MaasInterface(
         name=entry["name"],
         mac=_normalize_mac(entry["mac_address"]),
         links=tuple(
-            Link(
+            SubnetLink(
                 mode=link["mode"],
                 address=str(_parse_address(link["ip_address"])) if link.get("ip_address") else None,
                 subnet=_subnet_id(link.get("subnet")),

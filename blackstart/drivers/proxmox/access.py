@@ -18,7 +18,7 @@ from posixpath import dirname
 from typing import Any, TypeVar
 
 from blackstart.drivers.proxmox import responses
-from blackstart.drivers.proxmox.api import Client
+from blackstart.drivers.proxmox.api import ProxmoxClient
 from blackstart.drivers.proxmox.pvesh import ROOT
 from blackstart.drivers.proxmox.responses import Json
 from blackstart.errors import DriverError, Rejected
@@ -44,7 +44,7 @@ ONE_CLUSTER = (
 T = TypeVar("T")
 
 
-def fetch_cluster_status(api: Client) -> list[Json]:
+def fetch_cluster_status(api: ProxmoxClient) -> list[Json]:
     """Fetch ``cluster/status`` and verify that it lists every declared node.
 
     A standalone node answers only for itself, so each of two such nodes lacks the other. Raises
@@ -62,7 +62,7 @@ def fetch_cluster_status(api: Client) -> list[Json]:
     return status
 
 
-def fetch_privileges(api: Client, path: str, *, below: bool = False) -> tuple[str, ...]:
+def fetch_privileges(api: ProxmoxClient, path: str, *, below: bool = False) -> tuple[str, ...]:
     """Return the token's privileges on a path; with ``below``, only those that propagate.
 
     Raises ``DriverError``.
@@ -75,14 +75,14 @@ def fetch_privileges(api: Client, path: str, *, below: bool = False) -> tuple[st
     return tuple(sorted(name for name, down in granted.items() if not below or str(down) == "1"))
 
 
-def require_privilege(api: Client, path: str, privilege: str) -> None:
+def require_privilege(api: ProxmoxClient, path: str, privilege: str) -> None:
     """Raise ``Rejected``, with the command to fix it, if the token lacks a privilege on a path."""
     if api.who != ROOT and privilege not in fetch_privileges(api, path, below=True):
         command = grant_command_for(api, path)
         raise Rejected(f"the API token lacks {privilege} on {path}; grant it with: {command}")
 
 
-def request_as_fact(api: Client, source: str, ask: Callable[[], T]) -> Observed[T]:
+def request_as_fact(api: ProxmoxClient, source: str, ask: Callable[[], T]) -> Observed[T]:
     """Call ``ask`` and wrap the result in a fact; a permission error names the fixing command.
 
     A response that violates the vendor's schema becomes the fact's error too.
@@ -95,7 +95,7 @@ def request_as_fact(api: Client, source: str, ask: Callable[[], T]) -> Observed[
         return Observed(source=source, error=why, because=error.cause_for(source))
 
 
-def append_grant_command(api: Client, words: str) -> str:
+def append_grant_command(api: ProxmoxClient, words: str) -> str:
     """Append the command that grants the privilege to a "Permission check failed" message."""
     forbidden = _FORBIDDEN.search(words)
     if forbidden is None:
@@ -109,7 +109,7 @@ OWN_PRIVILEGES_SINCE = 9
 
 
 @dataclass(frozen=True, slots=True)
-class Need:
+class RequiredPermission:
     """A permission that the API token needs: any one of ``privileges`` on ``path``.
 
     If ``below`` is true, it is needed on everything below the path too. ``shows`` says what it is
@@ -131,59 +131,71 @@ class Need:
         return f"{self.privileges[0]} on {self.path} ({self.shows})"
 
 
-_ENTRIES = Need(
+_ENTRIES = RequiredPermission(
     ("Sys.Audit",), "/access", False, "the access list, which shows what is hidden from the token"
 )
 _ALWAYS = (
-    Need(("Sys.Audit",), "/", False, "membership, quorum, high availability, backup jobs"),
-    Need(("Sys.Audit",), "/nodes", True, "state and tasks of nodes"),
-    Need(("VM.Audit",), "/vms", True, "guests, their configuration, containers' addresses"),
-    Need(("Datastore.Audit",), "/storage", True, "storage"),
-    Need(("Pool.Audit",), "/pool", True, "pools, which backup jobs may use to select guests"),
+    RequiredPermission(
+        ("Sys.Audit",), "/", False, "membership, quorum, high availability, backup jobs"
+    ),
+    RequiredPermission(("Sys.Audit",), "/nodes", True, "state and tasks of nodes"),
+    RequiredPermission(
+        ("VM.Audit",), "/vms", True, "guests, their configuration, containers' addresses"
+    ),
+    RequiredPermission(("Datastore.Audit",), "/storage", True, "storage"),
+    RequiredPermission(
+        ("Pool.Audit",), "/pool", True, "pools, which backup jobs may use to select guests"
+    ),
     _ENTRIES,
 )
 _SHOWS = "addresses inside QEMU guests, and whether they have booted"
-_AGENT = Need(("VM.GuestAgent.Audit", "VM.GuestAgent.Unrestricted"), "/vms", True, _SHOWS)
-_MONITOR = Need(("VM.Monitor",), "/vms", True, _SHOWS)
-_MAPPINGS = Need(("Mapping.Audit",), "/mapping", True, "mapped devices")
-_VOLUMES = (
-    Need(("VM.Config.Disk",), "/vms", True, "verify: whether guests' disks exist"),
-    Need(("VM.Backup",), "/vms", True, "verify, rehearse: backups"),
-    Need(("Datastore.AllocateSpace",), "/storage", True, "verify, rehearse: backups"),
+_AGENT = RequiredPermission(
+    ("VM.GuestAgent.Audit", "VM.GuestAgent.Unrestricted"), "/vms", True, _SHOWS
 )
-SNIPPETS = Need(("Datastore.Allocate",), "/storage", True, "verify: hook scripts, other snippets")
+_MONITOR = RequiredPermission(("VM.Monitor",), "/vms", True, _SHOWS)
+_MAPPINGS = RequiredPermission(("Mapping.Audit",), "/mapping", True, "mapped devices")
+_VOLUMES = (
+    RequiredPermission(("VM.Config.Disk",), "/vms", True, "verify: whether guests' disks exist"),
+    RequiredPermission(("VM.Backup",), "/vms", True, "verify, rehearse: backups"),
+    RequiredPermission(("Datastore.AllocateSpace",), "/storage", True, "verify, rehearse: backups"),
+)
+SNIPPETS = RequiredPermission(
+    ("Datastore.Allocate",), "/storage", True, "verify: hook scripts, other snippets"
+)
 """The permission for snippets, which also reveals every other volume."""
-REBOOTS = Need(("VM.PowerMgmt",), "/vms", True, "drill: guest-reboot")
+REBOOTS = RequiredPermission(("VM.PowerMgmt",), "/vms", True, "drill: guest-reboot")
 
 
-def required_permissions(release: str) -> tuple[Need, ...]:
+def required_permissions(release: str) -> tuple[RequiredPermission, ...]:
     """Return the permissions for reading a Proxmox VE of the given version, such as ``9.1.7``."""
     return (*_ALWAYS, _guest_agent_need(release))
 
 
-def _guest_agent_need(release: str) -> Need:
+def _guest_agent_need(release: str) -> RequiredPermission:
     major = release.partition(".")[0]
     return _AGENT if not major.isdigit() or int(major) >= OWN_PRIVILEGES_SINCE else _MONITOR
 
 
-def fetch_version(api: Client) -> str:
+def fetch_version(api: ProxmoxClient) -> str:
     """Return the node's version, which needs no privilege. Raises ``DriverError``."""
     return str(responses.require_object(api.get("version"), "version").get("version"))
 
 
-def missing_permissions(granted: Mapping[str, Any], wanted: Iterable[Need]) -> tuple[Need, ...]:
+def missing_permissions(
+    granted: Mapping[str, Any], wanted: Iterable[RequiredPermission]
+) -> tuple[RequiredPermission, ...]:
     """Return the wanted permissions that a response of ``access/permissions`` lacks."""
     return tuple(need for need in wanted if not _is_granted(granted.get(need.path), need))
 
 
-def _is_granted(there: object, need: Need) -> bool:
+def _is_granted(there: object, need: RequiredPermission) -> bool:
     if not isinstance(there, Mapping):
         return False
     levels = {str(there[name]) for name in need.privileges if name in there}
     return "1" in levels if need.below else bool(levels)
 
 
-def fetch_missing_permissions(api: Client, release: str) -> tuple[Need, ...]:
+def fetch_missing_permissions(api: ProxmoxClient, release: str) -> tuple[RequiredPermission, ...]:
     """Return the read permissions that the token lacks. Raises ``DriverError``."""
     if api.who == ROOT:
         return ()
@@ -201,7 +213,7 @@ _SHOWN_BY = {
 
 
 @dataclass(frozen=True, slots=True)
-class Rights:
+class TokenPermissions:
     """An API token's privileges by path, and the cluster's ACL entries if it may read them.
 
     The entries matter because one on a path replaces everything that its user or token would
@@ -213,7 +225,7 @@ class Rights:
     entries: tuple[Json, ...]
 
     @classmethod
-    def fetch(cls, api: Client) -> Rights:
+    def fetch(cls, api: ProxmoxClient) -> TokenPermissions:
         """Fetch the token's current privileges and the access list. Raises ``DriverError``."""
         granted = responses.require_object(api.get(PERMISSIONS), PERMISSIONS)
         entries = (
@@ -223,23 +235,23 @@ class Rights:
         )
         return cls(api.who, granted, tuple(entries))
 
-    def for_guests(self, paths: Collection[str]) -> Rights:
+    def for_guests(self, paths: Collection[str]) -> TokenPermissions:
         """Return a copy without the entries of guests other than those in ``paths``."""
 
         def is_relevant(path: object) -> bool:
             return path in paths or not str(path).startswith("/vms/")
 
         granted = {path: has for path, has in self.granted.items() if is_relevant(path)}
-        return Rights(
+        return TokenPermissions(
             self.who, granted, tuple(it for it in self.entries if is_relevant(it.get("path")))
         )
 
-    def missing_permissions(self, release: str) -> tuple[Need, ...]:
+    def missing_permissions(self, release: str) -> tuple[RequiredPermission, ...]:
         """Return the permissions that the token lacks for verify, drill and rehearse.
 
         Each is reported on the highest paths where it is missing.
         """
-        found: list[Need] = []
+        found: list[RequiredPermission] = []
         for need in self._required_needs(release):
             # The response has /mapping only if there is an entry on it or below it.
             if need is not _MAPPINGS and missing_permissions(self.granted, (need,)):
@@ -284,7 +296,7 @@ class Rights:
         holders = self._holders_without_inheritance(path) or token_and_its_user(self.who)
         return f"{role} && {assign_role_command(path, holders)}"
 
-    def _required_needs(self, release: str) -> tuple[Need, ...]:
+    def _required_needs(self, release: str) -> tuple[RequiredPermission, ...]:
         hides = any(self._lacks_on_path(SNIPPETS, path) for path in (SNIPPETS.path, *self.granted))
         return (
             *required_permissions(release),
@@ -294,7 +306,7 @@ class Rights:
             REBOOTS,
         )
 
-    def _lacks_on_path(self, need: Need, path: str) -> bool:
+    def _lacks_on_path(self, need: RequiredPermission, path: str) -> bool:
         here = need if path == need.path else replace(need, below=False)
         return need.applies_to(path) and not _is_granted(self.granted.get(path), here)
 
@@ -329,14 +341,14 @@ class Rights:
         return tuple(dict.fromkeys((both[0], *own))) if grouped and differs else own
 
 
-def fetch_hidden_paths(api: Client) -> dict[str, str]:
+def fetch_hidden_paths(api: ProxmoxClient) -> dict[str, str]:
     """Return the paths that are hidden from the token, each with the command to reveal it.
 
     Raises ``DriverError``.
     """
     if api.who == ROOT:
         return {}
-    rights, release = Rights.fetch(api), cache(partial(fetch_version, api))
+    rights, release = TokenPermissions.fetch(api), cache(partial(fetch_version, api))
     if missing_permissions(rights.granted, (_ENTRIES,)):
         raise Rejected(
             f"the API token lacks {_ENTRIES.describe}; grant it with: {grant_all_command(api)}"
@@ -344,15 +356,15 @@ def fetch_hidden_paths(api: Client) -> dict[str, str]:
     return {path: rights.reveal_command(path, release) for path in rights.hidden_paths()}
 
 
-def grant_all_command(api: Client) -> str:
+def grant_all_command(api: ProxmoxClient) -> str:
     """Build the command that grants the token all it needs; a generic one if the API fails."""
     return grant_command_for(api, "/")
 
 
-def grant_command_for(api: Client, path: str) -> str:
+def grant_command_for(api: ProxmoxClient, path: str) -> str:
     """Build the command that reveals ``path`` if it is hidden, or else grants all permissions."""
     with suppress(DriverError):
-        rights = Rights.fetch(api)
+        rights = TokenPermissions.fetch(api)
         if path in rights.hidden_paths():
             return rights.reveal_command(path, partial(fetch_version, api))
         return rights.command(fetch_version(api))

@@ -25,8 +25,8 @@ from proxmoxer.backends.https import Backend
 from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, ReadTimeoutError
 
 from blackstart.drivers.https import (
+    TlsVerification,
     TooLarge,
-    Trust,
     describe_tls_failure,
     error_class_for,
     limit_response_size,
@@ -35,7 +35,7 @@ from blackstart.drivers.https import (
     trust_store,
     validate_header_secret,
 )
-from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.timeouts import call_with_timeout, combine_errors, first_success
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 from blackstart.pace import paced
@@ -48,7 +48,7 @@ PROXY_FAILED = range(595, 600)
 PEER_FAILED = 595
 """The status with which a node's proxy reports that it could not connect to its peer."""
 NAME = "the Proxmox VE API"
-"""The name of the API in ``Reachability``, which cannot clash with a host name."""
+"""The name of the API in ``UnreachableEndpoints``, which cannot clash with a host name."""
 DECLARED = "`{}:` of proxmox"
 """The inventory location of ``ca`` and ``fingerprint``, as a template for error messages."""
 _DENIED = (
@@ -57,7 +57,7 @@ _DENIED = (
 """A hint for closed connections: pveproxy drops disallowed clients silently (pveproxy(8))."""
 
 
-class Client(Protocol):
+class ProxmoxClient(Protocol):
     """The API of one cluster, over HTTPS or through pvesh. Methods raise ``DriverError``."""
 
     who: str
@@ -73,7 +73,7 @@ class Client(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Token:
+class ProxmoxApiToken:
     """An API token, ``USER@REALM!ID=UUID``; its repr never shows the secret."""
 
     user: str
@@ -84,20 +84,22 @@ class Token:
         return f"Token({self.user}!{self.name})"
 
 
-def parse_token(text: str) -> Token:
+def parse_token(text: str) -> ProxmoxApiToken:
     """Parse ``USER@REALM!ID=UUID``. Raises ``UsageError`` without showing the token."""
     identity, equals, secret = text.strip().partition("=")
     user, mark, name = identity.partition("!")
     if not (equals and mark and "@" in user and name and secret):
         raise UsageError("the Proxmox API token is not of the form USER@REALM!ID=UUID")
     validate_header_secret(text.strip(), "the Proxmox API token")
-    return Token(user, name, secret)
+    return ProxmoxApiToken(user, name, secret)
 
 
 class _Endpoint:
     """The API of one node, with a pool of sessions, each used by one thread at a time."""
 
-    def __init__(self, node: str, url: tuple[str, int], token: Token, trust: Trust) -> None:
+    def __init__(
+        self, node: str, url: tuple[str, int], token: ProxmoxApiToken, trust: TlsVerification
+    ) -> None:
         self.node = node
         self.declared = DECLARED
         self._url = url
@@ -161,7 +163,7 @@ class ProxmoxApi:
         self,
         nodes: Mapping[str, str],
         *,
-        token: Token,
+        token: ProxmoxApiToken,
         ca: Path | None,
         port: int = 8006,
         fingerprints: Mapping[str, str] | None = None,
@@ -175,12 +177,12 @@ class ProxmoxApi:
             raise UsageError("no node of the inventory has `api: proxmox`")
         pinned = fingerprints or {}
         self._endpoints = [
-            _Endpoint(node, (address, port), token, Trust(ca, pinned.get(node)))
+            _Endpoint(node, (address, port), token, TlsVerification(ca, pinned.get(node)))
             for node, address in nodes.items()
         ]
         self._lock = threading.Lock()
         self.nodes = tuple(nodes)
-        self.reachability = Reachability()
+        self.reachability = UnreachableEndpoints()
         """No request is sent while this marks the API (``NAME``) as down; snapshots set that."""
         self.who = f"{token.user}!{token.name}"
 
@@ -275,7 +277,7 @@ class ProxmoxApi:
 
 
 def endpoint_name(node: str) -> str:
-    """Return the name of one node's API endpoint in ``Reachability``."""
+    """Return the name of one node's API endpoint in ``UnreachableEndpoints``."""
     return f"{NAME} of {node}"
 
 

@@ -10,9 +10,9 @@ from typing import Any
 
 from blackstart.drivers.base import Clock
 from blackstart.drivers.proxmox.access import request_as_fact
-from blackstart.drivers.proxmox.api import Client
+from blackstart.drivers.proxmox.api import ProxmoxClient
 from blackstart.drivers.proxmox.pvesh import workers_for
-from blackstart.drivers.proxmox.queries import ProxmoxQuestions, Questions
+from blackstart.drivers.proxmox.queries import ProxmoxRequestFactory, Questions
 from blackstart.drivers.proxmox.responses import redacted_config_strings
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
@@ -26,11 +26,11 @@ DEADLINE_S = paced(20.0)
 
 
 class ProxmoxBackups:
-    """The ``BackupList`` implementation for Proxmox VE. Read-only and thread-safe."""
+    """The ``BackupLister`` implementation for Proxmox VE. Read-only and thread-safe."""
 
-    def __init__(self, api: Client, clock: Clock) -> None:
+    def __init__(self, api: ProxmoxClient, clock: Clock) -> None:
         self._api = api
-        self._questions = ProxmoxQuestions(api, clock)
+        self._questions = ProxmoxRequestFactory(api, clock)
 
     def __call__(self) -> Mapping[str, Observed[tuple[Volume, ...]]]:
         """List the volumes on every active backup storage, within 20 s in total."""
@@ -87,10 +87,10 @@ _MAP = re.compile(r"#qmdump#map:([a-z]+[0-9]+):.*")
 """Matches the line that vzdump writes for each saved disk (PVE::VZDump::QemuServer)."""
 
 
-class ProxmoxArchives:
-    """The ``ArchiveLook`` implementation for Proxmox VE. Read-only and thread-safe."""
+class ProxmoxBackupConfigReader:
+    """The ``BackupConfigReader`` implementation for Proxmox VE. Read-only and thread-safe."""
 
-    def __init__(self, api: Client) -> None:
+    def __init__(self, api: ProxmoxClient) -> None:
         self._api = api
 
     def __call__(

@@ -13,13 +13,13 @@ from blackstart.drivers.proxmox.access import (
     fetch_hidden_paths,
     require_privilege,
 )
-from blackstart.drivers.proxmox.api import Client
+from blackstart.drivers.proxmox.api import ProxmoxClient
 from blackstart.drivers.proxmox.cluster import HA, RESOURCES, parse_ha_status
 from blackstart.drivers.proxmox.survey import list_guests, read_guests
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
-from blackstart.model.hypervisors.proxmox_survey import GuestSeen
+from blackstart.model.hypervisors.proxmox_survey import DiscoveredGuest
 from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced
 
@@ -27,7 +27,7 @@ LISTS_S = paced(40.0)
 
 
 @dataclass(frozen=True, slots=True)
-class Omitted:
+class UndeclaredResources:
     """What a Proxmox VE cluster has that the inventory does not declare.
 
     - ``guests``: the undeclared guests of declared nodes.
@@ -38,14 +38,14 @@ class Omitted:
     - ``nodes``: the present node of each declared guest.
     """
 
-    guests: tuple[GuestSeen, ...]
+    guests: tuple[DiscoveredGuest, ...]
     managed: frozenset[str]
     members: tuple[str, ...]
     hidden: Mapping[str, str]
     nodes: Mapping[str, str]
 
 
-def find_undeclared(api: Client, inventory: Inventory) -> Omitted:
+def find_undeclared(api: ProxmoxClient, inventory: Inventory) -> UndeclaredResources:
     """Find the guests and nodes that the inventory omits. Raises ``DriverError``."""
     calls: dict[str, Callable[[], Any]] = {
         "status": partial(fetch_cluster_status, api),
@@ -63,7 +63,7 @@ def find_undeclared(api: Client, inventory: Inventory) -> Omitted:
     listed, _ = list_guests(responses.require_object_list(results["resources"], RESOURCES))
     wanted = [it for it in listed if it.node in api.nodes and (it.kind, it.vmid) not in declared]
     members = {str(it.get("name")) for it in results["status"] if it.get("type") == "node"}
-    return Omitted(
+    return UndeclaredResources(
         guests=read_guests(api, wanted),
         managed=_ha_started_vmids(results["ha"]) if wanted else frozenset(),
         members=tuple(sorted(members - {*api.nodes})),
@@ -76,7 +76,7 @@ def find_undeclared(api: Client, inventory: Inventory) -> Omitted:
     )
 
 
-def locate_guests(api: Client, inventory: Inventory) -> dict[str, str]:
+def locate_guests(api: ProxmoxClient, inventory: Inventory) -> dict[str, str]:
     """Return the present node of each declared guest. Raises ``DriverError``."""
     return _nodes_of_declared(api.get(RESOURCES), inventory)
 

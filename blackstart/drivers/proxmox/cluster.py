@@ -18,7 +18,7 @@ from blackstart.drivers.proxmox.access import (
     request_as_fact,
     require_privilege,
 )
-from blackstart.drivers.proxmox.api import Client
+from blackstart.drivers.proxmox.api import ProxmoxClient
 from blackstart.drivers.proxmox.pvesh import prefetch
 from blackstart.drivers.proxmox.responses import (
     Json,
@@ -30,12 +30,12 @@ from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
 from blackstart.model.snapshots.facts import Observed
 from blackstart.model.snapshots.precondition_facts import (
     MIGRATIONS,
-    Capacity,
-    HighAvailability,
-    Managed,
-    Memory,
+    ClusterMemory,
+    HaManagedGuest,
+    HaManagerState,
+    MemoryCapacity,
+    NodeStorage,
     RunningTask,
-    Store,
 )
 
 RESOURCES = "cluster/resources"
@@ -58,7 +58,7 @@ T = TypeVar("T")
 class ProxmoxCluster:
     """The cluster's quorum, membership, tasks and storage, as seen by the node that answers."""
 
-    def __init__(self, api: Client) -> None:
+    def __init__(self, api: ProxmoxClient) -> None:
         self._api = api
 
     def quorate(self) -> Observed[bool]:
@@ -110,10 +110,10 @@ class ProxmoxCluster:
                         return match[1] or match[2]
         return ""
 
-    def stores(self) -> Observed[tuple[Store, ...]]:
+    def stores(self) -> Observed[tuple[NodeStorage, ...]]:
         """Return the enabled storage of every node; unknown while a node is offline."""
 
-        def fetch_storage() -> tuple[Store, ...]:
+        def fetch_storage() -> tuple[NodeStorage, ...]:
             require_privilege(self._api, "/storage", "Datastore.Audit")
             return tuple(
                 store
@@ -123,10 +123,10 @@ class ProxmoxCluster:
 
         return request_as_fact(self._api, "api GET nodes/NODE/storage", fetch_storage)
 
-    def high_availability(self) -> Observed[HighAvailability]:
+    def high_availability(self) -> Observed[HaManagerState]:
         """Return the guests that high availability manages; the API never filters this list."""
 
-        def fetch_ha_status() -> HighAvailability:
+        def fetch_ha_status() -> HaManagerState:
             found = parse_ha_status(self._get_list(HA))
             if not found.managed:
                 return found
@@ -145,7 +145,7 @@ class ProxmoxCluster:
         """Return the votes of each node, and the quorum device."""
         return request_as_fact(self._api, f"api GET {VOTES}", lambda: fetch_votes(self._api))
 
-    def memory(self) -> Observed[Memory]:
+    def memory(self) -> Observed[ClusterMemory]:
         """Return the memory of the online nodes, and of the guests that the token may see."""
         return request_as_fact(
             self._api,
@@ -153,7 +153,7 @@ class ProxmoxCluster:
             lambda: parse_cluster_memory(self._get_list(RESOURCES)),
         )
 
-    def _fetch_storage(self, node: str) -> list[Store]:
+    def _fetch_storage(self, node: str) -> list[NodeStorage]:
         """List a node's storage; if the node times out, infer the dead one from cluster data."""
         path = f"nodes/{node}/storage"
         try:
@@ -164,7 +164,7 @@ class ProxmoxCluster:
             told = infer_storage_from_cluster(self._get_list(RESOURCES, type="storage"), node)
             if all(store.active is not False for store in told):
                 raise
-            return [Store(node=node, name=it.name, active=bool(it.active)) for it in told]
+            return [NodeStorage(node=node, name=it.name, active=bool(it.active)) for it in told]
 
     def _get_list(self, path: str, **fields: Any) -> list[Json]:
         return responses.require_object_list(self._api.get(path, **fields), path)
@@ -190,7 +190,7 @@ class ProxmoxCluster:
         return request_as_fact(self._api, f"api GET {STATUS}", fetch_and_parse)
 
 
-def fetch_votes(api: Client) -> ClusterVotes:
+def fetch_votes(api: ProxmoxClient) -> ClusterVotes:
     """Fetch the configured votes and links of each node, and the state of the quorum device."""
     prefetch(api, DEVICE, VOTES)
     device = responses.parse_quorum_device(responses.require_object(api.get(DEVICE), DEVICE))
@@ -220,10 +220,10 @@ def running_tasks(entries: Iterable[Json]) -> Iterator[RunningTask]:
             )
 
 
-def parse_node_storage(node: str, entries: Iterable[Json]) -> list[Store]:
+def parse_node_storage(node: str, entries: Iterable[Json]) -> list[NodeStorage]:
     """Parse one node's storage. Raises ``Rejected`` for an empty list: every node has some."""
     found = [
-        Store(
+        NodeStorage(
             node=node,
             name=str(entry.get("storage")),
             active=responses.parse_boolean(entry.get("active")),
@@ -235,7 +235,7 @@ def parse_node_storage(node: str, entries: Iterable[Json]) -> list[Store]:
     return found
 
 
-def parse_ha_status(entries: Iterable[Json]) -> HighAvailability:
+def parse_ha_status(entries: Iterable[Json]) -> HaManagerState:
     """Parse ``cluster/ha/status/current``. Raises ``Rejected`` without a quorum entry."""
     by_type: dict[str, list[Json]] = {}
     for entry in entries:
@@ -243,7 +243,7 @@ def parse_ha_status(entries: Iterable[Json]) -> HighAvailability:
     if "quorum" not in by_type:
         raise Rejected(f"{HA}: the API response has no entry of type quorum")
     managed = tuple(
-        Managed(
+        HaManagedGuest(
             sid=str(entry.get("sid")),
             node=str(entry.get("node")),
             state=str(entry.get("state", "unknown")),
@@ -252,7 +252,7 @@ def parse_ha_status(entries: Iterable[Json]) -> HighAvailability:
         for entry in by_type.get("service", [])
         if entry.get("request_state") != "ignored" and entry.get("state") != "ignored"
     )
-    return HighAvailability(
+    return HaManagerState(
         managed=managed,
         maintenance=tuple(
             str(entry.get("node"))
@@ -272,20 +272,20 @@ def parse_ha_status(entries: Iterable[Json]) -> HighAvailability:
 
 
 @responses.reject_malformed(RESOURCES)
-def parse_cluster_memory(entries: Iterable[Json]) -> Memory:
+def parse_cluster_memory(entries: Iterable[Json]) -> ClusterMemory:
     """Parse the memory of nodes and guests from ``cluster/resources``.
 
     A node without figures is left out, so no guest is assumed to fit there.
     """
-    nodes: dict[str, Capacity] = {}
+    nodes: dict[str, MemoryCapacity] = {}
     guests: dict[str, int] = {}
     for entry in entries:
         kind = str(entry.get("type"))
         if kind == "node" and entry.get("status") == "online" and {"maxmem", "mem"} <= set(entry):
-            capacity = Capacity(total=int(entry["maxmem"]), used=int(entry["mem"]))
+            capacity = MemoryCapacity(total=int(entry["maxmem"]), used=int(entry["mem"]))
             nodes[str(entry["node"])] = capacity
         elif kind in _SID and "maxmem" in entry:
             guests[f"{_SID[kind]}:{entry['vmid']}"] = int(entry["maxmem"])
     if not nodes:
         raise Rejected(f"{RESOURCES}: no node reports its memory (this needs Sys.Audit on /nodes)")
-    return Memory(nodes=nodes, guests=guests)
+    return ClusterMemory(nodes=nodes, guests=guests)

@@ -12,29 +12,40 @@ from blackstart.drivers.endpoint_results import (
     reachable_result,
     result_for_error,
 )
-from blackstart.drivers.hypervisor import Cluster, Connected, HypervisorDriver, Wires
+from blackstart.drivers.hypervisor import (
+    ClusterDrivers,
+    ConnectedDrivers,
+    DriverContext,
+    HypervisorDriver,
+)
 from blackstart.drivers.proxmox import responses
 from blackstart.drivers.proxmox.access import (
     REBOOTS,
     SNIPPETS,
     STATUS,
-    Need,
-    Rights,
+    RequiredPermission,
+    TokenPermissions,
     fetch_cluster_status,
     fetch_version,
     fix_for_auth_error,
 )
-from blackstart.drivers.proxmox.api import NAME, Client, ProxmoxApi, endpoint_name, parse_token
-from blackstart.drivers.proxmox.backups import ProxmoxArchives, ProxmoxBackups
+from blackstart.drivers.proxmox.api import (
+    NAME,
+    ProxmoxApi,
+    ProxmoxClient,
+    endpoint_name,
+    parse_token,
+)
+from blackstart.drivers.proxmox.backups import ProxmoxBackupConfigReader, ProxmoxBackups
 from blackstart.drivers.proxmox.census import locate_guests
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
-from blackstart.drivers.proxmox.pvesh import Pvesh
-from blackstart.drivers.proxmox.snapshot import ProxmoxLook
+from blackstart.drivers.proxmox.pvesh import PveshClient
+from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
 from blackstart.drivers.tls import untrusted_certificate_advice
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.hypervisors.guest_ids import guests_on_hypervisor, proxmox_cluster_members
-from blackstart.model.results.reachability import Reach
+from blackstart.model.results.reachability import ConnectivityResult
 from blackstart.model.site.inventory import Inventory, ProxmoxAccess
 
 _NOT_READ_ONLY = "note that the role below also allows the token to delete disks and backups"
@@ -46,24 +57,24 @@ class ProxmoxDriver(HypervisorDriver):
     api = "proxmox"
     signs = ("/usr/bin/pveversion", "/usr/bin/pvesh")  # nothing below /etc/pve: that may hang
 
-    def connect(self, wires: Wires) -> Connected | None:
+    def connect(self, wires: DriverContext) -> ConnectedDrivers | None:
         """Build the drivers, if the inventory has ``proxmox:``."""
         access, clock = wires.inventory.proxmox, wires.clock
         if access is None:
             return None
         api = create_client(wires, access)
-        cluster = Cluster(
+        cluster = ClusterDrivers(
             view=ProxmoxCluster(api),
-            facts=ProxmoxLook(api, clock, reachability=wires.reachability),
-            archives=ProxmoxArchives(api),
+            facts=ProxmoxSnapshotReader(api, clock, reachability=wires.reachability),
+            archives=ProxmoxBackupConfigReader(api),
             backups=ProxmoxBackups(api, clock),
             greetings=_reachability_tests(api) if isinstance(api, ProxmoxApi) else {},
             locate_guests=partial(locate_guests, api, wires.inventory),
         )
         guests = ProxmoxGuests(api, guests_on_hypervisor(wires.inventory, self.api), clock)
-        return Connected(guests, cluster)
+        return ConnectedDrivers(guests, cluster)
 
-    def doctor_tests(self, wires: Wires) -> Mapping[str, Question]:
+    def doctor_tests(self, wires: DriverContext) -> Mapping[str, Question]:
         """Return the doctor's tests: one for each node's API, and one for the token."""
         inventory = wires.inventory
         access, nodes = inventory.proxmox, proxmox_cluster_members(inventory)
@@ -71,7 +82,9 @@ class ProxmoxDriver(HypervisorDriver):
             return {}
         if access.token is None:
             return {
-                f"api {node}": partial(examine_node, inventory, Pvesh(wires.runner, [node]), node)
+                f"api {node}": partial(
+                    examine_node, inventory, PveshClient(wires.runner, [node]), node
+                )
                 for node in nodes
                 if inventory.ssh_of(node) is not None
             }
@@ -87,18 +100,20 @@ class ProxmoxDriver(HypervisorDriver):
         return questions
 
 
-def create_client(wires: Wires, access: ProxmoxAccess) -> Client:
+def create_client(wires: DriverContext, access: ProxmoxAccess) -> ProxmoxClient:
     """Return the cluster's client: HTTPS with a token, pvesh over ssh without one."""
     inventory = wires.inventory
     nodes = proxmox_cluster_members(inventory)
     if access.token is None:
-        return Pvesh(wires.runner, nodes, filter(inventory.ssh_of, nodes))
+        return PveshClient(wires.runner, nodes, filter(inventory.ssh_of, nodes))
     api = create_https_client(wires, access, nodes)
     api.reachability = wires.reachability
     return api
 
 
-def create_https_client(wires: Wires, access: ProxmoxAccess, nodes: tuple[str, ...]) -> ProxmoxApi:
+def create_https_client(
+    wires: DriverContext, access: ProxmoxAccess, nodes: tuple[str, ...]
+) -> ProxmoxApi:
     """Create an HTTPS client for these nodes, which is closed together with the site."""
     declared = wires.inventory.nodes
     pinned = {name: node.fingerprint or access.fingerprint for name, node in declared.items()}
@@ -135,7 +150,9 @@ def _raise_if_hanging(api: ProxmoxApi, node: str) -> None:
         api.check_reachable(node)
 
 
-def examine_node(inventory: Inventory, api: Client, node: str) -> tuple[Reach, ...]:
+def examine_node(
+    inventory: Inventory, api: ProxmoxClient, node: str
+) -> tuple[ConnectivityResult, ...]:
     """Test that one node's API answers, and that it really is that node."""
     thing = f"api {node}"
     try:
@@ -144,7 +161,7 @@ def examine_node(inventory: Inventory, api: Client, node: str) -> tuple[Reach, .
     except Rejected as error:
         return (result_for_error(thing, error, fix_for_auth_error(api.who, str(error))),)
     except DriverError as error:
-        if isinstance(api, Pvesh):
+        if isinstance(api, PveshClient):
             return (result_for_error(thing, error, error.because.fix if error.because else ""),)
         access, declared = inventory.proxmox, inventory.nodes[node]
         port = access.port if access is not None else 0
@@ -161,13 +178,13 @@ def examine_node(inventory: Inventory, api: Client, node: str) -> tuple[Reach, .
     return (reachable_result(thing, f"Proxmox VE {version}"),)
 
 
-def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[Reach, ...]:
+def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[ConnectivityResult, ...]:
     """Test that the token suffices for verify, drill and rehearse, and suggest a grant if not."""
     thing = f"token {api.who}"
     declared = {f"/vms/{guest.vmid}" for guest in inventory.guests.values()}
     declared |= {f"/nodes/{node}" for node in inventory.nodes}
     try:
-        release, everywhere = fetch_version(api), Rights.fetch(api)
+        release, everywhere = fetch_version(api), TokenPermissions.fetch(api)
         rights = everywhere.for_guests(declared)
         lacked = rights.missing_permissions(release)
         needed = any(_is_needed(need, inventory) for need in lacked)
@@ -191,7 +208,7 @@ def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[Reach, ...]:
     return (reachable_result(thing, f"has the privileges for verify, drill and rehearse{but}"),)
 
 
-def _is_needed(need: Need, inventory: Inventory) -> bool:
+def _is_needed(need: RequiredPermission, inventory: Inventory) -> bool:
     """Return whether a permission is mandatory for this inventory.
 
     The permission for snippets is optional, and that for reboots is needed only if a guest consents
@@ -203,7 +220,7 @@ def _is_needed(need: Need, inventory: Inventory) -> bool:
     return need.privileges != SNIPPETS.privileges
 
 
-def _responding_node(api: Client) -> str | None:
+def _responding_node(api: ProxmoxClient) -> str | None:
     """Return the name of the node that answered; ``None`` if the token may not see it."""
     try:
         status = responses.require_object_list(api.get(STATUS), STATUS)

@@ -19,7 +19,7 @@ from typing import Any, Literal, Protocol, TypeVar
 from blackstart.drivers.base import Clock
 from blackstart.drivers.proxmox import responses
 from blackstart.drivers.proxmox.access import ONE_CLUSTER, append_grant_command
-from blackstart.drivers.proxmox.api import Client
+from blackstart.drivers.proxmox.api import ProxmoxClient
 from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
 from blackstart.drivers.time import wait_for
 from blackstart.drivers.timeouts import gather
@@ -28,7 +28,7 @@ from blackstart.model.hypervisors.guest_tools import Kind
 from blackstart.model.results.cause import offline_node_cause
 from blackstart.model.site.inventory import Guest
 from blackstart.model.snapshots.facts import GuestFacts, Observed, unknown_fact, unknown_record
-from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from blackstart.model.values.observed import propagate_unknown
 from blackstart.pace import paced
 
@@ -42,7 +42,7 @@ _AGENT_SILENT = re.compile(r"^500 .*(is not running|'guest-[a-z-]+' failed - got
 T = TypeVar("T")
 
 
-class Listed(Protocol):
+class GuestReference(Protocol):
     """Anything that identifies a Proxmox VE guest by kind, vmid and declared node."""
 
     @property
@@ -59,7 +59,7 @@ class Listed(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class GuestLocation:
     """The node that a guest is on, and the guest's API path.
 
     ``seen`` is false if the cluster did not list the guest, so that the node is the declared one.
@@ -70,10 +70,10 @@ class Place:
     seen: bool
 
 
-class _Cluster:
+class _ClusterResources:
     """A snapshot of ``cluster/resources``: the state of each node and the node of each guest."""
 
-    def __init__(self, api: Client) -> None:
+    def __init__(self, api: ProxmoxClient) -> None:
         resources = responses.require_object_list(api.get(RESOURCES), RESOURCES)
         with responses.reject_malformed(RESOURCES):
             self.nodes = responses.parse_node_states(resources)
@@ -83,13 +83,13 @@ class _Cluster:
 class GuestReader:
     """A reader of guest facts for one snapshot; it lists guests once and skips dead nodes."""
 
-    def __init__(self, api: Client) -> None:
+    def __init__(self, api: ProxmoxClient) -> None:
         self._api = api
         self._lock = threading.Lock()
-        self._cluster: _Cluster | DriverError | None = None
+        self._cluster: _ClusterResources | DriverError | None = None
         self._silent: dict[str, DriverError] = {}
 
-    def locate(self, guest: Listed) -> Place:
+    def locate(self, guest: GuestReference) -> GuestLocation:
         """Locate a guest: on the node that the cluster reports, or else on the declared one.
 
         Raises ``Unreachable`` if that node is offline, and any error of the request.
@@ -110,9 +110,9 @@ class GuestReader:
                 f"Sys.Audit on /nodes/{node}, or the node is not in the cluster that answered; "
                 f"{ONE_CLUSTER}"
             )
-        return Place(node, f"nodes/{node}/{guest.kind}/{guest.vmid}", shown is not None)
+        return GuestLocation(node, f"nodes/{node}/{guest.kind}/{guest.vmid}", shown is not None)
 
-    def read(self, guest: Listed) -> GuestFacts:
+    def read(self, guest: GuestReference) -> GuestFacts:
         """Read the facts of one guest; an unreadable fact has an error."""
         try:
             place = self.locate(guest)
@@ -134,18 +134,18 @@ class GuestReader:
             interfaces=interfaces,
         )
 
-    def _cached_cluster(self) -> _Cluster:
+    def _cached_cluster(self) -> _ClusterResources:
         with self._lock:
             if self._cluster is None:
                 try:
-                    self._cluster = _Cluster(self._api)
+                    self._cluster = _ClusterResources(self._api)
                 except DriverError as error:
                     self._cluster = error
             if isinstance(self._cluster, DriverError):
                 raise self._cluster
             return self._cluster
 
-    def _fetch_fact(self, place: Place, what: str, read: Callable[[Any], T]) -> Observed[T]:
+    def _fetch_fact(self, place: GuestLocation, what: str, read: Callable[[Any], T]) -> Observed[T]:
         path = f"{place.path}/{what}"
         source = f"api GET {path}"
         try:
@@ -167,7 +167,7 @@ class GuestReader:
             return Observed(source=source, error=why, because=error.cause_for(source))
 
     def _boot_state_and_addresses(
-        self, place: Place, guest: Listed, status: Observed[str]
+        self, place: GuestLocation, guest: GuestReference, status: Observed[str]
     ) -> tuple[Observed[bool], Observed[dict[str, tuple[str, ...]]]]:
         """Return whether a guest has booted, and its addresses, from its agent or init.
 
@@ -183,7 +183,9 @@ class GuestReader:
             return Observed[bool](source=status.source, value=False), seen
         return _derive_fact(seen, lambda macs: any(macs.values())), seen
 
-    def _node_fact(self, place: Place, guest: Listed, status: Observed[str]) -> Observed[str]:
+    def _node_fact(
+        self, place: GuestLocation, guest: GuestReference, status: Observed[str]
+    ) -> Observed[str]:
         if place.seen:
             return Observed[str](source=f"api GET {RESOURCES}", value=place.node)
         if status.known:
@@ -234,7 +236,7 @@ Act = Literal["start", "stop", "shutdown", "reboot"]
 class ProxmoxGuests:
     """The control of the declared guests of one Proxmox VE cluster. Thread-safe."""
 
-    def __init__(self, api: Client, guests: Mapping[str, Guest], clock: Clock) -> None:
+    def __init__(self, api: ProxmoxClient, guests: Mapping[str, Guest], clock: Clock) -> None:
         self._api = api
         self._guests = dict(guests)
         self._clock = clock
@@ -290,7 +292,7 @@ class ProxmoxGuests:
         """
         return self._run_guest_task(guest, "reboot", timeout_s, timeout=max(int(timeout_s) - 2, 1))
 
-    def uptime_and_memory(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> GuestRuntimeStatus:
         """Return a guest's uptime and memory use, from its node. Raises ``DriverError``."""
         return responses.parse_vitals(self._fetch_current_status(guest), guest)
 

@@ -22,7 +22,7 @@ from typing import Any
 from urllib.parse import quote, unquote
 
 from blackstart.drivers.base import CommandResult, CommandRunner
-from blackstart.drivers.proxmox.api import READ_S, Client, node_in_path
+from blackstart.drivers.proxmox.api import READ_S, ProxmoxClient, node_in_path
 from blackstart.drivers.timeouts import combine_errors, gather
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.results.cause import Cause, needs_root_cause
@@ -50,8 +50,8 @@ _NO_PEER = re.compile(r"^ssh: .*|^Host key verification failed.*|^.*Permission d
 _NO_CLUSTER_FS = "Unable to load access control list"
 
 
-class Pvesh:
-    """A thread-safe ``Client`` that runs pvesh on any node of the cluster that answers."""
+class PveshClient:
+    """A thread-safe ``ProxmoxClient`` that runs pvesh on any node of the cluster that answers."""
 
     who = ROOT
 
@@ -194,15 +194,15 @@ def _perl_program() -> str:
     return Path(__file__).with_suffix(".pl").read_text("utf-8")
 
 
-def prefetch(api: Client, *paths: str) -> None:
+def prefetch(api: ProxmoxClient, *paths: str) -> None:
     """Fetch API paths in advance if the client is pvesh, which is slow to start for each."""
-    if isinstance(api, Pvesh):
+    if isinstance(api, PveshClient):
         api.prefetch(paths)
 
 
-def workers_for(api: Client, default: int) -> int:
+def workers_for(api: ProxmoxClient, default: int) -> int:
     """Return the number of parallel requests for a client; pvesh has its own batch size."""
-    return WORKERS if isinstance(api, Pvesh) else default
+    return WORKERS if isinstance(api, PveshClient) else default
 
 
 def _build_command(verb: str, path: str, fields: Mapping[str, Any]) -> Command:

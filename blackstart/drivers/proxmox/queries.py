@@ -16,7 +16,7 @@ from blackstart.drivers.proxmox.access import (
     fetch_privileges,
     require_privilege,
 )
-from blackstart.drivers.proxmox.api import Client
+from blackstart.drivers.proxmox.api import ProxmoxClient
 from blackstart.drivers.proxmox.cluster import (
     HA,
     OPTIONS,
@@ -28,7 +28,7 @@ from blackstart.drivers.proxmox.cluster import (
 )
 from blackstart.drivers.proxmox.responses import Json
 from blackstart.errors import Rejected
-from blackstart.model.hypervisors.proxmox_facts import Pool, ProxmoxGuest
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxGuest, ZfsPool
 
 BACKUP, UNCOVERED = "cluster/backup", "cluster/backup-info/not-backed-up"
 DEFINITIONS = "storage"
@@ -46,10 +46,10 @@ Questions = Mapping[str, tuple[str, Ask]]
 """Requests by key: each is an API path, shown as the fact's source, and a callable."""
 
 
-class ProxmoxQuestions:
+class ProxmoxRequestFactory:
     """A factory of deferred API requests, grouped by subject. Building them sends nothing."""
 
-    def __init__(self, api: Client, clock: Clock) -> None:
+    def __init__(self, api: ProxmoxClient, clock: Clock) -> None:
         self._api = api
         self._clock = clock
 
@@ -201,7 +201,7 @@ class ProxmoxQuestions:
         require_privilege(self._api, "/mapping", "Mapping.Audit")
         return self._get_list(path, **{"check-node": node})
 
-    def _fetch_zfs_pools(self, path: str) -> tuple[Pool, ...]:
+    def _fetch_zfs_pools(self, path: str) -> tuple[ZfsPool, ...]:
         """Fetch the ZFS pools; there are none without the ZFS tools, which import them."""
         try:
             return tuple(map(responses.parse_zfs_pool, self._get_list(path)))

@@ -18,17 +18,17 @@ from blackstart.model.hypervisors.proxmox_facts import (
     NodeMemory,
     NodeService,
     PendingChange,
-    Pool,
     ProxmoxGuest,
     QuorumDevice,
-    Replication,
+    ReplicationJob,
+    ResourceMapping,
     StorageDefinition,
     StorageState,
     ThinPool,
     Volume,
+    ZfsPool,
 )
-from blackstart.model.hypervisors.proxmox_facts import Mapping as DeviceMapping
-from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from blackstart.runtime.redaction import mask
 
 _NEVER_KEPT = frozenset(
@@ -82,7 +82,7 @@ def parse_guest_nodes(resources: Iterable[Json]) -> dict[tuple[str, int], str]:
     }
 
 
-def parse_vitals(status: Json, what: str) -> Vitals:
+def parse_vitals(status: Json, what: str) -> GuestRuntimeStatus:
     """Parse a guest's uptime and memory from ``status/current``; both are 0 if it is stopped.
 
     Raises ``Rejected`` if they are missing for a running guest.
@@ -96,7 +96,7 @@ def parse_vitals(status: Json, what: str) -> Vitals:
                 f"{what}: the API reports a running guest without `uptime` or `mem`"
             ) from error
         uptime_s, memory = 0.0, 0
-    return Vitals(running=running, uptime_s=uptime_s, memory=memory)
+    return GuestRuntimeStatus(running=running, uptime_s=uptime_s, memory=memory)
 
 
 def redacted_config_strings(config: Json) -> dict[str, str]:
@@ -305,9 +305,9 @@ def parse_volume(entry: Json) -> Volume:
     )
 
 
-def parse_zfs_pool(entry: Json) -> Pool:
+def parse_zfs_pool(entry: Json) -> ZfsPool:
     """Parse one ZFS pool of ``/nodes/NODE/disks/zfs``."""
-    return Pool(name=str(entry["name"]), health=str(entry.get("health", "unknown")))
+    return ZfsPool(name=str(entry["name"]), health=str(entry.get("health", "unknown")))
 
 
 def parse_thin_pools(entries: Iterable[Json]) -> tuple[ThinPool, ...]:
@@ -426,9 +426,9 @@ def parse_services(entries: Iterable[Json]) -> tuple[NodeService, ...]:
     return found
 
 
-def parse_replication_job(entry: Json) -> Replication:
+def parse_replication_job(entry: Json) -> ReplicationJob:
     """Parse one replication job of ``/nodes/NODE/replication``."""
-    return Replication(
+    return ReplicationJob(
         id=str(entry["id"]),
         last_sync=float(entry.get("last_sync") or 0),
         failures=parse_integer(entry.get("fail_count")) or 0,
@@ -438,13 +438,13 @@ def parse_replication_job(entry: Json) -> Replication:
     )
 
 
-def parse_device_mapping(entry: Json) -> DeviceMapping:
+def parse_device_mapping(entry: Json) -> ResourceMapping:
     """Parse a device mapping and its problems from ``/cluster/mapping/KIND?check-node=NODE``."""
     checks = entry.get("checks") or entry.get("errors") or entry.get("error") or ()
     if isinstance(checks, str | dict):
         checks = [checks]
     places = _NODE.findall(" ".join(map(str, entry.get("map") or ())))
-    return DeviceMapping(
+    return ResourceMapping(
         id=str(entry["id"]),
         problems=tuple(_problem_text(item) for item in checks),
         nodes=tuple(sorted({*places})),

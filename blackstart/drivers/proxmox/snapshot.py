@@ -14,11 +14,11 @@ from typing import Any
 
 from blackstart.drivers.base import Clock
 from blackstart.drivers.proxmox.access import PERMISSIONS, grant_all_command, request_as_fact
-from blackstart.drivers.proxmox.api import CircuitBreaker, Client, interleave_by_node
+from blackstart.drivers.proxmox.api import CircuitBreaker, ProxmoxClient, interleave_by_node
 from blackstart.drivers.proxmox.pvesh import workers_for
-from blackstart.drivers.proxmox.queries import ProxmoxQuestions, Questions
+from blackstart.drivers.proxmox.queries import ProxmoxRequestFactory, Questions
 from blackstart.drivers.proxmox.responses import Json, infer_storage_from_cluster, is_template
-from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hypervisors.guest_volumes import (
@@ -30,7 +30,7 @@ from blackstart.model.hypervisors.guest_volumes import (
 )
 from blackstart.model.hypervisors.proxmox_facts import (
     BackupJob,
-    GuestPlan,
+    GuestNextStartConfig,
     HypervisorFacts,
     ProxmoxFacts,
     ProxmoxGuest,
@@ -48,27 +48,27 @@ from blackstart.pace import paced
 WORKERS = 8
 DEADLINE_S = paced(42.0)
 Asked = dict[str, Observed[Any]]
-Plans = dict[str, GuestPlan]
+Plans = dict[str, GuestNextStartConfig]
 Ask = Callable[[Questions], Asked]
 Content = dict[str, Observed[tuple[Volume, ...]]]
 
 
-class ProxmoxLook:
+class ProxmoxSnapshotReader:
     """A callable that takes a snapshot of a cluster. Read-only and thread-safe."""
 
     def __init__(
         self,
-        api: Client,
+        api: ProxmoxClient,
         clock: Clock,
         *,
         deadline_s: float = DEADLINE_S,
-        reachability: Reachability | None = None,
+        reachability: UnreachableEndpoints | None = None,
     ) -> None:
         self._api = api
-        self._reachability = reachability or Reachability()
+        self._reachability = reachability or UnreachableEndpoints()
         self._clock = clock
         self._deadline_s = deadline_s
-        self._questions = ProxmoxQuestions(api, clock)
+        self._questions = ProxmoxRequestFactory(api, clock)
 
     def __call__(self) -> ProxmoxFacts:
         """Read all facts within ``deadline_s`` seconds; an unreadable fact has an error."""
@@ -189,7 +189,7 @@ class ProxmoxLook:
             place: asked[f"content {key}"] for key, found in places.items() for place in found
         }
         plans = {
-            row.path: GuestPlan(
+            row.path: GuestNextStartConfig(
                 config=asked[f"config {row.path}"], pending=asked[f"pending {row.path}"]
             )
             for row in awake

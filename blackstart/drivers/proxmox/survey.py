@@ -19,7 +19,7 @@ from blackstart.drivers.proxmox.access import (
     grant_all_command,
     request_as_fact,
 )
-from blackstart.drivers.proxmox.api import Client
+from blackstart.drivers.proxmox.api import ProxmoxClient
 from blackstart.drivers.proxmox.guests import GuestReader
 from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
 from blackstart.drivers.proxmox.responses import Json, parse_backup_job, parse_guest_rows
@@ -27,11 +27,11 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxGuest
 from blackstart.model.hypervisors.proxmox_survey import (
-    BackupJob,
-    GuestSeen,
-    NodeSeen,
-    StoreSeen,
-    Survey,
+    DiscoveredBackupJob,
+    DiscoveredCluster,
+    DiscoveredGuest,
+    DiscoveredNode,
+    DiscoveredStorage,
 )
 from blackstart.model.snapshots.facts import GuestFacts, unknown_record
 from blackstart.model.values.observed import Observed
@@ -56,7 +56,7 @@ class ListedGuest:
     name: str
 
 
-def survey(api: Client) -> Survey:
+def survey(api: ProxmoxClient) -> DiscoveredCluster:
     """Read the whole cluster for discovery, within about three minutes.
 
     Raises ``Rejected``, with the command to fix it, if the token is refused or lacks a privilege.
@@ -79,7 +79,7 @@ def survey(api: Client) -> Survey:
     with responses.reject_malformed(RESOURCES):
         rows = [row for row in parse_guest_rows(entries) if row.vmid in vmids]
     rest = _read_cluster_settings(api, [node.name for node in members if node.online], rows)
-    return Survey(
+    return DiscoveredCluster(
         name=_cluster_name(status, members),
         version=version,
         nodes=members,
@@ -98,17 +98,17 @@ def list_guests(resources: Iterable[Json]) -> tuple[list[ListedGuest], tuple[int
     return [guest for guest, template in listed if not template], tuple(templates)
 
 
-def _cluster_name(status: Iterable[Json], members: tuple[NodeSeen, ...]) -> str:
+def _cluster_name(status: Iterable[Json], members: tuple[DiscoveredNode, ...]) -> str:
     cluster = next((str(it.get("name")) for it in status if it.get("type") == "cluster"), None)
     if cluster is None and not members:
         raise Rejected(f"{STATUS} lists neither a cluster nor a node")
     return cluster or members[0].name
 
 
-def _parse_nodes(status: Iterable[Json], listed: Iterable[Json]) -> tuple[NodeSeen, ...]:
+def _parse_nodes(status: Iterable[Json], listed: Iterable[Json]) -> tuple[DiscoveredNode, ...]:
     pins = {str(it.get("node")): it.get("ssl_fingerprint") for it in listed}
     found = [
-        NodeSeen(
+        DiscoveredNode(
             name=str(it["name"]),
             address=str(it["ip"]) if it.get("ip") else None,
             online=responses.parse_boolean(it.get("online")),
@@ -133,7 +133,7 @@ def _parse_listed_guest(entry: Json) -> tuple[ListedGuest, bool]:
     return listed, responses.parse_boolean(entry.get("template"))
 
 
-def read_guests(api: Client, listed: Iterable[ListedGuest]) -> tuple[GuestSeen, ...]:
+def read_guests(api: ProxmoxClient, listed: Iterable[ListedGuest]) -> tuple[DiscoveredGuest, ...]:
     """Read the facts of these guests in parallel, omitting templates.
 
     Until pvestatd first reports after a boot, ``cluster/resources`` has neither names nor template
@@ -156,16 +156,18 @@ def _configured_name(guest: ListedGuest, config: Mapping[str, str] | None) -> st
     return config.get("name") or f"VM {guest.vmid}"
 
 
-def _describe_guest(listed: ListedGuest, answer: GuestFacts | DriverError) -> GuestSeen:
+def _describe_guest(listed: ListedGuest, answer: GuestFacts | DriverError) -> DiscoveredGuest:
     known = (
         answer if isinstance(answer, GuestFacts) else unknown_record(GuestFacts, "api", str(answer))
     )
     name = listed.name or _configured_name(listed, known.config.value)
-    return GuestSeen(vmid=listed.vmid, kind=listed.kind, name=name, node=listed.node, facts=known)
+    return DiscoveredGuest(
+        vmid=listed.vmid, kind=listed.kind, name=name, node=listed.node, facts=known
+    )
 
 
 def _read_cluster_settings(
-    api: Client, online: list[str], rows: list[ProxmoxGuest]
+    api: ProxmoxClient, online: list[str], rows: list[ProxmoxGuest]
 ) -> Mapping[str, Any]:
     """Read storage, backup jobs, high availability and the DNS domain; each may fail alone."""
     jobs, uncovered = "cluster/backup", "cluster/backup-info/not-backed-up"
@@ -208,7 +210,7 @@ def _read_cluster_settings(
     return {"domain": nobody, **facts}
 
 
-def _get_as_fact(api: Client, path: str, read: Callable[[Any], T]) -> Observed[T]:
+def _get_as_fact(api: ProxmoxClient, path: str, read: Callable[[Any], T]) -> Observed[T]:
     source = f"api GET {path}"
     try:
         answer = api.get(path)
@@ -225,9 +227,9 @@ def _parse_search_domain(answer: Json) -> str:
     return domain[0]
 
 
-def _parse_storage(entries: Iterable[Json]) -> tuple[StoreSeen, ...]:
+def _parse_storage(entries: Iterable[Json]) -> tuple[DiscoveredStorage, ...]:
     found = [
-        StoreSeen(
+        DiscoveredStorage(
             name=str(entry.get("storage")),
             kind=str(entry.get("type")),
             place=_storage_location(entry),
@@ -249,9 +251,9 @@ def _storage_location(entry: Json) -> str:
 
 def _parse_backup_jobs(
     entries: Iterable[Json], rows: Iterable[ProxmoxGuest]
-) -> tuple[BackupJob, ...]:
+) -> tuple[DiscoveredBackupJob, ...]:
     return tuple(
-        BackupJob(
+        DiscoveredBackupJob(
             name=str(entry.get("id")),
             covers=_describe_job_selection(entry),
             schedule=str(entry.get("schedule") or "no schedule"),

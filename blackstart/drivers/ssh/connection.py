@@ -26,9 +26,9 @@ from paramiko.ssh_exception import (
 
 from blackstart.drivers import known_addresses
 from blackstart.drivers.ssh import known_hosts
-from blackstart.drivers.ssh.keys import KeyLogin
+from blackstart.drivers.ssh.keys import KeyAuthStrategy
 from blackstart.drivers.ssh.known_hosts import KnownHosts
-from blackstart.drivers.sudo import Sudo
+from blackstart.drivers.sudo import SudoSession
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.model.results.cause import SSH_FAILED, Cause
 from blackstart.pace import paced, paced_seconds
@@ -76,7 +76,7 @@ class SshTarget:
     any_key: bool = False
     agent: Path | None = None
     jump: SshTarget | None = None
-    sudo: Sudo | None = None
+    sudo: SudoSession | None = None
     connect: Callable[[float], socket.socket] | None = None
     is_stale: bool = False
 
@@ -126,7 +126,9 @@ def connect_verified(host: str, target: SshTarget, *, timeout_s: float) -> Conne
     for a refused login, otherwise ``TimedOut`` or ``Unreachable``.
     """
     files = (target.key, *target.more_keys) if target.key else target.more_keys
-    login = KeyLogin(target.user, files, target.any_key or not target.key, target.agent, timeout_s)
+    login = KeyAuthStrategy(
+        target.user, files, target.any_key or not target.key, target.agent, timeout_s
+    )
     connection = Connection(
         target.address,
         user=target.user,

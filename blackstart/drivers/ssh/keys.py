@@ -45,7 +45,7 @@ class _Agent(AgentSSH):
 
 
 @dataclass(frozen=True, slots=True)
-class KeyLogin:
+class KeyAuthStrategy:
     """A paramiko ``auth_strategy`` that tries ssh keys in turn, beginning with ``files``.
 
     If ``any_key`` is set, the agent's keys follow, and then the default key files if ``files`` is

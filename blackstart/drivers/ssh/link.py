@@ -38,7 +38,7 @@ class ForwardingRefused(LoginRefused):
     """A jump host's sshd does not allow the TCP forwarding."""
 
 
-class Link:
+class SharedSshConnection:
     """The connection to one host, shared by all threads that run commands there."""
 
     def __init__(self, host: str, target: SshTarget) -> None:

@@ -20,10 +20,10 @@ from paramiko import Channel
 from paramiko.ssh_exception import SSHException
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.ssh.connection import SshTarget, to_driver_error, unreachable_cause
 from blackstart.drivers.ssh.exchange import run_on_channel
-from blackstart.drivers.ssh.link import Link
+from blackstart.drivers.ssh.link import SharedSshConnection
 from blackstart.drivers.sudo import STARTED, Privilege
 from blackstart.drivers.timeouts import (
     TIMEOUT_EXITS,
@@ -44,26 +44,26 @@ class SshRunner:
         self,
         targets: Mapping[str, SshTarget],
         closed: Collection[str] = frozenset(),
-        reachability: Reachability | None = None,
+        reachability: UnreachableEndpoints | None = None,
     ) -> None:
         """Create a runner; ``closed`` names the hosts with ``ssh: none``.
 
         No connection is attempted to a host that ``reachability`` marks as down.
         """
-        self._jumps: dict[SshTarget, Link] = {}
+        self._jumps: dict[SshTarget, SharedSshConnection] = {}
         self._links = {host: self._new_link(host, target) for host, target in targets.items()}
         self._closed = frozenset(closed)
-        self._reachability = reachability or Reachability()
+        self._reachability = reachability or UnreachableEndpoints()
 
-    def _new_link(self, host: str, target: SshTarget) -> Link:
+    def _new_link(self, host: str, target: SshTarget) -> SharedSshConnection:
         """Create a link. Hosts behind the same jump host share one connection to it."""
         jump = target.jump
         if jump is None or target.connect is not None:
-            return Link(host, target)
+            return SharedSshConnection(host, target)
         if jump not in self._jumps:
             self._jumps[jump] = self._new_link(f"jump host {jump.alias or jump.address}", jump)
         forward = partial(self._jumps[jump].forward, target.address, target.port)
-        return Link(host, replace(target, connect=forward))
+        return SharedSshConnection(host, replace(target, connect=forward))
 
     def run(
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
@@ -119,12 +119,15 @@ class SshRunner:
             yield channel
 
     def tunnel(self, host: str, address: str, port: int, timeout_s: float) -> socket.socket:
-        """Open a TCP connection from the jump host of ``host``. Raises as ``Link.forward`` does."""
+        """Open a TCP connection from the jump host of ``host``.
+
+        Raises as ``SharedSshConnection.forward`` does.
+        """
         jump = self._links[host].target.jump
         assert jump is not None
         return self._jumps[jump].forward(address, port, timeout_s)
 
-    def _link_for(self, host: str) -> Link:
+    def _link_for(self, host: str) -> SharedSshConnection:
         link = self._links.get(host)
         if host in self._closed:
             refused = Unreachable(f"{host}: {WITHOUT_SSH}")
@@ -136,7 +139,7 @@ class SshRunner:
         return link
 
     def _run_as_user(
-        self, link: Link, command: str, timeout_s: float, stdin: str | None
+        self, link: SharedSshConnection, command: str, timeout_s: float, stdin: str | None
     ) -> CommandResult:
         deadline = time.monotonic() + timeout_s
         try:
@@ -152,7 +155,7 @@ class SshRunner:
             raise
 
     def _run_on_link(
-        self, link: Link, command: str, stdin: str | None, deadline: float
+        self, link: SharedSshConnection, command: str, stdin: str | None, deadline: float
     ) -> CommandResult:
         reached = False
         try:
@@ -190,7 +193,7 @@ def _skip_to_start(channel: Channel) -> bool:
 
 
 def _run_with_timeout(
-    link: Link, channel: Channel, command: str, stdin: str | None, deadline: float
+    link: SharedSshConnection, channel: Channel, command: str, stdin: str | None, deadline: float
 ) -> CommandResult:
     bound_s = math.ceil(max(link.seconds_left(deadline), 1))
     began = time.monotonic()

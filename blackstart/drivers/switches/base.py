@@ -9,14 +9,14 @@ from typing import ClassVar
 
 from blackstart.drivers.base import BackOn, PowerControl, PowerState
 from blackstart.errors import NotOffered, Rejected
-from blackstart.model.site.sections import Part
+from blackstart.model.site.sections import InventorySection
 from blackstart.model.snapshots.readiness import PowerOnSetting
 
 CYCLE_S = 20.0
 """Seconds without power in a power cut. A power supply must drain before firmware sees a loss."""
 
 
-class Switch(ABC):
+class OutletSwitch(ABC):
     """A ``PowerControl`` for the outlet of one node.
 
     Unlike a BMC, a switch knows only the state of its outlet, and not that of the machine.
@@ -77,14 +77,14 @@ class Switch(ABC):
         raise NotOffered(f"a power switch cannot tell whether {host} starts after a power loss")
 
 
-def switch_of(power: PowerControl, node: str) -> Switch:
+def switch_of(power: PowerControl, node: str) -> OutletSwitch:
     """Return the driver of a node's power switch. Raises ``Rejected`` if it declares none."""
     for driver in power.by_protocol(node).values():
-        if isinstance(driver, Switch):
+        if isinstance(driver, OutletSwitch):
             return driver
     raise Rejected(f"the inventory declares no `power_switch:` for {node}")
 
 
-def hash_declaration(declared: Part) -> str:
+def hash_declaration(declared: InventorySection) -> str:
     """Return a short hash of a switch's inventory entry, for devices that report no identity."""
     return hashlib.sha256(declared.model_dump_json().encode()).hexdigest()[:16]

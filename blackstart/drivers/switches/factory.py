@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from blackstart.drivers.switches.base import Switch
+from blackstart.drivers.switches.base import OutletSwitch
 from blackstart.drivers.switches.commands import CommandSwitch
 from blackstart.drivers.switches.fence import FenceSwitch
 from blackstart.drivers.switches.manual import ManualSwitch
@@ -13,7 +13,7 @@ from blackstart.drivers.switches.tasmota import TasmotaSwitch
 from blackstart.model.site.power_switch import PowerSwitch
 
 
-def create_switch(node: str, declared: PowerSwitch, resolve: Callable[[str], str]) -> Switch:
+def create_switch(node: str, declared: PowerSwitch, resolve: Callable[[str], str]) -> OutletSwitch:
     """Return the driver for a node's switch. ``resolve`` turns a reference into its secret."""
 
     def resolve_all(references: Mapping[str, str]) -> dict[str, str]:

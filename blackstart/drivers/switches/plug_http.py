@@ -9,12 +9,17 @@ import requests
 import urllib3
 from requests.auth import AuthBase
 
-from blackstart.drivers.https import Bounds, HttpResponse, limit_response_size, to_driver_error
+from blackstart.drivers.https import (
+    HttpResponse,
+    HttpTimeouts,
+    limit_response_size,
+    to_driver_error,
+)
 from blackstart.drivers.timeouts import call_with_timeout
 from blackstart.errors import Rejected
 from blackstart.pace import paced
 
-TIMEOUTS = Bounds(connect_s=paced(4.0), read_s=paced(5.0), call_s=paced(12.0))
+TIMEOUTS = HttpTimeouts(connect_s=paced(4.0), read_s=paced(5.0), call_s=paced(12.0))
 QUOTED_CHARACTERS = 200
 
 

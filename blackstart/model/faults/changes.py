@@ -8,11 +8,11 @@ from typing import Literal
 from pydantic import Field
 
 from blackstart.model.faults.network_changes import changes_network, is_network_unit
-from blackstart.model.faults.steps import Change, Undo
+from blackstart.model.faults.steps import FaultStep, UndoStep
 from blackstart.model.faults.undo import (
+    RunCustomUndo,
     StartGuest,
     StartUnit,
-    UndoOwn,
     Unit,
     unit_argument,
 )
@@ -20,7 +20,7 @@ from blackstart.model.hypervisors.guest_tools import TOOLS, GuestId, Tool
 from blackstart.model.site.sections import Mac, ShellLine
 
 
-class StopUnit(Change):
+class StopUnit(FaultStep):
     """Stop an active systemd unit."""
 
     kind: Literal["stop-unit"] = "stop-unit"
@@ -36,11 +36,11 @@ class StopUnit(Change):
     def command(self) -> str:
         return f"systemctl stop {unit_argument(self.unit)}"
 
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         return (StartUnit(unit=self.unit),)
 
 
-class RestartUnit(Change):
+class RestartUnit(FaultStep):
     """Restart an active systemd unit; the undo starts it if it stays down."""
 
     kind: Literal["restart-unit"] = "restart-unit"
@@ -57,11 +57,11 @@ class RestartUnit(Change):
         """Return the restart command. It does not block, so that a slow start is measured."""
         return f"systemctl restart --no-block {unit_argument(self.unit)}"
 
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         return (StartUnit(unit=self.unit),)
 
 
-class StopGuest(Change):
+class StopGuest(FaultStep):
     """Force a running guest off, like a power cut. The fields are as in ``StartGuest``."""
 
     kind: Literal["stop-guest"] = "stop-guest"
@@ -81,11 +81,11 @@ class StopGuest(Change):
         tool = TOOLS[self.tool]
         return tool.only_with(self.mac, self.vmid, tool.stop.format(id=self.vmid))
 
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         return (StartGuest(vmid=self.vmid, tool=self.tool, mac=self.mac),)
 
 
-class RunOwn(Change):
+class RunCustomCommand(FaultStep):
     """Run the shell command that injects a custom fault.
 
     ``network`` is set if the fault's author declares that it cuts the network.
@@ -114,10 +114,10 @@ class RunOwn(Change):
         """Return a shell test that succeeds once the fault has taken effect."""
         return f"sh -c {shlex.quote(self.active_if)}"
 
-    def undo(self) -> tuple[Undo, ...]:
-        return (UndoOwn(line=self.back, proven_by=self.back_proven_by),)
+    def undo(self) -> tuple[UndoStep, ...]:
+        return (RunCustomUndo(line=self.back, proven_by=self.back_proven_by),)
 
 
-def undo_of(changes: tuple[Change, ...]) -> tuple[Undo, ...]:
+def undo_of(changes: tuple[FaultStep, ...]) -> tuple[UndoStep, ...]:
     """Return the undo actions of all changes, in reverse order."""
     return tuple(action for change in reversed(changes) for action in change.undo())

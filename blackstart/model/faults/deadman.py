@@ -19,7 +19,7 @@ _ID = re.compile(r"^[a-z0-9][a-z0-9-]{0,60}$")
 
 
 @dataclass(frozen=True, slots=True)
-class DeadMan:
+class DeadManTimer:
     """A timer on a host that undoes a fault after ``lease_s`` seconds without renewal.
 
     Raises ``ValueError`` for an id that is not safe in a path or a unit name.

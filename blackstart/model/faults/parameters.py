@@ -22,7 +22,7 @@ _TIME_UNITS = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
 
 
 @dataclass(frozen=True, slots=True)
-class Parameter:
+class FaultParameter:
     """One parameter of a fault.
 
     Attributes:
@@ -113,21 +113,23 @@ def limited_to(value: Value, limit: Value) -> Value:
     return value if is_at_least(limit, value) else limit
 
 
-DURATION = Parameter("duration", "duration", "max_duration", 1, 3600)
+DURATION = FaultParameter("duration", "duration", "max_duration", 1, 3600)
 """How long the fault stays active after its effect was confirmed."""
-NAS_DURATION = Parameter("duration", "duration", "max_duration", 1, 3600, default=20.0)
-LOAD_DURATION = Parameter("duration", "duration", "max_duration", 1, 3000)
+NAS_DURATION = FaultParameter("duration", "duration", "max_duration", 1, 3600, default=20.0)
+LOAD_DURATION = FaultParameter("duration", "duration", "max_duration", 1, 3000)
 """The duration of a load, which systemd stops after an hour in any case."""
-POWER_DURATION = Parameter("duration", "duration", "max_duration", 10, 900)
+POWER_DURATION = FaultParameter("duration", "duration", "max_duration", 10, 900)
 """The time without power. A power supply must drain before the firmware notices a loss."""
-PROTOCOLS = Parameter("protocols", "names", "protocols", choices=("nfs", "smb"), default=("nfs",))
-MEMORY_SHARE = Parameter("share", "percent", "max_share", 1, 95)
-DISK_SHARE = Parameter("share", "percent", "max_share", 1, 100)
-LOSS = Parameter("loss", "percent", "max_loss", 1, 50)
-DELAY = Parameter("delay", "duration", "max_delay", 0.001, 1)
-CLOCK_STEP = Parameter("step", "duration", "max_step", 5, 366 * 86400)
+PROTOCOLS = FaultParameter(
+    "protocols", "names", "protocols", choices=("nfs", "smb"), default=("nfs",)
+)
+MEMORY_SHARE = FaultParameter("share", "percent", "max_share", 1, 95)
+DISK_SHARE = FaultParameter("share", "percent", "max_share", 1, 100)
+LOSS = FaultParameter("loss", "percent", "max_loss", 1, 50)
+DELAY = FaultParameter("delay", "duration", "max_delay", 0.001, 1)
+CLOCK_STEP = FaultParameter("step", "duration", "max_step", 5, 366 * 86400)
 """The size of a clock step. Its direction is the scenario's."""
-UNITS = Parameter("units", "names", "units")
+UNITS = FaultParameter("units", "names", "units")
 """The services to break, each in a drill of its own. It selects targets, and is not a strength."""
 BY_NAME = {
     parameter.name: parameter

@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.outages.power_history import LONGEST_WAIT_S, Change, PowerStep
+from blackstart.model.outages.power_history import LONGEST_WAIT_S, PowerEvent, PowerStateChange
 from blackstart.model.values.observed import Record
 
 PATH = "/redfish/v1/Oem/Blackstart/Ups"
@@ -16,8 +16,8 @@ PATH = "/redfish/v1/Oem/Blackstart/Ups"
 Seconds = Annotated[float, Field(ge=0, le=LONGEST_WAIT_S)]
 
 
-class Traits(Record):
-    """The timing and behaviour of the emulated UPS; see ``Supply`` in ``predict.power``."""
+class EmulatedUpsSettings(Record):
+    """The timing and behaviour of the emulated UPS; see ``UpsUnit`` in ``predict.power``."""
 
     runtime_s: Seconds = 600.0
     low_s: Seconds = 300.0
@@ -26,7 +26,7 @@ class Traits(Record):
     cycles_on_mains: bool = True
 
 
-class Order(Record):
+class PowerSequenceRequest(Record):
     """A request to the emulated UPS to play a whole sequence of power events by itself.
 
     The sequence ends when nothing has changed for ``quiet_s`` seconds after its last step, or at
@@ -34,14 +34,14 @@ class Order(Record):
     whole site on again ``restore_after_s`` seconds after that.
     """
 
-    history: Annotated[tuple[PowerStep, ...], Field(min_length=2)]
-    traits: Traits
+    history: Annotated[tuple[PowerEvent, ...], Field(min_length=2)]
+    traits: EmulatedUpsSettings
     quiet_s: Seconds
     bound_s: Seconds
     restore_after_s: Seconds
 
 
-class Course(Record):
+class PowerSequenceProgress(Record):
     """The progress of the sequence of power events that the emulated UPS played last.
 
     - ``ended``: each machine's state at the end.
@@ -50,9 +50,9 @@ class Course(Record):
     """
 
     phase: Literal["idle", "playing", "over", "restoring"] = "idle"
-    changes: tuple[Change, ...] = ()
+    changes: tuple[PowerStateChange, ...] = ()
     ended: Mapping[str, str] = {}
-    unplayed: tuple[PowerStep, ...] = ()
+    unplayed: tuple[PowerEvent, ...] = ()
     switched_on: tuple[str, ...] = ()
     trouble: str = ""
 

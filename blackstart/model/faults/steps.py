@@ -19,7 +19,7 @@ PATIENCE_S = 20
 """The seconds that an undo waits for something it started; the start continues afterwards."""
 
 
-class Step(BaseModel):
+class HostStep(BaseModel):
     """Base of every change and undo action: strict, immutable, and safe in a shell command."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -28,7 +28,7 @@ class Step(BaseModel):
     """The step's name in journals."""
 
 
-class Undo(Step, ABC):
+class UndoStep(HostStep, ABC):
     """Base of every undo action."""
 
     @abstractmethod
@@ -51,16 +51,16 @@ class Undo(Step, ABC):
         """Return the undo command for a user to run manually, which waits until it is complete."""
         return self.command()
 
-    def simulate(self, host: Simulated) -> None:
+    def simulate(self, host: SimulatedHostProtocol) -> None:
         """Apply the undo to a simulated host."""
         host.pending.pop(self, None)
 
-    def simulate_proof(self, host: Simulated) -> bool:
+    def simulate_proof(self, host: SimulatedHostProtocol) -> bool:
         """Return whether the undo is complete on a simulated host."""
         return self not in host.pending
 
 
-class Change(Step, ABC):
+class FaultStep(HostStep, ABC):
     """Base of every change that a fault makes on a host."""
 
     survives_boot: ClassVar[bool] = False
@@ -82,10 +82,10 @@ class Change(Step, ABC):
         """Return the shell command that makes the change."""
 
     @abstractmethod
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         """Return the actions that undo the change, in the order in which they run."""
 
-    def simulate(self, host: Simulated) -> None:
+    def simulate(self, host: SimulatedHostProtocol) -> None:
         """Apply the change to a simulated host."""
         host.pending.update(dict.fromkeys(self.undo(), self))
 
@@ -97,19 +97,19 @@ class Change(Step, ABC):
         return False
 
 
-C = TypeVar("C", bound=Change)
+C = TypeVar("C", bound=FaultStep)
 Export = tuple[str, str, str]
 """Path, client and options, as ``exportfs -s`` prints them."""
 
 
-class Simulated(Protocol):
+class SimulatedHostProtocol(Protocol):
     """The interface of a simulated host that faults may read and change."""
 
     name: str
     memory_mib: int
     exported: set[Export]
     declared_exports: frozenset[Export]
-    pending: dict[Undo, Change]
+    pending: dict[UndoStep, FaultStep]
     """Each undo action that has yet to run, with its change."""
 
     @property
@@ -132,7 +132,7 @@ class Simulated(Protocol):
         """Simulate the OOM killer ending a guest."""
 
 
-Answers = Mapping[str, Callable[[Simulated], str]]
+Answers = Mapping[str, Callable[[SimulatedHostProtocol], str]]
 """The output of a simulated host for each shell command that a fault runs."""
 ANY = "ANY-WORD"
 """A wildcard for one argument in the commands of ``Answers``."""

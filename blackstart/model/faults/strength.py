@@ -11,7 +11,7 @@ from pydantic import BaseModel, ConfigDict
 from blackstart.model.faults.parameters import BY_NAME, DURATION, Value, is_at_least, number
 
 STEP = "fault.strength"
-"""The journal entry that holds a ``Strength``."""
+"""The journal entry that holds a ``FaultStrength``."""
 KEY = "strength"
 """The key of the strength in ``FaultPlan.parameters``."""
 MARGIN_S = 15.0
@@ -24,7 +24,7 @@ def duration_beyond(seconds: float) -> float:
 
 
 @dataclass(frozen=True, slots=True)
-class Requirement:
+class ParameterRequirement:
     """The value that a parameter needs for a drill to test one aspect of the real event.
 
     ``tests`` names that aspect, as it is shown after the label "untested". The requirement applies
@@ -43,7 +43,7 @@ class Requirement:
 
 
 @dataclass(frozen=True, slots=True)
-class RealEvent:
+class RealEventRequirements:
     """What a drill needs in order to be as hard as the event that it stands for.
 
     ``context`` is a measured fact that explains a loss, such as "nas takes 95s to reboot".
@@ -53,14 +53,14 @@ class RealEvent:
     ``untested`` are aspects that the fault leaves out at any strength.
     """
 
-    requirements: tuple[Requirement, ...] = ()
+    requirements: tuple[ParameterRequirement, ...] = ()
     context: str = ""
     servers: tuple[str, ...] = ()
     duration_s: float = 0.0
     untested: tuple[str, ...] = ()
 
 
-class Strength(BaseModel):
+class FaultStrength(BaseModel):
     """The parameters with which a fault was planned.
 
     Attributes:
@@ -68,7 +68,7 @@ class Strength(BaseModel):
         defaults: The values that the scenario has under a consent without limits or extensions.
             A drill that recorded no strength ran with these.
         untested: The aspects of the real event for which the values are too weak.
-        context: See ``RealEvent``.
+        context: See ``RealEventRequirements``.
         open_ended: The scenario decides while it runs how long the fault lasts.
     """
 
@@ -85,12 +85,12 @@ class Strength(BaseModel):
         """The planned duration, or 0 if there is none."""
         return number(self.values.get(DURATION.name, 0.0))
 
-    def covers(self, other: Strength) -> bool:
+    def covers(self, other: FaultStrength) -> bool:
         """Return whether a pass at this strength also speaks for ``other``, in the same drill."""
         own, others = other.defaults | self.values, self.defaults | other.values
         return all(is_at_least(own.get(name), value) for name, value in others.items())
 
-    def matches(self, other: Strength) -> bool:
+    def matches(self, other: FaultStrength) -> bool:
         """Return whether two runs of the same drill were equally strong."""
         return self.covers(other) and other.covers(self)
 

@@ -25,7 +25,7 @@ from blackstart.model.faults.parameters import (
     POWER_DURATION,
     PROTOCOLS,
     UNITS,
-    Parameter,
+    FaultParameter,
 )
 
 Kind = Literal["nodes", "guests"]
@@ -76,7 +76,7 @@ class FaultKind:
     stays_off: bool = False
     stops_guest: bool = False
     has_drill: bool = True
-    parameters: tuple[Parameter, ...] = ()
+    parameters: tuple[FaultParameter, ...] = ()
     interrupts_shares: ShareScope | None = None
 
 
@@ -119,7 +119,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         needs="out-of-band",
         reboots=True,
         takes_all_down=True,
-        reverted_by="blackstart.drills.faults.power_history:PowerHistory",
+        reverted_by="blackstart.drills.faults.power_history:PowerSequenceFault",
     ),
     "nas-stop": FaultKind(
         _NODE,
@@ -149,8 +149,8 @@ SHIPPED: Mapping[str, FaultKind] = {
         _HOST,
         module="blackstart.drills.faults.memory_fill",
         steps=(
-            "blackstart.drills.faults.oom_victims:StartKilled",
-            "blackstart.drills.faults.oom_restart:RestartKilled",
+            "blackstart.drills.faults.oom_victims:StartKilledServices",
+            "blackstart.drills.faults.oom_restart:RestartKilledServices",
             "blackstart.drills.faults.oom_kill:OomKillProcess",
             "blackstart.drills.faults.oom_kill:ResetOomScore",
         ),

@@ -11,11 +11,11 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.faults.steps import PATIENCE_S, Undo
-from blackstart.model.hypervisors.guest_tools import TOOLS, GuestId, GuestTool, Tool
+from blackstart.model.faults.steps import PATIENCE_S, UndoStep
+from blackstart.model.hypervisors.guest_tools import TOOLS, GuestCliTool, GuestId, Tool
 from blackstart.model.site.sections import Mac, ShellLine
 
-__all__ = ["PATIENCE_S", "Undo"]
+__all__ = ["PATIENCE_S", "UndoStep"]
 
 Unit = Annotated[
     str, Field(pattern=r"^[A-Za-z0-9@._:\\-]{1,120}\.(service|socket|timer|mount|scope)$")
@@ -47,7 +47,7 @@ def unit_argument(unit: str) -> str:
     return f"-- '{unit}'" if unit.startswith("-") else f"'{unit}'"
 
 
-class StartUnit(Undo):
+class StartUnit(UndoStep):
     """Start a systemd unit that a fault stopped."""
 
     kind: Literal["start-unit"] = "start-unit"
@@ -68,7 +68,7 @@ class StartUnit(Undo):
         return f"systemctl is-active --quiet {unit_argument(self.unit)}"
 
 
-class EndOwnUnit(Undo):
+class StopTransientUnit(UndoStep):
     """Stop a transient unit that a fault started; its name must begin with ``blackstart-``."""
 
     kind: Literal["end-own-unit"] = "end-own-unit"
@@ -83,7 +83,7 @@ class EndOwnUnit(Undo):
         return f'[ "$(systemctl show --property=ActiveState --value {self.unit})" = inactive ]'
 
 
-class DropTable(Undo):
+class DeleteNftTable(UndoStep):
     """Delete an nftables table that a fault added; its name must begin with ``blackstart_``."""
 
     kind: Literal["drop-nft-table"] = "drop-nft-table"
@@ -98,7 +98,7 @@ class DropTable(Undo):
         return f"nft list tables >/dev/null && ! nft list table inet {self.table} >/dev/null 2>&1"
 
 
-class StartGuest(Undo):
+class StartGuest(UndoStep):
     """Start a guest that a fault stopped.
 
     ``vmid`` is the guest's id on any hypervisor; stored journals use this field name. ``mac``
@@ -146,7 +146,7 @@ class StartGuest(Undo):
         return f"blackstart-start-{self.vmid}.service"
 
     @property
-    def _tool(self) -> GuestTool:
+    def _tool(self) -> GuestCliTool:
         return TOOLS[self.tool]
 
     @property
@@ -154,7 +154,7 @@ class StartGuest(Undo):
         return self._tool.start.format(id=self.vmid)
 
 
-class Redeploy(Undo):
+class RedeployComposeProject(UndoStep):
     """Undo step: deploy a Compose project again after a fault removed its containers.
 
     It runs inside the guest, from ``recover`` or manually. A drill first waits for the site to
@@ -215,7 +215,7 @@ class Redeploy(Undo):
         return " && ".join([ENGINE_RUNS, *asked])
 
 
-class UndoOwn(Undo):
+class RunCustomUndo(UndoStep):
     """Run a custom fault's undo command; ``proven_by`` is the command that confirms the undo."""
 
     kind: Literal["undo-own"] = "undo-own"

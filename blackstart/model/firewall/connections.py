@@ -22,7 +22,7 @@ _ADDRESS = re.compile(r"\d+\.\d+\.\d+\.\d+(?:/\d+)?|[\da-f]+:[\da-f:]*:[\da-f]*(
 
 
 @dataclass(frozen=True, slots=True)
-class Server:
+class ServerSocket:
     """A listening socket. ``address`` is ``ANY_ADDRESS`` if it serves both IP versions."""
 
     protocol: str
@@ -41,14 +41,14 @@ class Server:
 
 
 @dataclass(frozen=True, slots=True)
-class Network:
+class InterfaceAddresses:
     """A host's addresses with their interfaces. ``uplinks`` are those with a default route."""
 
     addresses: Sequence[tuple[str, Interface]]
     uplinks: Collection[str]
-    servers: Sequence[Server]
+    servers: Sequence[ServerSocket]
 
-    def inbound(self, clients: Sequence[Address]) -> Iterator[tuple[Server, Packet]]:
+    def inbound(self, clients: Sequence[Address]) -> Iterator[tuple[ServerSocket, Packet]]:
         """Yield the first packet to each server, from two neighbours and from ``clients``.
 
         A client that is on none of the host's networks arrives through the uplinks.

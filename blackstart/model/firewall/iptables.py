@@ -8,10 +8,10 @@ from ipaddress import ip_network
 
 from blackstart.model.firewall.rules import (
     Action,
-    Chain,
     Condition,
+    FirewallChain,
+    FirewallRule,
     Packet,
-    Rule,
     Ruleset,
     Table,
     any_of,
@@ -97,7 +97,7 @@ def _iter_options(words: Iterable[str]) -> Iterator[tuple[bool, str, str]]:
     return ((inverted, option, " ".join(rest)) for inverted, option, rest in groups)
 
 
-def _parse_rule(words: Iterable[str]) -> Rule | None:
+def _parse_rule(words: Iterable[str]) -> FirewallRule | None:
     conditions: list[Condition] = []
     how = target = ""
     for inverted, option, text in _iter_options(words):
@@ -110,19 +110,19 @@ def _parse_rule(words: Iterable[str]) -> Rule | None:
     if target in _WITHOUT_EFFECT:
         return None
     action = _ACTIONS.get(target, "goto" if how == "-g" else "jump")
-    return Rule(tuple(conditions), action, target)
+    return FirewallRule(tuple(conditions), action, target)
 
 
 def read_iptables(lines: Iterable[str], version: int) -> Ruleset:
     """Parse the rules for one IP version. Raises ``ValueError``."""
-    table: Table = {name: Chain(hook=name.lower()) for name in _HOOKS}
+    table: Table = {name: FirewallChain(hook=name.lower()) for name in _HOOKS}
     current = "*filter"
     for line in lines:
         current = line.strip() if line.startswith("*") else current
         if current != "*filter" or line.startswith("*"):
             continue
         verb, name, *words = (f"-P {line[1:]}" if line.startswith(":") else line).split()
-        chain = table.setdefault(name, Chain())
+        chain = table.setdefault(name, FirewallChain())
         if verb == "-P":
             chain.policy = "drop" if words[:1] == ["DROP"] else "accept"
         elif verb == "-A" and (rule := _parse_rule(words)) is not None:

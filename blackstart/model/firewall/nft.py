@@ -11,10 +11,10 @@ from typing import Any
 
 from blackstart.model.firewall.rules import (
     Action,
-    Chain,
     Condition,
+    FirewallChain,
+    FirewallRule,
     Packet,
-    Rule,
     Ruleset,
     Table,
     all_of,
@@ -135,7 +135,7 @@ def _constant_condition(result: bool | None) -> Condition:
 
 def _translate_statements(
     statements: list[Any], sets: Sets, before: tuple[Condition, ...] = ()
-) -> Iterator[Rule]:
+) -> Iterator[FirewallRule]:
     """Yield the rule of a list of statements; a verdict map yields one for each element."""
     conditions = list(before)
     for statement in statements:
@@ -151,7 +151,7 @@ def _translate_statements(
             )
         elif kind in _VERDICTS:
             target = body["target"] if kind in ("jump", "goto") else ""
-            yield Rule(tuple(conditions), _VERDICTS[kind], target)
+            yield FirewallRule(tuple(conditions), _VERDICTS[kind], target)
         elif kind == "vmap" and (elements := _map_elements(body["data"], sets)) is not None:
             for key, verdict in elements:
                 selected = partial(_evaluate_match, body["key"], "==", key, sets)
@@ -159,7 +159,7 @@ def _translate_statements(
         elif kind == "xt" and isinstance(body, dict) and body.get("type") == "match":
             conditions += [] if body["name"] == "comment" else [_constant_condition(None)]
         elif kind not in _WITHOUT_EFFECT:
-            yield Rule(tuple(conditions), "unknown")
+            yield FirewallRule(tuple(conditions), "unknown")
             conditions.append(_constant_condition(None))
 
 
@@ -177,7 +177,9 @@ def read_nft(text: str) -> Ruleset:
     for kind, body in objects:
         if kind == "chain":
             hook = body.get("hook", "") if body.get("type") == "filter" else ""
-            chain = Chain(hook=hook, policy="drop" if body.get("policy") == "drop" else "accept")
+            chain = FirewallChain(
+                hook=hook, policy="drop" if body.get("policy") == "drop" else "accept"
+            )
             tables[body["family"], body["table"]][body["name"]] = chain
         elif kind in ("set", "map"):
             sets[body["family"], body["table"]][body["name"]] = body.get("elem", unlisted)

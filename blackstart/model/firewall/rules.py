@@ -54,7 +54,7 @@ Condition = Callable[[Packet], bool | None]
 
 
 @dataclass(frozen=True, slots=True)
-class Rule:
+class FirewallRule:
     """An action for the packets that meet all conditions. ``target`` is the chain of a jump."""
 
     conditions: tuple[Condition, ...]
@@ -63,15 +63,15 @@ class Rule:
 
 
 @dataclass(slots=True)
-class Chain:
+class FirewallChain:
     """Rules in order. A base chain has a ``hook`` and a ``policy``."""
 
-    rules: list[Rule] = field(default_factory=list)
+    rules: list[FirewallRule] = field(default_factory=list)
     hook: str = ""
     policy: Verdict = "accept"
 
 
-Table = dict[str, Chain]
+Table = dict[str, FirewallChain]
 Ruleset = Mapping[tuple[str, str], Table]
 """Tables by family (``ip``, ``ip6``, ``inet``) and name."""
 

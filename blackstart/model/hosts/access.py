@@ -14,7 +14,7 @@ class LoginObstacle(Record):
     setting: str
 
 
-class SshLogin(Record):
+class SshLoginAfterReboot(Record):
     """Whether sshd's configuration on disk would still accept the login that blackstart used.
 
     ``state`` is ``absent`` if the login is not served by an sshd under systemd, and ``invalid`` if

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Literal
 
-from blackstart.model.hosts.access import SavedFirewall, SshLogin
+from blackstart.model.hosts.access import SavedFirewall, SshLoginAfterReboot
 from blackstart.model.hosts.boot_commands import BootCommand
 from blackstart.model.hosts.boot_files import BootFile, GrubImage
-from blackstart.model.hosts.docker import DockerFacts, Starter
+from blackstart.model.hosts.docker import ContainerStarterUnit, DockerFacts
 from blackstart.model.hosts.manual_changes import (
     IscsiSession,
     ManualProcesses,
@@ -23,25 +23,25 @@ from blackstart.model.hosts.network import (
     GeneratedNetwork,
     InterfaceConfig,
     Nic,
-    OwnName,
+    ResolvedHostname,
 )
 from blackstart.model.hosts.podman import PodmanContainer
-from blackstart.model.hosts.power import HostPower
+from blackstart.model.hosts.power import HostPowerConfig
 from blackstart.model.hosts.services import ChangedService, MissingServiceDependency, RejectedUnit
 from blackstart.model.hosts.storage import (
-    Array,
     BlockDevice,
     EncryptedDataset,
-    Exports,
     FreeSpace,
     MountedFilesystem,
-    MountOption,
-    Pool,
-    PoolImport,
+    MultiDiskPool,
+    NfsExports,
+    RaidArray,
+    RejectedMountOption,
+    ZfsImportSettings,
 )
-from blackstart.model.hosts.units import Unit
+from blackstart.model.hosts.units import LoadedUnit
 from blackstart.model.hosts.unsaved import UnsavedPeer, UnsavedRule, VolatileDirectory
-from blackstart.model.values.located import FileLocation, Line
+from blackstart.model.values.located import FileLine, FileLocation
 from blackstart.model.values.observed import Observed, Record, stored_keys
 
 # --- Settings that are harmless now, but matter at the next boot, power cut or upgrade.
@@ -65,9 +65,9 @@ class ModprobeChanges(Record):
     - ``vfio_loads``: whether a boot loads vfio-pci.
     """
 
-    rules: tuple[Line, ...] = ()
+    rules: tuple[FileLine, ...] = ()
     devices: tuple[DeviceWithDriver, ...] = ()
-    given: tuple[Line, ...] = ()
+    given: tuple[FileLine, ...] = ()
     vfio_loads: bool = False
 
 
@@ -104,7 +104,7 @@ class DockerApiClient(Record):
     built: str
 
 
-class Upgrades(Record):
+class PackageVersions(Record):
     """Package versions: those ``installed``, and pending upgrades (``due``) that may break things.
 
     ``confined`` is whether the host is an LXC container under AppArmor.
@@ -119,7 +119,7 @@ class Upgrades(Record):
 # --- What may keep a service that runs now from starting at the next boot.
 
 
-class Condition(Record):
+class UnmetUnitCondition(Record):
     """A unit's start condition that is currently false (systemd.unit(5)); ``text`` is its line."""
 
     unit: str
@@ -161,7 +161,7 @@ class UserUnit(Record):
     quadlet: bool
 
 
-class VolatileUse(Record):
+class VolatilePathUse(Record):
     """A line in a unit, tmpfiles.d or a boot script that uses paths that a reboot clears.
 
     ``key`` is the name of the unit's setting, or ``tmpfiles``, or ``script``. ``flags`` may
@@ -246,7 +246,7 @@ class HostsLine(FileLocation):
     is_lost_at_boot: bool = False
 
 
-class Kernels(Record):
+class KernelReleases(Record):
     """The releases of a host's running kernel and of its installed kernels.
 
     - ``pinned``: the one that proxmox-boot-tool or GRUB is set to boot; empty means the newest.
@@ -275,7 +275,7 @@ class BootLoader(Record):
     grub: tuple[str, ...]
 
 
-class MenuTimeout(Line):
+class MenuTimeout(FileLine):
     """The timeout of a GRUB menu in seconds; if negative, it waits until a key is pressed."""
 
     seconds: int
@@ -381,11 +381,11 @@ class HostBootFacts(Record):
     """Whether the host is a virtual machine."""
     hosts_file: Observed[tuple[HostsLine, ...]]
     """``/etc/hosts``."""
-    hostname_resolution: Observed[OwnName]
+    hostname_resolution: Observed[ResolvedHostname]
     """The host's own name, and the addresses that it resolves to."""
     fstab: Observed[tuple[FstabLine, ...]]
     """``/etc/fstab``."""
-    malformed_fstab_lines: Observed[tuple[Line, ...]]
+    malformed_fstab_lines: Observed[tuple[FileLine, ...]]
     """The lines of fstab that are malformed."""
     crypttab: Observed[tuple[CrypttabLine, ...]]
     """``/etc/crypttab``: the encrypted volumes that a boot opens."""
@@ -399,7 +399,7 @@ class HostBootFacts(Record):
     """The current target of each link below /dev, such as ``/dev/disk/by-id/...``."""
     free_space: Observed[tuple[FreeSpace, ...]]
     """The free space of file systems, in bytes and inodes."""
-    units: Observed[tuple[Unit, ...]]
+    units: Observed[tuple[LoadedUnit, ...]]
     """The units that systemd has loaded."""
     unit_file_states: Observed[dict[str, str]]
     """The state on disk (``enabled``, ``masked`` ...) of the existing units in ``UNIT_FILES``."""
@@ -407,7 +407,7 @@ class HostBootFacts(Record):
     """Units that are enabled only until the next boot."""
     failed_units: Observed[tuple[str, ...]]
     """The systemd units in the failed state."""
-    kernels: Observed[Kernels]
+    kernels: Observed[KernelReleases]
     """The kernels that could boot."""
     proxmox_boot_partition_uuids: Observed[tuple[str, ...]]
     """UUIDs of the partitions on which proxmox-boot-tool keeps kernels."""
@@ -435,7 +435,7 @@ class HostBootFacts(Record):
     """How the boot before this one ended."""
     crash_records: Observed[tuple[str, ...]]
     """The kernel's crash records in persistent storage (pstore)."""
-    unstable_device_name_uses: Observed[tuple[Line, ...]]
+    unstable_device_name_uses: Observed[tuple[FileLine, ...]]
     """Names such as /dev/sdb in backups and scripts: a boot may give them to other disks."""
     listening_tcp_ports: Observed[tuple[int, ...]]
     """The TCP ports on which something listens."""
@@ -445,7 +445,7 @@ class HostBootFacts(Record):
     """Whether the host has a BMC (``/dev/ipmi0``)."""
     docker: Observed[DockerFacts]
     """Docker and its containers."""
-    raid_arrays: Observed[tuple[Array, ...]]
+    raid_arrays: Observed[tuple[RaidArray, ...]]
     """The md RAID arrays (``/proc/mdstat``)."""
     mdadm_conf_array_uuids: Observed[tuple[str, ...]]
     """UUIDs of the arrays in ``mdadm.conf``."""
@@ -453,17 +453,17 @@ class HostBootFacts(Record):
     """The ZFS datasets that have their own encryption key."""
     datasets_not_mounted_at_boot: Observed[tuple[str, ...]]
     """ZFS datasets that no boot mounts."""
-    storage_pools: Observed[tuple[Pool, ...]]
+    storage_pools: Observed[tuple[MultiDiskPool, ...]]
     """The ZFS pools, btrfs file systems and LVM RAID volumes."""
     boot_loader: Observed[BootLoader]
     """The boot loader."""
     boot_menu_timeouts: Observed[tuple[MenuTimeout, ...]]
     """The timeouts of the boot loader's menus."""
-    boot_menu_prompts: Observed[tuple[Line, ...]]
+    boot_menu_prompts: Observed[tuple[FileLine, ...]]
     """GRUB settings that make a boot ask for a password or stop in a rescue shell."""
-    thin_check_options: Observed[tuple[Line, ...]]
+    thin_check_options: Observed[tuple[FileLine, ...]]
     """Options of thin_check(8) that decide whether thin pools start after a power cut."""
-    nfs_exports: Observed[Exports]
+    nfs_exports: Observed[NfsExports]
     """The directories that the host exports over NFS."""
     corosync_config_match: Observed[ClusterFile]
     """Whether the host's local corosync configuration matches the cluster's; ``alone`` if there is
@@ -471,15 +471,15 @@ class HostBootFacts(Record):
     """
     sdn_interfaces_sourced: Observed[GeneratedNetwork]
     """Whether a boot reads the interfaces that the cluster has generated (SDN)."""
-    container_starters: Observed[tuple[Starter, ...]]
+    container_starters: Observed[tuple[ContainerStarterUnit, ...]]
     """Custom units that start containers."""
-    docker_pre_start_commands: Observed[tuple[Line, ...]]
+    docker_pre_start_commands: Observed[tuple[FileLine, ...]]
     """Commands that Docker's unit runs before the engine."""
     docker_config_error: Observed[str]
     """Why Docker does not accept its ``daemon.json``; empty when it does."""
-    sshd_listen_addresses: Observed[tuple[Line, ...]]
+    sshd_listen_addresses: Observed[tuple[FileLine, ...]]
     """The addresses on which sshd is configured to listen."""
-    sshd_unit_waits_and_retries: Observed[tuple[Line, ...]]
+    sshd_unit_waits_and_retries: Observed[tuple[FileLine, ...]]
     """Custom waits and retries in sshd's unit."""
     nonlocal_bind_ip_versions: Observed[tuple[int, ...]]
     """IP versions (4, 6) for which, from the next boot on, programs may listen at an address that
@@ -510,7 +510,7 @@ class HostBootFacts(Record):
     """Runtime settings that are in no configuration file, so that a reboot loses them."""
     unsaved_firewalld_openings: Observed[tuple[str, ...]]
     """Firewalld openings that exist only in its runtime configuration."""
-    false_unit_conditions: Observed[tuple[Condition, ...]]
+    false_unit_conditions: Observed[tuple[UnmetUnitCondition, ...]]
     """Unit conditions that are currently false, so that those units would not start."""
     password_prompts: Observed[tuple[PasswordPrompt, ...]]
     """The units that prompt for a password when they start."""
@@ -530,7 +530,7 @@ class HostBootFacts(Record):
     """The Proxmox VE storage directories that guests start from."""
     address_bound_services: Observed[tuple[AddressBoundService, ...]]
     """Web servers that listen on one specific address."""
-    volatile_path_uses: Observed[tuple[VolatileUse, ...]] = _NOT_RECORDED
+    volatile_path_uses: Observed[tuple[VolatilePathUse, ...]] = _NOT_RECORDED
     """What units, tmpfiles.d and boot scripts need and create below /run, /tmp and /dev/shm."""
     module_files: Observed[dict[str, str]] = _NOT_RECORDED
     """The file of each module in ``kernels_by_needed_module``, below its kernel's directory."""
@@ -542,11 +542,11 @@ class HostBootFacts(Record):
     """The executables of custom units, if the next boot enforces SELinux."""
     ups: Observed[tuple[MonitoredUps, ...]] = _NOT_RECORDED
     """Each UPS for which NUT would shut the host down."""
-    docker_upgrades: Observed[Upgrades] = _NOT_RECORDED
+    docker_upgrades: Observed[PackageVersions] = _NOT_RECORDED
     """Pending upgrades of Docker's packages, and the containers that they could break."""
-    initrd_ssh_ip_settings: Observed[tuple[Line, ...]] = _NOT_RECORDED
+    initrd_ssh_ip_settings: Observed[tuple[FileLine, ...]] = _NOT_RECORDED
     """``IP=`` of an initrd with an ssh server; the last one counts. Empty without such a server."""
-    ups_and_wake_on_lan: Observed[HostPower] = _NOT_RECORDED
+    ups_and_wake_on_lan: Observed[HostPowerConfig] = _NOT_RECORDED
     """The NUT or apcupsd setup, the UPS's readings, and Wake-on-LAN settings."""
     shutdown_durations_s: Observed[tuple[float, ...]] = _NOT_RECORDED
     """The durations of recent shutdowns in seconds; read only where a UPS monitor runs."""
@@ -554,9 +554,9 @@ class HostBootFacts(Record):
     """Kernel images and initrds, and whether each is intact."""
     grub_images: Observed[tuple[GrubImage, ...]] = _NOT_RECORDED
     """GRUB's core image on each disk of a BIOS host whose modules changed since the boot."""
-    suspect_fstab_options: Observed[tuple[MountOption, ...]] = _NOT_RECORDED
+    suspect_fstab_options: Observed[tuple[RejectedMountOption, ...]] = _NOT_RECORDED
     """Options in fstab that the kernel rejects, or that could not be validated."""
-    zfs_import_limits: Observed[PoolImport] = _NOT_RECORDED
+    zfs_import_limits: Observed[ZfsImportSettings] = _NOT_RECORDED
     """What limits the import of ZFS pools at boot."""
     services_changed_since_start: Observed[tuple[ChangedService, ...]] = _NOT_RECORDED
     """Running services whose configuration or program changed after they started."""
@@ -566,7 +566,7 @@ class HostBootFacts(Record):
     """Users, programs, libraries and files that active services need and lack."""
     rejected_units: Observed[tuple[RejectedUnit, ...]] = _NOT_RECORDED
     """Active units that systemd would not start from the unit files on disk."""
-    ssh_login_after_reboot: Observed[SshLogin] = _NOT_RECORDED
+    ssh_login_after_reboot: Observed[SshLoginAfterReboot] = _NOT_RECORDED
     """Whether sshd would accept the present login with its configuration on disk."""
     saved_firewalls: Observed[tuple[SavedFirewall, ...]] = _NOT_RECORDED
     """The firewall rules that a boot loads, compared with the live ones."""

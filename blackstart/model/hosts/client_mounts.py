@@ -30,7 +30,7 @@ class ClientTimeout:
 
 
 @dataclass(frozen=True, slots=True)
-class TableEntry:
+class MountTableEntry:
     """A line of the mount table. An option without a value maps to an empty string."""
 
     path: str
@@ -47,7 +47,7 @@ class TableEntry:
 class MountTable:
     """A client's mounts in the kernel's order, and the lease of each NFSv4 mount by path."""
 
-    entries: tuple[TableEntry, ...]
+    entries: tuple[MountTableEntry, ...]
     leases_s: dict[str, float]
 
     @classmethod
@@ -55,13 +55,13 @@ class MountTable:
         """Parse the output of ``READ_TABLE``."""
         lines = (line for line in output.splitlines() if re.fullmatch(r"\S* /\S*( \S+){4}", line))
         entries = tuple(
-            TableEntry(mount.path, mount.type, option_values(mount.options))
+            MountTableEntry(mount.path, mount.type, option_values(mount.options))
             for mount in parse_mounts(lines)
         )
         leases_s = {unescape(path): float(seconds) for path, seconds in _LEASE.findall(output)}
         return cls(entries, leases_s)
 
-    def share_at(self, path: str) -> TableEntry | None:
+    def share_at(self, path: str) -> MountTableEntry | None:
         """Return the NFS or SMB share that is mounted at a path."""
         shares = (entry for entry in reversed(self.entries) if entry.fstype in PROTOCOL_OF_TYPE)
         return next((entry for entry in shares if entry.path == path), None)
@@ -97,7 +97,7 @@ class MountTable:
         return ClientTimeout("the timeout of the soft mount", timeout_s)
 
 
-def _major_timeout_s(share: TableEntry) -> float:
+def _major_timeout_s(share: MountTableEntry) -> float:
     """Return when an NFS request times out (``nfs_init_timeout_values``, ``xprt_calc_majortimeo``).
 
     ``timeo`` is in tenths of a second. Each retransmission adds it over TCP, and doubles it over

@@ -84,7 +84,7 @@ class DockerContainer(Record):
     listens: Mapping[str, Literal["written", "resolved", "unknown"]] = {}
 
 
-class Definition(Record):
+class ComposeDefinition(Record):
     """The current content of a project's Compose files; ``services`` is ``None`` if unreadable.
 
     ``missing`` are files that no longer exist, ``unset`` variables without a value, and ``hashes``
@@ -114,7 +114,7 @@ class DockerFacts(Record):
     engine: Literal["active", "down", "absent"]
     containers: tuple[DockerContainer, ...] = ()
     volumes: tuple[str, ...] = ()
-    definitions: tuple[Definition, ...] = ()
+    definitions: tuple[ComposeDefinition, ...] = ()
     home: str = ""
     version: str = ""
     locked: bool = False
@@ -122,7 +122,7 @@ class DockerFacts(Record):
     volatile: Mapping[str, str] = {}
 
 
-class Starter(Record):
+class ContainerStarterUnit(Record):
     """A custom systemd unit that starts containers.
 
     - ``file``: the unit file.

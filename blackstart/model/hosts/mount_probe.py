@@ -44,7 +44,7 @@ class MountState(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class MountAnswer:
+class MountProbeResult:
     """The state of a probed mount, with a ``detail`` for the user."""
 
     state: MountState
@@ -69,20 +69,20 @@ def wait_for_open_command(directory: str) -> str:
 
 def parse_mount_probe(
     path: str, bound_s: int, exit_code: int, stdout: str, stderr: str
-) -> MountAnswer | None:
+) -> MountProbeResult | None:
     """Parse the result of a mount probe; return ``None`` if the host could not run the probe."""
     if exit_code in NOT_ASKED:
         return None
     if exit_code == KILLED:
-        return MountAnswer(MountState.HANGS, f"no answer within {bound_s} s")
+        return MountProbeResult(MountState.HANGS, f"no answer within {bound_s} s")
     said = stderr.strip().rpartition(": ")[2]
     if exit_code != 0 and said == _NO_DEVICE:
-        return MountAnswer(MountState.FAILS, AUTOMOUNT_FAILED)
+        return MountProbeResult(MountState.FAILS, AUTOMOUNT_FAILED)
     if exit_code != 0:
         state = MountState.STALE if said in _STALE else MountState.FAILS
-        return MountAnswer(state, said or f"stat exited with {exit_code}")
+        return MountProbeResult(state, said or f"stat exited with {exit_code}")
     kind = stdout.strip()
     if kind not in NETWORKED:
         found = f"a file system of type {kind}" if kind else "an unknown file system"
-        return MountAnswer(MountState.NOT_MOUNTED, f"{path} is on {found}")
-    return MountAnswer(MountState.ANSWERS)
+        return MountProbeResult(MountState.NOT_MOUNTED, f"{path} is on {found}")
+    return MountProbeResult(MountState.ANSWERS)

@@ -11,7 +11,7 @@ GeneratedNetwork = Literal["none", "read", "not read"]
 Fate = Literal["stays", "gone", "unseen"]
 
 
-class OwnName(Record):
+class ResolvedHostname(Record):
     """A host's own name and the addresses that it resolves to, in the resolver's order."""
 
     name: str

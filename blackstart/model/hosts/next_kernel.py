@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import re
 
-from blackstart.model.hosts.boot import Kernels
+from blackstart.model.hosts.boot import KernelReleases
 from blackstart.model.values.versions import kernel_key
 
 # Raspberry Pi OS installs a kernel for each kind of board, and the firmware picks its own.
 _BOARD = re.compile(r"\+rpt-rpi-\w+$")
 
 
-def next_kernel(kernels: Kernels) -> str | None:
+def next_kernel(kernels: KernelReleases) -> str | None:
     """Return the kernel release that boots next: the pinned one if installed, else the newest.
 
     On a board whose firmware chooses among kernel flavours, only the running flavour counts.

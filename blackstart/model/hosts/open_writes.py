@@ -30,7 +30,7 @@ class ShareMount(Record):
         return "/" + self.source.partition(":/")[2]
 
 
-class OpenFile(Record):
+class FileOpenForWriting(Record):
     """A file that ``holder``, a process or device, has open for writing.
 
     ``content`` is ``None`` for an ordinary file, such as a log.
@@ -43,7 +43,7 @@ class OpenFile(Record):
     inode: int | None = None
 
 
-class ServedFile(Record):
+class ClientOpenFile(Record):
     """A file that a client has open or locked for writing, according to the server.
 
     ``client`` is an address, or empty if the server does not report it. ``path`` is absolute if it
@@ -58,7 +58,7 @@ class ServedFile(Record):
     inode: int | None = None
 
 
-class Traffic(Record):
+class ClientTraffic(Record):
     """The bytes that a server received from one client, and sent to it, during a sample."""
 
     protocol: ShareProtocol
@@ -87,9 +87,9 @@ class ServerWrites(Record):
     number of bytes that the kernel's NFS server wrote during it, if that server is running.
     """
 
-    files: tuple[ServedFile, ...] = ()
-    locks: tuple[ServedFile, ...] = ()
-    traffic: tuple[Traffic, ...] = ()
+    files: tuple[ClientOpenFile, ...] = ()
+    locks: tuple[ClientOpenFile, ...] = ()
+    traffic: tuple[ClientTraffic, ...] = ()
     exports: tuple[NfsExport, ...] = ()
     nfs_written: int | None = None
 
@@ -99,7 +99,7 @@ class HostWrites(Record):
 
     addresses: frozenset[str] = frozenset()
     mounts: tuple[ShareMount, ...] = ()
-    files: tuple[OpenFile, ...] = ()
+    files: tuple[FileOpenForWriting, ...] = ()
     served: ServerWrites = ServerWrites()
 
 

@@ -89,7 +89,7 @@ class ShutdownHook(Record):
     reboots_after_s: float | None = None
 
 
-class Defect(Record):
+class UpsMisconfiguration(Record):
     """A setting that does not do what it appears to, and its fix."""
 
     problem: str
@@ -133,7 +133,7 @@ class UpsSoftware(Record):
     wrapped: bool = False
     timers: tuple[BatteryTimer, ...] = ()
     stops_when_low: str = ""
-    timer_defect: Defect | None = None
+    timer_defect: UpsMisconfiguration | None = None
     supplies: int | None = None
     verbatim_wait: str = ""
     hook_timeout_s: float = HOOK_TIMEOUT_S
@@ -208,7 +208,7 @@ class WakeOnLanNic(Record):
     wake_on: str
 
 
-class HostPower(Record):
+class HostPowerConfig(Record):
     """A host's UPS software and Wake-on-LAN setup; ``nics`` are read only if a monitor runs."""
 
     model_config = stored_keys(nics="cards", wake_scripts="wakers")

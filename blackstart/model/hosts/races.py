@@ -17,7 +17,7 @@ RACES, CHANGE_RACES = "twin_has_no_boot_race", "twin_change_has_no_boot_race"
 """The checks of ``--races`` for a host as it is, and after a change."""
 
 
-class Use(StrEnum):
+class DependencyKind(StrEnum):
     """How a consumer was seen to use its provider."""
 
     CONNECTION = "connection"
@@ -25,16 +25,16 @@ class Use(StrEnum):
     ADDRESS = "address"
 
 
-class Dependency(Record):
+class ObservedDependency(Record):
     """An observed use of a provider. ``detail`` is the endpoint, mount point or address."""
 
     consumer: str
     provider: str
-    use: Use
+    use: DependencyKind
     detail: str
 
 
-class Race(Record):
+class StartupRace(Record):
     """A consumer that does not recover if its provider starts ``delay_s`` late.
 
     ``margin_s`` is how long before the consumer's start the provider was ready in the last real
@@ -64,13 +64,13 @@ class Race(Record):
 class ConfirmedRace(Record):
     """A race that a twin has lost. ``outcome`` says whether the ``fix`` helped there."""
 
-    race: Race
+    race: StartupRace
     fix: str = ""
     outcome: str = ""
     evidence: tuple[str, ...] = ()
 
 
-class RaceTest(Record):
+class RaceTestResult(Record):
     """The result of ``--races`` for one host.
 
     Attributes:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from blackstart.model.hosts.storage import Array, Pool
+from blackstart.model.hosts.storage import MultiDiskPool, RaidArray
 
 SYNOLOGY = "system: Synology"
 """The line that follows the arrays of a Synology NAS."""
@@ -26,15 +26,17 @@ _MEMBERS = re.compile(r"\[(\d+)/(\d+)\]")
 _WORK = re.compile(r"\b(resync|recovery|reshape|check|repair)\s*=(?!\s*PENDING)")
 
 
-def read_arrays(lines: Sequence[str]) -> tuple[Array, ...]:
+def read_arrays(lines: Sequence[str]) -> tuple[RaidArray, ...]:
     """Parse the software RAID arrays in ``/proc/mdstat``. Raises ``ValueError``."""
-    found: list[Array] = []
+    found: list[RaidArray] = []
     installed = {disk for line in lines for disk in _DISK_IN_BAY.findall(line)}
     for line in lines:
         named, counted = _ARRAY.match(line), _MEMBERS.search(line)
         if named:
             level = named[3] or ""
-            found.append(Array(name=named[1], state=named[2], failed="(F)" in line, level=level))
+            found.append(
+                RaidArray(name=named[1], state=named[2], failed="(F)" in line, level=level)
+            )
         elif found and _CONTAINER.search(line):
             found.pop()
         elif found and counted:
@@ -51,9 +53,9 @@ def read_arrays(lines: Sequence[str]) -> tuple[Array, ...]:
     return tuple(found)
 
 
-def read_pool(line: str) -> Pool:
+def read_pool(line: str) -> MultiDiskPool:
     """Parse a storage pool's health from a ``KIND HEALTH NAME`` line. Raises ``ValueError``."""
     kind, health, name = line.split(None, 2)
     if kind not in ("zfs", "btrfs", "lvm") or not health.isupper():
         raise ValueError(line[:80])
-    return Pool(kind=kind, name=name, health=health)
+    return MultiDiskPool(kind=kind, name=name, health=health)

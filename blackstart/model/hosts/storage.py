@@ -41,7 +41,7 @@ class FreeSpace(Record):
     inodes_free: int
 
 
-class Array(Record):
+class RaidArray(Record):
     """An md RAID array from ``/proc/mdstat`` (md(4)).
 
     ``disks`` and ``present`` are ``None`` for an array without redundancy. ``failed`` is whether
@@ -75,7 +75,7 @@ REDUNDANT = ("raid1", "raid4", "raid5", "raid6", "raid10")
 """The md(4) RAID levels that survive the loss of at least one disk."""
 
 
-class Pool(Record):
+class MultiDiskPool(Record):
     """A multi-disk storage pool: ZFS (by name), btrfs (by UUID) or LVM RAID (by mapper name).
 
     For ZFS, ``health`` is as in zpoolconcepts(7). For the others it is ``ONLINE``, ``DEGRADED`` (a
@@ -102,14 +102,14 @@ class EncryptedDataset(Record):
     uses_passphrase: bool = True
 
 
-class Exports(Record):
+class NfsExports(Record):
     """The directories that an NFS server exports now, and those listed in ``/etc/exports``."""
 
     now: tuple[str, ...]
     written: tuple[str, ...]
 
 
-class PoolImport(Record):
+class ZfsImportSettings(Record):
     """Settings, other than the cache file's content, that keep ZFS pools from being imported.
 
     - ``scan_skipped``: ``zfs-import-scan.service`` does not run, because the cache is not empty.
@@ -120,7 +120,7 @@ class PoolImport(Record):
     not_in_proxmox: tuple[str, ...] = ()
 
 
-class MountOption(Record):
+class RejectedMountOption(Record):
     """An option in ``line`` of fstab that the kernel rejects, or that could not be validated."""
 
     line: int

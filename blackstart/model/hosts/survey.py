@@ -6,8 +6,8 @@ from typing import Literal
 
 from blackstart.model.hosts.boot import FstabLine
 from blackstart.model.hosts.docker import DockerFacts
-from blackstart.model.hosts.network import Nic, OwnName
-from blackstart.model.hosts.power import HostPower
+from blackstart.model.hosts.network import Nic, ResolvedHostname
+from blackstart.model.hosts.power import HostPowerConfig
 from blackstart.model.hosts.storage import MountedFilesystem
 from blackstart.model.hypervisors.guest_tools import Api
 from blackstart.model.hypervisors.guest_tools import Kind as GuestKind
@@ -18,7 +18,7 @@ from blackstart.model.values.observed import Observed, Record
 Kind = Literal[Api, "k3s-server", "k3s-agent", "nas"]
 
 
-class DomainSeen(Record):
+class DiscoveredDomain(Record):
     """A guest that was discovered on a hypervisor over ssh; ``id`` is its id in the inventory.
 
     ``outside`` has the guest's addresses by MAC, as its host knows them.
@@ -31,41 +31,41 @@ class DomainSeen(Record):
     kind: GuestKind = "qemu"
 
 
-Domains = Observed[tuple[DomainSeen, ...]]
+Domains = Observed[tuple[DiscoveredDomain, ...]]
 
 
-class Listener(Record):
+class TcpListener(Record):
     """A listening TCP port; ``address`` is empty if it listens on every address."""
 
     address: str
     port: int
 
 
-class Daemons(Record):
+class RunningDaemons(Record):
     """A host's running systemd services, and the UDP ports that are bound on any address."""
 
     units: tuple[str, ...]
     udp_ports: tuple[int, ...]
 
 
-class HostSurvey(Record):
+class HostDiscoveryFacts(Record):
     """The facts that ``discover`` reads from one host.
 
     ``exports`` are its NFS exports; ``container`` is as in ``HostBootFacts``.
     """
 
-    own_name: Observed[OwnName]
+    own_name: Observed[ResolvedHostname]
     domain: Observed[str]
     kinds: Observed[tuple[Kind, ...]]
-    listeners: Observed[tuple[Listener, ...]]
+    listeners: Observed[tuple[TcpListener, ...]]
     cards: Observed[tuple[Nic, ...]]
     mounted: Observed[tuple[MountedFilesystem, ...]]
     fstab: Observed[tuple[FstabLine, ...]]
     exports: Observed[tuple[str, ...]]
     docker: Observed[DockerFacts]
     container: Observed[str]
-    power: Observed[HostPower] = Observed(source="ssh", error="not asked")
-    daemons: Observed[Daemons] = Observed(source="ssh", error="not asked")
+    power: Observed[HostPowerConfig] = Observed(source="ssh", error="not asked")
+    daemons: Observed[RunningDaemons] = Observed(source="ssh", error="not asked")
     network: Observed[HostNetwork] = Observed(source="ssh", error="not asked")
     automounts: Observed[tuple[MountedFilesystem, ...]] = Observed(source="ssh", error="not asked")
     """What systemd's active automount units mount, without the options."""

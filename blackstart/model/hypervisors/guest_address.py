@@ -23,7 +23,7 @@ Reserved = Mapping[str, tuple[str, ...]]
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class KnownGuestAddress:
     """A guest's IP address and the MAC address of its NIC.
 
     If the choice of address is uncertain, ``decide`` has a note that asks the user to confirm it.
@@ -35,13 +35,13 @@ class Known:
 
 
 @dataclass(frozen=True, slots=True)
-class Unknown:
+class UnknownGuestAddress:
     """The reason why a guest's address could not be determined."""
 
     why: str
 
 
-class Shown(Protocol):
+class ReportedGuest(Protocol):
     """The data about a guest that every hypervisor provides."""
 
     @property
@@ -73,23 +73,29 @@ def reserved_by_mac(reservations: Iterable[Reservation]) -> dict[str, tuple[str,
     return {mac: tuple(sorted(addresses)) for mac, addresses in found.items()}
 
 
-def address_of(guest: Shown, reserved: Reserved) -> Known | Unknown:
+def address_of(guest: ReportedGuest, reserved: Reserved) -> KnownGuestAddress | UnknownGuestAddress:
     """Return the address that the guest reports, else its configured one, else MAAS's reservation.
 
     An IPv6 address is used only if there is no IPv4 address.
     """
     found = _address_of_ip_version(guest, reserved, 4)
-    other = _address_of_ip_version(guest, reserved, 6) if isinstance(found, Unknown) else found
-    return other if isinstance(other, Known) else found
+    other = (
+        _address_of_ip_version(guest, reserved, 6)
+        if isinstance(found, UnknownGuestAddress)
+        else found
+    )
+    return other if isinstance(other, KnownGuestAddress) else found
 
 
-def _address_of_ip_version(guest: Shown, reserved: Reserved, version: int) -> Known | Unknown:
+def _address_of_ip_version(
+    guest: ReportedGuest, reserved: Reserved, version: int
+) -> KnownGuestAddress | UnknownGuestAddress:
     config = guest.facts.config
     if config.value is None:
-        return Unknown(f"its configuration could not be read: {config.error}")
+        return UnknownGuestAddress(f"its configuration could not be read: {config.error}")
     macs = nic_macs(config.value)
     if not macs:
-        return Unknown("it has no NIC")
+        return UnknownGuestAddress("it has no NIC")
     seen = guest.facts.interfaces.value or {}
     for mac in macs:
         found = sorted(_usable_addresses(seen.get(mac, ()), version), key=int)
@@ -98,19 +104,21 @@ def _address_of_ip_version(guest: Shown, reserved: Reserved, version: int) -> Kn
     for mac in macs:
         static = nic_address_config(guest.kind, config.value, mac, version)
         for address in _usable_addresses([static.address or ""], version):
-            return Known(
+            return KnownGuestAddress(
                 str(address), mac, f"configured in {static.key}, but the guest did not report it"
             )
     for mac in macs:
         given = list(_usable_addresses(reserved.get(mac, ()), version))
         if len(given) == 1:
-            return Known(str(given[0]), mac, "reserved by MAAS, but the guest did not report it")
-    return Unknown(_explain_missing_address(guest))
+            return KnownGuestAddress(
+                str(given[0]), mac, "reserved by MAAS, but the guest did not report it"
+            )
+    return UnknownGuestAddress(_explain_missing_address(guest))
 
 
 def _choose_reported_address(
-    guest: Shown, mac: str, found: list[Ip], reserved: tuple[str, ...]
-) -> Known:
+    guest: ReportedGuest, mac: str, found: list[Ip], reserved: tuple[str, ...]
+) -> KnownGuestAddress:
     """Choose among a guest's reported addresses: a configured or reserved one, else the lowest."""
     config = guest.facts.config.value or {}
     static = nic_address_config(guest.kind, config, mac, found[0].version).address
@@ -118,7 +126,7 @@ def _choose_reported_address(
     chosen = (kept or found)[0]
     others = ", ".join(str(address) for address in found if address != chosen)
     question = f"it also has {others}; declare the address that must stay the same"
-    return Known(str(chosen), mac, question if others else "")
+    return KnownGuestAddress(str(chosen), mac, question if others else "")
 
 
 def _usable_addresses(texts: Iterable[str], version: int) -> Iterator[Ip]:
@@ -133,7 +141,7 @@ def _usable_addresses(texts: Iterable[str], version: int) -> Iterator[Ip]:
             yield address
 
 
-def _explain_missing_address(guest: Shown) -> str:
+def _explain_missing_address(guest: ReportedGuest) -> str:
     """Explain why no address was found for a guest."""
     facts = guest.facts
     if facts.status.value == "stopped":

@@ -6,40 +6,46 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from blackstart.model.hypervisors.guest_tools import Api, GuestId, GuestTool, Hypervisor, hypervisor
-from blackstart.model.hypervisors.libvirt_guests import CONNECTIONS, QEMU, Connection
+from blackstart.model.hypervisors.guest_tools import (
+    Api,
+    GuestCliTool,
+    GuestId,
+    HypervisorKind,
+    hypervisor,
+)
+from blackstart.model.hypervisors.libvirt_guests import CONNECTIONS, QEMU, LibvirtConnection
 from blackstart.model.site.inventory import Guest, Inventory
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
+class GuestIdentity:
     """A declared guest's id on its hypervisor, and the tool that controls it."""
 
-    tool: GuestTool
+    tool: GuestCliTool
     id: GuestId
 
     def __str__(self) -> str:
         return f"{self.tool.name} {self.id}"
 
 
-def hypervisor_of(inventory: Inventory, node: str) -> Hypervisor:
+def hypervisor_of(inventory: Inventory, node: str) -> HypervisorKind:
     """Return the description of a node's hypervisor."""
     declared = inventory.nodes.get(node)
     return hypervisor(declared.api, declared.libvirt_uri) if declared else hypervisor(None)
 
 
-def libvirt_connection_of(inventory: Inventory, node: str) -> Connection:
+def libvirt_connection_of(inventory: Inventory, node: str) -> LibvirtConnection:
     """Return the libvirt connection that a node uses."""
     declared = inventory.nodes.get(node)
     return CONNECTIONS[declared.libvirt_uri] if declared and declared.libvirt_uri else QEMU
 
 
-def guest_id_and_tool(inventory: Inventory, name: str) -> Identity:
+def guest_id_and_tool(inventory: Inventory, name: str) -> GuestIdentity:
     """Return a declared guest's id on its hypervisor, and the tool that controls it."""
     guest = inventory.guests[name]
     row = hypervisor_of(inventory, guest.node)
     tool = next((tool for tool in row.tools if tool.kind == guest.kind), row.tools[0])
-    return Identity(tool, getattr(guest, row.id_key) or name)
+    return GuestIdentity(tool, getattr(guest, row.id_key) or name)
 
 
 def missing_agent_hint(inventory: Inventory, guest: str) -> str:

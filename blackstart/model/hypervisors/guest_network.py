@@ -14,7 +14,7 @@ _CARD = re.compile(r"net([0-9]+)")
 _MAC = re.compile(r"([0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}")
 
 
-class Configured(Record):
+class NicAddressConfig(Record):
     """How the hypervisor's configuration assigns a NIC's address: ``static`` or ``dhcp``.
 
     ``inside`` means that only the guest knows (no cloud-init, or ``ip=manual``). ``key`` is the
@@ -28,7 +28,7 @@ class Configured(Record):
 
 def nic_address_config(
     kind: Kind | None, config: Mapping[str, str], mac: str, version: int = 4
-) -> Configured:
+) -> NicAddressConfig:
     """Return how the NIC with this MAC gets its address, from a Proxmox VE guest configuration.
 
     ``version`` is the IP version, 4 or 6.
@@ -49,11 +49,11 @@ def nic_address_config(
         drives = version == 4 and any(
             "cloudinit" in text for name, text in config.items() if name != "name"
         )
-        return Configured(mode="dhcp" if drives else "inside", key=key)
-    return Configured(mode="no such card")
+        return NicAddressConfig(mode="dhcp" if drives else "inside", key=key)
+    return NicAddressConfig(mode="no such card")
 
 
-def address_setting_takes_effect(config: Mapping[str, str], found: Configured) -> bool:
+def address_setting_takes_effect(config: Mapping[str, str], found: NicAddressConfig) -> bool:
     """Return whether an address setting takes effect: ``ipconfigN`` needs a cloud-init drive."""
     if not (found.key or "").startswith("ipconfig"):
         return True
@@ -88,9 +88,9 @@ def _parse_properties(text: str) -> dict[str, str]:
     return {key: value for key, _, value in pairs}
 
 
-def _parse_ip_setting(ip: str | None, key: str) -> Configured:
+def _parse_ip_setting(ip: str | None, key: str) -> NicAddressConfig:
     if ip == "dhcp":
-        return Configured(mode="dhcp", key=key)
+        return NicAddressConfig(mode="dhcp", key=key)
     if ip is None or family(ip) is None:  # manual, or auto (SLAAC)
-        return Configured(mode="inside", key=key)
-    return Configured(mode="static", address=canonical_address(ip.partition("/")[0]), key=key)
+        return NicAddressConfig(mode="inside", key=key)
+    return NicAddressConfig(mode="static", address=canonical_address(ip.partition("/")[0]), key=key)

@@ -12,9 +12,9 @@ from collections.abc import Mapping
 from blackstart.model.hypervisors.hypervisor import (
     Api,
     DomainId,
+    GuestCliTool,
     GuestId,
-    GuestTool,
-    Hypervisor,
+    HypervisorKind,
     Kind,
     Tool,
     Vmid,
@@ -27,23 +27,23 @@ from blackstart.model.hypervisors.proxmox_guests import PROXMOX
 __all__ = [
     "Api",
     "DomainId",
+    "GuestCliTool",
     "GuestId",
-    "GuestTool",
-    "Hypervisor",
+    "HypervisorKind",
     "Kind",
     "Tool",
     "Vmid",
     "safe_domain_name_or_uuid",
 ]
 
-HYPERVISORS: Mapping[Api, Hypervisor] = {row.api: row for row in (PROXMOX, LIBVIRT, INCUS)}
-ROWS: tuple[Hypervisor, ...] = (*HYPERVISORS.values(), LIBVIRT_LXC)
+HYPERVISORS: Mapping[Api, HypervisorKind] = {row.api: row for row in (PROXMOX, LIBVIRT, INCUS)}
+ROWS: tuple[HypervisorKind, ...] = (*HYPERVISORS.values(), LIBVIRT_LXC)
 WITHOUT_API: Api = "proxmox"
 """The hypervisor assumed for a node without ``api:``; its guests have a vmid."""
-TOOLS: dict[Tool, GuestTool] = {tool.name: tool for row in ROWS for tool in row.tools}
+TOOLS: dict[Tool, GuestCliTool] = {tool.name: tool for row in ROWS for tool in row.tools}
 
 
-def hypervisor(api: str | None, libvirt_uri: str | None = None) -> Hypervisor:
+def hypervisor(api: str | None, libvirt_uri: str | None = None) -> HypervisorKind:
     """Return the hypervisor for a node's ``api:`` and ``libvirt_uri:``; Proxmox VE by default."""
     if api == "libvirt" and libvirt_uri == LXC.uri:
         return LIBVIRT_LXC

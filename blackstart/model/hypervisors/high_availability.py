@@ -8,7 +8,11 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Literal
 
-from blackstart.model.snapshots.precondition_facts import MOVES_NO_GUEST, HighAvailability, Managed
+from blackstart.model.snapshots.precondition_facts import (
+    MOVES_NO_GUEST,
+    HaManagedGuest,
+    HaManagerState,
+)
 
 Stop = Literal["reboot", "power-off", "crash"]
 STAYS = frozenset({"stopped", "disabled", "ignored", "error"})
@@ -21,14 +25,14 @@ _WITHOUT_FAILOVER: Mapping[Stop, tuple[str, ...]] = {
 """The shutdown policies under which guests wait for their node, or are migrated in time."""
 
 
-def active_ha_guests(ha: HighAvailability, nodes: Collection[str]) -> tuple[Managed, ...]:
+def active_ha_guests(ha: HaManagerState, nodes: Collection[str]) -> tuple[HaManagedGuest, ...]:
     """Return the guests on these nodes that HA keeps running."""
     return tuple(guest for guest in ha.managed if guest.node in nodes and guest.state not in STAYS)
 
 
 def guests_failing_over(
-    ha: HighAvailability, nodes: Collection[str], stop: Stop, policy: str
-) -> tuple[Managed, ...]:
+    ha: HaManagerState, nodes: Collection[str], stop: Stop, policy: str
+) -> tuple[HaManagedGuest, ...]:
     """Return the guests that HA would start elsewhere without migrating them.
 
     An unknown ``policy`` counts as one that lets them fail over.
@@ -51,7 +55,7 @@ def replica_failover_harm_and_fix(targets: Mapping[str, str]) -> tuple[str, str]
 
 
 def why_survivors_would_not_fence(
-    ha: HighAvailability, survivors: Collection[str], policy: str
+    ha: HaManagerState, survivors: Collection[str], policy: str
 ) -> str:
     """Return why these nodes would not reset themselves without quorum; empty if they might."""
     if not ha.managed:

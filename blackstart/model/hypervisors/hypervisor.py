@@ -42,7 +42,7 @@ def safe_domain_name_or_uuid(name: str, uuid: str) -> str:
     return name if _DOMAIN.fullmatch(name) else uuid
 
 
-class Line(Protocol):
+class GuestCommandTemplate(Protocol):
     """A shell command template for one guest, with the placeholders ``{id}`` and ``{mac}``."""
 
     def format(self, *, id: GuestId, mac: str = ...) -> str:  # noqa: A002
@@ -50,7 +50,7 @@ class Line(Protocol):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class GuestTool:
+class GuestCliTool:
     """A command-line tool, such as qm or virsh, that controls one kind of guest.
 
     Commands are shell templates with ``{id}`` and ``{mac}``.
@@ -73,20 +73,20 @@ class GuestTool:
     name: Tool
     kind: Kind
     noun: str
-    start: Line
-    stop: Line
-    status: Line
+    start: GuestCommandTemplate
+    stop: GuestCommandTemplate
+    status: GuestCommandTemplate
     running: str
     stopped: str
-    has_card: Line
-    card_is_known: Line
-    knows_cards: Line
-    console: Line
-    starting: Line | None = None
+    has_card: GuestCommandTemplate
+    card_is_known: GuestCommandTemplate
+    knows_cards: GuestCommandTemplate
+    console: GuestCommandTemplate
+    starting: GuestCommandTemplate | None = None
     setting: tuple[str, str, str]
     managed_as: str | None = None
     agent: str
-    waking: tuple[tuple[str, Line], ...] = ()
+    waking: tuple[tuple[str, GuestCommandTemplate], ...] = ()
     make_persistent: str = ""
 
     def runs(self, guest: GuestId) -> str:
@@ -123,7 +123,7 @@ class GuestTool:
 
 
 @dataclass(frozen=True, slots=True)
-class StartTurn:
+class StartOrderPosition:
     """A guest's position in its node's start order; the lowest ``place`` starts first.
 
     ``delay_s`` delays the next guest; ``written`` is the setting, as evidence.
@@ -135,13 +135,13 @@ class StartTurn:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Hypervisor:
+class HypervisorKind:
     """The properties of a hypervisor, shared by all nodes with the same ``api:``."""
 
     api: Api
     title: str
     """The hypervisor's name in messages."""
-    tools: tuple[GuestTool, ...]
+    tools: tuple[GuestCliTool, ...]
     """One tool for each kind of guest; the first is the default for a guest without ``kind:``."""
     id_key: str
     """The key of a guest in the inventory that holds its id."""
@@ -164,7 +164,9 @@ class Hypervisor:
     """A script that prints the configuration of the guest ``$vmid`` and sets ``found=yes``, or does
     nothing.
     """
-    start_turn: Callable[[GuestId, Mapping[str, str]], StartTurn | None] = lambda _id, _config: None
+    start_turn: Callable[[GuestId, Mapping[str, str]], StartOrderPosition | None] = (
+        lambda _id, _config: None
+    )
     """Returns a guest's position in the start order; ``None`` if the order is undefined."""
     clustered: bool = False
     """Whether nodes form a cluster, in which a guest keeps its id when it moves."""

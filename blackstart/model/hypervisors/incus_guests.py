@@ -13,7 +13,13 @@ from typing import Annotated
 
 from pydantic import AfterValidator
 
-from blackstart.model.hypervisors.hypervisor import GuestId, GuestTool, Hypervisor, Kind, StartTurn
+from blackstart.model.hypervisors.hypervisor import (
+    GuestCliTool,
+    GuestId,
+    HypervisorKind,
+    Kind,
+    StartOrderPosition,
+)
 from blackstart.model.values.observed import Observed, Record
 
 INCUS_DEFAULT_PROJECT = "default"
@@ -83,8 +89,8 @@ _HAS_CARD = f"{_SHOW} {{id}} 2>/dev/null | grep -qi 'hwaddr: \"\\?{{mac}}'"
 _LIST = f"{INCUS_CLI} list --all-projects --format"
 
 
-def _build_incus_tool(kind: Kind) -> GuestTool:
-    return GuestTool(
+def _build_incus_tool(kind: Kind) -> GuestCliTool:
+    return GuestCliTool(
         name="incus",
         kind=kind,
         noun="instance",
@@ -109,21 +115,21 @@ def _build_incus_tool(kind: Kind) -> GuestTool:
     )
 
 
-def _start_order_position(guest: GuestId, config: Mapping[str, str]) -> StartTurn | None:
+def _start_order_position(guest: GuestId, config: Mapping[str, str]) -> StartOrderPosition | None:
     """Return an instance's position in the start order: highest priority first, then by name."""
     settings = {key: config[key] for key in (PRIORITY, DELAY) if key in config}
     if not settings:
         return None
     priority, delay_s = (_parse_int_or_zero(settings.get(key, "")) for key in (PRIORITY, DELAY))
     written = ", ".join(f"{key}: {value}" for key, value in settings.items())
-    return StartTurn((-priority, split_id(guest)[1]), float(max(delay_s, 0)), written)
+    return StartOrderPosition((-priority, split_id(guest)[1]), float(max(delay_s, 0)), written)
 
 
 def _parse_int_or_zero(text: str) -> int:
     return int(text) if re.fullmatch(r"[+-]?[0-9]+", text) else 0
 
 
-INCUS = Hypervisor(
+INCUS = HypervisorKind(
     api="incus",
     title="Incus",
     tools=(_build_incus_tool("lxc"), _build_incus_tool("qemu")),

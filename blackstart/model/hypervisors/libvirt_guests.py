@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Literal
 
-from blackstart.model.hypervisors.hypervisor import GuestTool, Hypervisor
+from blackstart.model.hypervisors.hypervisor import GuestCliTool, HypervisorKind
 
 LibvirtUri = Literal["qemu:///system", "lxc:///system"]
 NOT_STARTED = "libvirt has not started its guests yet"
@@ -31,7 +31,7 @@ A container has directories or images instead of disks, and virsh has no command
 
 
 @dataclass(frozen=True, slots=True)
-class Connection:
+class LibvirtConnection:
     """A connection to one libvirt driver; ``driver`` is its name in paths and daemon names."""
 
     uri: LibvirtUri
@@ -77,17 +77,17 @@ systemctl is-active --quiet libvirtd.service virt{self.driver}d.service ||
 }}"""
 
 
-QEMU = Connection("qemu:///system", "qemu")
-LXC = Connection("lxc:///system", "lxc")
-CONNECTIONS: Mapping[LibvirtUri, Connection] = {it.uri: it for it in (QEMU, LXC)}
+QEMU = LibvirtConnection("qemu:///system", "qemu")
+LXC = LibvirtConnection("lxc:///system", "lxc")
+CONNECTIONS: Mapping[LibvirtUri, LibvirtConnection] = {it.uri: it for it in (QEMU, LXC)}
 
 
 def _build_virsh_tool(
-    connection: Connection, name: Literal["virsh", "virsh-lxc"], agent: str
-) -> GuestTool:
+    connection: LibvirtConnection, name: Literal["virsh", "virsh-lxc"], agent: str
+) -> GuestCliTool:
     virsh = connection.virsh
     domains = f"$({virsh} list --all --uuid)"
-    return GuestTool(
+    return GuestCliTool(
         name=name,
         kind=connection.driver,
         noun="domain",
@@ -116,9 +116,9 @@ def _build_virsh_tool(
     )
 
 
-def _build_libvirt_hypervisor(connection: Connection, tool: GuestTool) -> Hypervisor:
+def _build_libvirt_hypervisor(connection: LibvirtConnection, tool: GuestCliTool) -> HypervisorKind:
     virsh = connection.virsh
-    return Hypervisor(
+    return HypervisorKind(
         api="libvirt",
         title="libvirt",
         tools=(tool,),

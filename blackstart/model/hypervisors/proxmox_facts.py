@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from blackstart.model.results.cause import Cause, offline_node_cause
-from blackstart.model.snapshots.precondition_facts import HighAvailability
+from blackstart.model.snapshots.precondition_facts import HaManagerState
 from blackstart.model.values.observed import Observed, Record, stored_keys
 
 _OPENED = frozenset({"images", "rootdir", "iso", "snippets"})
@@ -104,7 +104,7 @@ class NodeService(Record):
     active: str
 
 
-class Pool(Record):
+class ZfsPool(Record):
     """A ZFS pool and its health (zpoolconcepts(7))."""
 
     name: str
@@ -119,7 +119,7 @@ class ThinPool(Record):
     metadata_used: float
 
 
-class Replication(Record):
+class ReplicationJob(Record):
     """A replication job as its source node reports it; ``next_sync`` is when it is due."""
 
     id: str
@@ -130,7 +130,7 @@ class Replication(Record):
     target: str = ""
 
 
-class Mapping(Record):
+class ResourceMapping(Record):
     """A resource mapping on one node, with the ``problems`` that Proxmox VE reports for it.
 
     ``nodes`` are the other nodes that have the mapping.
@@ -162,13 +162,13 @@ class HypervisorFacts(Record):
     """Seconds by which the node's clock is ahead of the local one."""
     services: Observed[tuple[NodeService, ...]]
     """The node's systemd units."""
-    zfs_pools: Observed[tuple[Pool, ...]]
+    zfs_pools: Observed[tuple[ZfsPool, ...]]
     """The node's ZFS pools."""
     thin_pools: Observed[tuple[ThinPool, ...]]
     """The node's LVM thin pools."""
-    replication: Observed[tuple[Replication, ...]]
+    replication: Observed[tuple[ReplicationJob, ...]]
     """The replication jobs of which this node is the source."""
-    mapped_devices: Observed[dict[str, tuple[Mapping, ...]]]
+    mapped_devices: Observed[dict[str, tuple[ResourceMapping, ...]]]
     """Mapped devices by kind (``pci``, ``usb``, ``dir``); only kinds that a guest uses."""
     etc_hosts_names: Observed[tuple[str, ...]]
     """The names in the node's ``/etc/hosts``; read only if a storage gives its server by name."""
@@ -206,7 +206,7 @@ class PendingChange(Record):
     then: str | None
 
 
-class GuestPlan(Record):
+class GuestNextStartConfig(Record):
     """The configuration of a guest's next start (pending changes applied), and what is pending."""
 
     config: Observed[dict[str, str]]
@@ -285,7 +285,7 @@ class ProxmoxFacts(Record):
     """Every node, by its name."""
     guests: Observed[tuple[ProxmoxGuest, ...]]
     """Every guest of the cluster, declared or not."""
-    next_start_configs: dict[str, GuestPlan]
+    next_start_configs: dict[str, GuestNextStartConfig]
     """The configuration of each guest's next start, by ``ProxmoxGuest.path`` (``qemu/100``)."""
     storages: Observed[tuple[StorageDefinition, ...]]
     """The storages, as ``storage.cfg`` defines them."""
@@ -295,7 +295,7 @@ class ProxmoxFacts(Record):
     """Whether each node is up."""
     votes: Observed[ClusterVotes]
     """The votes of each node, and the quorum device."""
-    high_availability: Observed[HighAvailability]
+    high_availability: Observed[HaManagerState]
     """The state of high availability, and the guests that it manages."""
     ha_shutdown_policy: Observed[str]
     """What high availability does with guests when their node shuts down (``migrate`` ...)."""

@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Literal
 
-from blackstart.model.hypervisors.hypervisor import GuestId, GuestTool, Hypervisor, Kind, StartTurn
+from blackstart.model.hypervisors.hypervisor import (
+    GuestCliTool,
+    GuestId,
+    HypervisorKind,
+    Kind,
+    StartOrderPosition,
+)
 
 LAST = 1 << 31
 """The start order of guests without one: after all others (qm(1), "Automatic Start")."""
@@ -14,8 +20,8 @@ _NODES = f"{_PVE}/nodes"
 """The directory with every guest's configuration; it is empty while pmxcfs is down."""
 
 
-def _build_proxmox_tool(name: Literal["qm", "pct"], kind: Kind, directory: str) -> GuestTool:
-    return GuestTool(
+def _build_proxmox_tool(name: Literal["qm", "pct"], kind: Kind, directory: str) -> GuestCliTool:
+    return GuestCliTool(
         name=name,
         kind=kind,
         noun="vmid",
@@ -36,7 +42,7 @@ def _build_proxmox_tool(name: Literal["qm", "pct"], kind: Kind, directory: str) 
     )
 
 
-def _start_order_position(vmid: GuestId, config: Mapping[str, str]) -> StartTurn:
+def _start_order_position(vmid: GuestId, config: Mapping[str, str]) -> StartOrderPosition:
     """Parse a setting such as ``startup: order=1,up=30`` into a position; vmid breaks ties."""
     setting, order, delay_s = config.get("startup", ""), LAST, 0.0
     for word in setting.split(","):
@@ -48,10 +54,10 @@ def _start_order_position(vmid: GuestId, config: Mapping[str, str]) -> StartTurn
         elif key == "up" and given.isdigit():
             delay_s = float(given)
     written = f"startup: {setting}" if setting else "no startup order"
-    return StartTurn((order, int(vmid)), delay_s, written)
+    return StartOrderPosition((order, int(vmid)), delay_s, written)
 
 
-PROXMOX = Hypervisor(
+PROXMOX = HypervisorKind(
     api="proxmox",
     title="Proxmox VE",
     id_key="vmid",

@@ -8,7 +8,7 @@ from blackstart.model.snapshots.facts import GuestFacts
 from blackstart.model.values.observed import Observed, Record
 
 
-class NodeSeen(Record):
+class DiscoveredNode(Record):
     """A discovered cluster node; ``address`` is the one that the cluster itself uses.
 
     ``fingerprint`` is the SHA-256 of its API certificate, as the API writes it. ``local`` marks the
@@ -22,7 +22,7 @@ class NodeSeen(Record):
     fingerprint: str | None
 
 
-class GuestSeen(Record):
+class DiscoveredGuest(Record):
     """A discovered guest, with the facts that its node reports about it."""
 
     vmid: int
@@ -34,7 +34,7 @@ class GuestSeen(Record):
     """The guest's addresses by MAC, as other hosts know them."""
 
 
-class StoreSeen(Record):
+class DiscoveredStorage(Record):
     """A discovered storage: its type, its location, and the nodes that may use it."""
 
     name: str
@@ -44,7 +44,7 @@ class StoreSeen(Record):
     enabled: bool
 
 
-class BackupJob(Record):
+class DiscoveredBackupJob(Record):
     """A discovered backup job: its scope, schedule and storage; ``guests`` are vmids."""
 
     name: str
@@ -55,7 +55,7 @@ class BackupJob(Record):
     guests: tuple[int, ...] = ()
 
 
-class Survey(Record):
+class DiscoveredCluster(Record):
     """Everything discovered about a Proxmox VE cluster, or a standalone node, called ``name``.
 
     ``managed`` maps high-availability guests (``vm:100``) to their requested state. ``uncovered``
@@ -65,12 +65,12 @@ class Survey(Record):
 
     name: str
     version: str
-    nodes: tuple[NodeSeen, ...]
-    guests: tuple[GuestSeen, ...]
+    nodes: tuple[DiscoveredNode, ...]
+    guests: tuple[DiscoveredGuest, ...]
     templates: tuple[int, ...]
     domain: Observed[str]
-    stores: Observed[tuple[StoreSeen, ...]]
-    backup_jobs: Observed[tuple[BackupJob, ...]]
+    stores: Observed[tuple[DiscoveredStorage, ...]]
+    backup_jobs: Observed[tuple[DiscoveredBackupJob, ...]]
     uncovered: Observed[tuple[int, ...]]
     managed: Observed[dict[str, str]]
     hidden: Observed[dict[str, str]]

@@ -14,7 +14,7 @@ from typing import Literal
 
 from pydantic import Field
 
-from blackstart.model.hypervisors.guest_network import Configured
+from blackstart.model.hypervisors.guest_network import NicAddressConfig
 from blackstart.model.network.dhcp_facts import AddressRange
 from blackstart.model.results.cause import Cause
 from blackstart.model.values.observed import Record
@@ -29,7 +29,7 @@ COLUMNS: tuple[Column, ...] = (
 )
 
 
-class Binding(Enum):
+class AddressAssignment(Enum):
     """What assigns an address to a guest's NIC, where the checks need to know."""
 
     RESERVED_IP = auto()
@@ -42,7 +42,7 @@ class Binding(Enum):
     """A host entry or lease on a DHCP server other than MAAS's."""
 
 
-class Cell(Record):
+class AddressCell(Record):
     """One cell of the address table: what one source, such as DNS or DHCP, has for one guest.
 
     - ``says``: the addresses, or in the column ``reverse`` the DNS names.
@@ -56,34 +56,34 @@ class Cell(Record):
     says: tuple[str, ...] = ()
     agrees: bool | None = None
     note: str = ""
-    binding: Binding | None = Field(default=None, exclude=True)
+    binding: AddressAssignment | None = Field(default=None, exclude=True)
     source: str
     error: str | None = None
     because: Cause | None = Field(default=None, exclude=True)
 
 
-class Row(Record):
+class GuestAddressRow(Record):
     """One guest's row of the address book; ``configured`` is ``None`` if it could not be read."""
 
     guest: str
     mac: str
     declared: str
-    configured: Configured | None
-    cells: tuple[Cell, ...]
+    configured: NicAddressConfig | None
+    cells: tuple[AddressCell, ...]
 
-    def of(self, column: Column) -> tuple[Cell, ...]:
+    def of(self, column: Column) -> tuple[AddressCell, ...]:
         """Return the cells in one column."""
         return tuple(cell for cell in self.cells if cell.column == column)
 
 
-class SourcedRange(Record):
+class DhcpRangeWithSource(Record):
     """A dynamic DHCP range and the source that it was read from."""
 
     range: AddressRange
     source: str
 
 
-class Holder(Record):
+class UndeclaredAddressHolder(Record):
     """An address record that belongs to no declared guest; ``who`` is its MAC address or name."""
 
     kind: Literal["reservation", "host entry", "lease", "DNS record"]
@@ -92,7 +92,7 @@ class Holder(Record):
     source: str
 
 
-class Served(Record):
+class DhcpServedNetwork(Record):
     """A network and its DHCP servers; a single server is a single point of failure.
 
     ``away`` has the reason for each configured failover partner that is not serving addresses.
@@ -104,7 +104,7 @@ class Served(Record):
     away: tuple[str, ...] = ()
 
 
-class Acceptance(Record):
+class SingleDhcpWaiver(Record):
     """The user's acceptance of having only one DHCP server; ``over`` is whether it has expired."""
 
     reason: str
@@ -112,7 +112,7 @@ class Acceptance(Record):
     over: bool
 
 
-class Book(Record):
+class AddressBook(Record):
     """The address book of a site: a row for each guest, and site-wide DHCP data.
 
     Attributes:
@@ -128,14 +128,14 @@ class Book(Record):
 
     site: str
     maas: bool
-    rows: tuple[Row, ...]
+    rows: tuple[GuestAddressRow, ...]
     others: dict[str, str]
-    ranges: tuple[SourcedRange, ...]
-    holders: tuple[Holder, ...]
-    served: tuple[Served, ...]
+    ranges: tuple[DhcpRangeWithSource, ...]
+    holders: tuple[UndeclaredAddressHolder, ...]
+    served: tuple[DhcpServedNetwork, ...]
     unread: dict[Topic, tuple[str, ...]]
     causes: dict[str, Cause] = Field(default={}, exclude=True)
-    one_server: Acceptance | None = None
+    one_server: SingleDhcpWaiver | None = None
     networks: dict[str, bool] | None = None
     servers: tuple[str, ...] = ()
     asked: tuple[str, ...] = ()

@@ -8,7 +8,13 @@ from typing import Literal
 
 from pydantic import Field
 
-from blackstart.model.network.address_book import Binding, Book, Cell, Row, Topic
+from blackstart.model.network.address_book import (
+    AddressAssignment,
+    AddressBook,
+    AddressCell,
+    GuestAddressRow,
+    Topic,
+)
 from blackstart.model.results.cause import Cause
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.ip_addresses import family
@@ -17,7 +23,7 @@ from blackstart.model.values.observed import Record
 FindingKind = Literal["disagrees", "moves", "in a range", "orphan", "one server"]
 
 
-class Finding(Record):
+class AddressFinding(Record):
     """One problem with the address of a guest, or of the site."""
 
     kind: FindingKind
@@ -29,7 +35,7 @@ class Finding(Record):
         return f"{self.text}; {self.fix}" if self.fix else self.text
 
 
-class Waived(Record):
+class WaivedAddressFinding(Record):
     """An address finding that the user accepts until a date; it is reported but does not fail."""
 
     kind: FindingKind
@@ -43,7 +49,7 @@ class Waived(Record):
         return f"{self.text}; accepted until {self.until}: {self.reason}"
 
 
-class Gap(Record):
+class UnprovenAddressCheck(Record):
     """An address check that lacked the data for a verdict. ``because`` is as in ``Observed``."""
 
     kind: FindingKind
@@ -52,15 +58,15 @@ class Gap(Record):
     because: Cause | None = Field(default=None, exclude=True)
 
 
-class Judged(Record):
+class AddressCheckResults(Record):
     """The result of evaluating an address book: its findings, and the checks that lacked data.
 
     ``waived`` findings are accepted by the user and do not affect the verdict.
     """
 
-    findings: tuple[Finding, ...]
-    gaps: tuple[Gap, ...]
-    waived: tuple[Waived, ...] = ()
+    findings: tuple[AddressFinding, ...]
+    gaps: tuple[UnprovenAddressCheck, ...]
+    waived: tuple[WaivedAddressFinding, ...] = ()
 
     @property
     def verdict(self) -> Verdict:
@@ -70,9 +76,9 @@ class Judged(Record):
         return Verdict.UNPROVEN if self.gaps else Verdict.PASS
 
 
-def evaluate_address_book(book: Book) -> Judged:
+def evaluate_address_book(book: AddressBook) -> AddressCheckResults:
     """Evaluate an address book. One without rows is unproven, not a pass."""
-    found: list[Finding | Gap | Waived] = []
+    found: list[AddressFinding | UnprovenAddressCheck | WaivedAddressFinding] = []
     for row in book.rows:
         found += [
             *_find_disagreeing_sources(row),
@@ -81,33 +87,37 @@ def evaluate_address_book(book: Book) -> Judged:
         ]
     if not book.rows:
         text = "the inventory declares no guest that should be running"
-        found.append(Gap(kind="disagrees", subject=book.site, text=text))
+        found.append(UnprovenAddressCheck(kind="disagrees", subject=book.site, text=text))
     found += [
         *_check_others_outside_dynamic_ranges(book),
         *_find_orphaned_records(book),
         *_check_dhcp_redundancy(book),
     ]
-    return Judged(
-        findings=tuple(item for item in found if isinstance(item, Finding)),
-        gaps=tuple(item for item in found if isinstance(item, Gap)),
-        waived=tuple(item for item in found if isinstance(item, Waived)),
+    return AddressCheckResults(
+        findings=tuple(item for item in found if isinstance(item, AddressFinding)),
+        gaps=tuple(item for item in found if isinstance(item, UnprovenAddressCheck)),
+        waived=tuple(item for item in found if isinstance(item, WaivedAddressFinding)),
     )
 
 
-def _cell_label(cell: Cell) -> str:
+def _cell_label(cell: AddressCell) -> str:
     note = f" ({cell.note})" if cell.note else ""
     return f"{cell.column}{note}"
 
 
-def _unreadable_cell_gap(kind: FindingKind, row: Row, cell: Cell) -> Gap:
+def _unreadable_cell_gap(
+    kind: FindingKind, row: GuestAddressRow, cell: AddressCell
+) -> UnprovenAddressCheck:
     text = f"{row.guest}: '{_cell_label(cell)}' could not be read: {cell.error} ({cell.source})"
-    return Gap(kind=kind, subject=row.guest, text=text, because=cell.because)
+    return UnprovenAddressCheck(kind=kind, subject=row.guest, text=text, because=cell.because)
 
 
-def _find_disagreeing_sources(row: Row) -> Iterator[Finding | Gap]:
+def _find_disagreeing_sources(
+    row: GuestAddressRow,
+) -> Iterator[AddressFinding | UnprovenAddressCheck]:
     if not row.cells:
         text = f"{row.guest}: no source confirms the inventory's address {row.declared}"
-        yield Gap(kind="disagrees", subject=row.guest, text=text)
+        yield UnprovenAddressCheck(kind="disagrees", subject=row.guest, text=text)
     for cell in row.cells:
         if cell.error is not None:
             yield _unreadable_cell_gap("disagrees", row, cell)
@@ -117,10 +127,12 @@ def _find_disagreeing_sources(row: Row) -> Iterator[Finding | Gap]:
                 f"{row.guest} is declared at {row.declared} for {row.mac} (inventory), "
                 f"but '{_cell_label(cell)}' shows {says} ({cell.source})"
             )
-            yield Finding(kind="disagrees", subject=row.guest, text=text)
+            yield AddressFinding(kind="disagrees", subject=row.guest, text=text)
 
 
-def _check_address_is_fixed(book: Book, row: Row) -> Iterator[Finding | Gap]:
+def _check_address_is_fixed(
+    book: AddressBook, row: GuestAddressRow
+) -> Iterator[AddressFinding | UnprovenAddressCheck]:
     """Yield a finding if the guest's IPv4 address could change when the DHCP server restarts.
 
     MAAS deletes all host entries from the lease file before it starts dhcpd, so entries that were
@@ -132,8 +144,8 @@ def _check_address_is_fixed(book: Book, row: Row) -> Iterator[Finding | Gap]:
         return
     reserved = [cell for cell in row.of("reserved") if cell.agrees]
     entries = [cell for cell in row.of("host entry") if cell.agrees]
-    lasting = [cell for cell in entries if cell.binding is not Binding.DYNAMIC_HOST_ENTRY]
-    if any(cell.binding is Binding.OTHER_SERVER for cell in lasting):
+    lasting = [cell for cell in entries if cell.binding is not AddressAssignment.DYNAMIC_HOST_ENTRY]
+    if any(cell.binding is AddressAssignment.OTHER_SERVER for cell in lasting):
         return
     # A reservation released in MAAS stays in dhcpd.conf until MAAS writes that file again.
     released = book.maas and not any(cell.error for cell in row.of("reserved"))
@@ -152,7 +164,7 @@ def _check_address_is_fixed(book: Book, row: Row) -> Iterator[Finding | Gap]:
     keepers = (*row.of("reserved"), *row.of("host entry"))
     gaps = [_unreadable_cell_gap("moves", row, cell) for cell in keepers if cell.error is not None]
     weak = [*entries, *(cell for cell in row.of("leased") if cell.agrees)]
-    leases = [cell for cell in weak if cell.binding is Binding.OTHER_SERVER]
+    leases = [cell for cell in weak if cell.binding is AddressAssignment.OTHER_SERVER]
     if mode == "inside" and not weak and row.guest in book.servers:
         return  # a DHCP server needs an address before it starts, so it cannot be its own client
     if leases:
@@ -185,7 +197,7 @@ _NOT_APPLICABLE_HINT = (
 )
 
 
-def _explain_missing_reservation(book: Book) -> str:
+def _explain_missing_reservation(book: AddressBook) -> str:
     """Explain why no reservation for an address is known on a site without MAAS."""
     if book.asked:
         return f"the DHCP server on {' and '.join(book.asked)} does not reserve the address"
@@ -200,13 +212,13 @@ def _explain_missing_reservation(book: Book) -> str:
     return "the inventory declares neither MAAS nor a DHCP server that could be read"
 
 
-def _unconfirmed_address_gap(row: Row, why: str) -> Gap:
+def _unconfirmed_address_gap(row: GuestAddressRow, why: str) -> UnprovenAddressCheck:
     why = why.replace("GUEST", row.guest)
     text = f"{row.guest}: cannot confirm that the address {row.declared} is fixed: {why}"
-    return Gap(kind="moves", subject=row.guest, text=text)
+    return UnprovenAddressCheck(kind="moves", subject=row.guest, text=text)
 
 
-def _check_dhcp_assigns_other_address(row: Row) -> Iterator[Gap]:
+def _check_dhcp_assigns_other_address(row: GuestAddressRow) -> Iterator[UnprovenAddressCheck]:
     """Report as unproven a guest to which DHCP would assign an address other than its own.
 
     This happens if MAAS has several addresses for the guest's NIC.
@@ -214,7 +226,9 @@ def _check_dhcp_assigns_other_address(row: Row) -> Iterator[Gap]:
     if any(cell.agrees for cell in row.of("seen")):
         return  # the guest sets the declared address itself, since DHCP assigns another
     for cell in row.of("host entry"):
-        if cell.binding is Binding.MAAS_HOST_ENTRY and any(family(says) == 4 for says in cell.says):
+        if cell.binding is AddressAssignment.MAAS_HOST_ENTRY and any(
+            family(says) == 4 for says in cell.says
+        ):
             given = ", ".join(cell.says)
             yield _unconfirmed_address_gap(
                 row, f"DHCP assigns {given} to its NIC ({cell.source}); {_NOT_APPLICABLE_HINT}"
@@ -222,10 +236,12 @@ def _check_dhcp_assigns_other_address(row: Row) -> Iterator[Gap]:
 
 
 def _check_reservation_is_served(
-    book: Book, row: Row, reserved: list[Cell]
-) -> Iterator[Finding | Gap]:
+    book: AddressBook, row: GuestAddressRow, reserved: list[AddressCell]
+) -> Iterator[AddressFinding | UnprovenAddressCheck]:
     """Yield a finding if MAAS has a reservation but its DHCP server has no matching host entry."""
-    if any(cell.binding is not Binding.DYNAMIC_HOST_ENTRY for cell in row.of("host entry")):
+    if any(
+        cell.binding is not AddressAssignment.DYNAMIC_HOST_ENTRY for cell in row.of("host entry")
+    ):
         return
     network = book.network_of(row.declared)
     if network is not None and not (book.networks or {})[network]:
@@ -239,10 +255,12 @@ def _check_reservation_is_served(
         f"but the DHCP server's configuration has no host entry for it"
     )
     fix = "check the rack controller's log: MAAS should rewrite dhcpd.conf after each change"
-    yield Finding(kind="disagrees", subject=row.guest, text=text, fix=fix)
+    yield AddressFinding(kind="disagrees", subject=row.guest, text=text, fix=fix)
 
 
-def _address_will_change_finding(book: Book, row: Row, weak: list[Cell]) -> Finding:
+def _address_will_change_finding(
+    book: AddressBook, row: GuestAddressRow, weak: list[AddressCell]
+) -> AddressFinding:
     if not weak:
         why = f"nothing reserves {row.declared} for {row.mac}"
     else:
@@ -250,7 +268,7 @@ def _address_will_change_finding(book: Book, row: Row, weak: list[Cell]) -> Find
         why = f"{row.declared} is held only by {what} ({weak[0].source})"
     ranges = ", ".join(sorted({str(item.range) for item in book.ranges}))
     into = f", so the guest will get an address from {ranges}" if ranges else ""
-    return Finding(
+    return AddressFinding(
         kind="moves",
         subject=row.guest,
         text=f"{row.guest} will change its address when dhcpd next starts: {why}{into}",
@@ -258,7 +276,7 @@ def _address_will_change_finding(book: Book, row: Row, weak: list[Cell]) -> Find
     )
 
 
-def _describe_reservation_steps(book: Book, row: Row) -> str:
+def _describe_reservation_steps(book: AddressBook, row: GuestAddressRow) -> str:
     """Return the steps to reserve the address in MAAS, first removing what MAAS would reject."""
     steps = []
     if book.networks is not None and book.network_of(row.declared) is None:
@@ -270,7 +288,7 @@ def _describe_reservation_steps(book: Book, row: Row) -> str:
             continue
         if cell.says != (row.declared,):
             # MAAS allows one reserved IP for a MAC in each subnet.
-            if cell.agrees is False and cell.binding is Binding.RESERVED_IP:
+            if cell.agrees is False and cell.binding is AddressAssignment.RESERVED_IP:
                 steps.append(f"delete the reserved IP {', '.join(cell.says)} of this MAC")
         elif cell.agrees is None:
             steps.append(
@@ -282,16 +300,18 @@ def _describe_reservation_steps(book: Book, row: Row) -> str:
     return ", then ".join([*steps, f"reserve {row.declared} for {row.mac} in MAAS"])
 
 
-def _check_guest_outside_dynamic_ranges(book: Book, row: Row) -> Iterator[Finding]:
+def _check_guest_outside_dynamic_ranges(
+    book: AddressBook, row: GuestAddressRow
+) -> Iterator[AddressFinding]:
     """Yield a finding if the address is in a dynamic range: dhcpd may give it to another client."""
     inside = _describe_ranges_containing(book, row.declared)
     if inside:
         text = f"{row.guest} is declared at {row.declared} (inventory), inside {inside}"
         fix = "shrink the range, or move the guest out of it"
-        yield Finding(kind="in a range", subject=row.guest, text=text, fix=fix)
+        yield AddressFinding(kind="in a range", subject=row.guest, text=text, fix=fix)
 
 
-def _describe_ranges_containing(book: Book, address: str) -> str:
+def _describe_ranges_containing(book: AddressBook, address: str) -> str:
     """Describe the dynamic ranges that contain an address, and their sources; empty if none."""
     found: dict[str, dict[str, None]] = {}
     for item in book.ranges:
@@ -301,29 +321,33 @@ def _describe_ranges_containing(book: Book, address: str) -> str:
     return f"the dynamic range {' and '.join(ranges)}" if ranges else ""
 
 
-def _check_others_outside_dynamic_ranges(book: Book) -> Iterator[Finding | Gap]:
+def _check_others_outside_dynamic_ranges(
+    book: AddressBook,
+) -> Iterator[AddressFinding | UnprovenAddressCheck]:
     for address, what in book.others.items():
         if any(row.declared == address for row in book.rows):
             continue
         inside = _describe_ranges_containing(book, address)
         if inside:
             text = f"{what} is declared at {address} (inventory), inside {inside}"
-            yield Finding(kind="in a range", subject=book.site, text=text)
+            yield AddressFinding(kind="in a range", subject=book.site, text=text)
     yield from _unreadable_topic_gaps(book, "ranges", "in a range", "the dynamic ranges")
 
 
-def _find_orphaned_records(book: Book) -> Iterator[Finding | Gap]:
+def _find_orphaned_records(book: AddressBook) -> Iterator[AddressFinding | UnprovenAddressCheck]:
     for item in book.holders:
         text = (
             f"{item.address} has a {item.kind} for {item.who} ({item.source}), "
             "but neither is in the inventory, so the record may be stale"
         )
         fix = "declare the address under dns.names, or release it in MAAS if nothing uses it"
-        yield Finding(kind="orphan", subject=book.site, text=text, fix=fix)
+        yield AddressFinding(kind="orphan", subject=book.site, text=text, fix=fix)
     yield from _unreadable_topic_gaps(book, "holders", "orphan", "the owners of addresses")
 
 
-def _check_dhcp_redundancy(book: Book) -> Iterator[Finding | Gap | Waived]:
+def _check_dhcp_redundancy(
+    book: AddressBook,
+) -> Iterator[AddressFinding | UnprovenAddressCheck | WaivedAddressFinding]:
     """Report a network with only one DHCP server, once per site and preferring an IPv4 network."""
     alone = [item for item in book.served if len(item.servers) < 2]
     alone.sort(key=lambda item: ":" in item.network)
@@ -339,7 +363,7 @@ def _check_dhcp_redundancy(book: Book) -> Iterator[Finding | Gap | Waived]:
             )
         leave = book.one_server
         if leave is not None and not leave.over:
-            yield Waived(
+            yield WaivedAddressFinding(
                 kind="one server",
                 subject=book.site,
                 text=text,
@@ -350,11 +374,13 @@ def _check_dhcp_redundancy(book: Book) -> Iterator[Finding | Gap | Waived]:
             continue
         if leave is not None:
             text += f"; this was accepted only until {leave.until} ({leave.reason})"
-        yield Finding(kind="one server", subject=book.site, text=text, fix=fix)
+        yield AddressFinding(kind="one server", subject=book.site, text=text, fix=fix)
     yield from _unreadable_topic_gaps(book, "served", "one server", "the DHCP servers")
 
 
-def _unreadable_topic_gaps(book: Book, topic: Topic, kind: FindingKind, what: str) -> Iterator[Gap]:
+def _unreadable_topic_gaps(
+    book: AddressBook, topic: Topic, kind: FindingKind, what: str
+) -> Iterator[UnprovenAddressCheck]:
     for why in book.unread.get(topic, ()):
         text, because = f"{what} could not be read: {why}", book.causes.get(why)
-        yield Gap(kind=kind, subject=book.site, text=text, because=because)
+        yield UnprovenAddressCheck(kind=kind, subject=book.site, text=text, because=because)

@@ -10,7 +10,7 @@ from blackstart.model.hypervisors.guest_ids import find_declared_guest
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.model.network.address_map import (
     AddressEntry,
-    Source,
+    AddressEvidence,
     address_map,
     configured_addresses,
     parse_ip_address,
@@ -76,7 +76,7 @@ def cluster_address_owners(
     """Map each known address to the cluster nodes and guests that have it."""
     votes = proxmox.votes.value
     entries = [
-        AddressEntry(link, member, Source.REPORTED)
+        AddressEntry(link, member, AddressEvidence.REPORTED)
         for member, links in (votes.links if votes else {}).items()
         for link in links
     ]
@@ -85,7 +85,9 @@ def cluster_address_owners(
         config = (plan.config.value if plan else None) or {}
         name = find_declared_guest(inventory, row.node, row.vmid) or row.path
         addresses = configured_addresses("lxc" if row.kind == "lxc" else "qemu", config)
-        entries += (AddressEntry(address, name, Source.CONFIGURED) for address in addresses)
+        entries += (
+            AddressEntry(address, name, AddressEvidence.CONFIGURED) for address in addresses
+        )
     machines = address_map(inventory, facts).extended(entries)
     outside = inventory.nodes.keys() - (votes.nodes if votes else ())
     owners = {

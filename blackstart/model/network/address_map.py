@@ -24,7 +24,7 @@ _VRRP_MACS = ("00:00:5e:00:01:", "00:00:5e:00:02:")
 _MAX_CLIENTS = 3
 
 
-class Source(IntEnum):
+class AddressEvidence(IntEnum):
     """The evidence that a machine has an address. The lowest value takes precedence."""
 
     DECLARED = 1
@@ -35,7 +35,7 @@ class Source(IntEnum):
     """The address is on a private bridge, so it means that machine only on the machine itself."""
 
 
-class Role(StrEnum):
+class ServerRole(StrEnum):
     """What a machine provides to the hosts that are configured with its address."""
 
     RESOLVER = "DNS resolver"
@@ -47,7 +47,7 @@ class AddressEntry(NamedTuple):
 
     alias: str
     machine: str
-    source: Source
+    source: AddressEvidence
 
 
 def parse_ip_address(text: str) -> Ip | None:
@@ -75,11 +75,13 @@ class AddressMap:
         self._entries = sorted(entries, key=lambda entry: entry.source)
         self.nodes, self._networks = nodes or {}, networks or {}
         self._owners: dict[str, dict[str, None]] = {}
-        self._sources: dict[str, Source] = {}
+        self._sources: dict[str, AddressEvidence] = {}
         self._aliases: dict[str, set[str]] = {}
         for alias, machine, source in self._entries:
             key, address = _normalise(alias), parse_ip_address(alias)
-            is_own_loopback = address and address.is_loopback and source is not Source.DECLARED
+            is_own_loopback = (
+                address and address.is_loopback and source is not AddressEvidence.DECLARED
+            )
             if is_own_loopback or (address and address.is_unspecified):
                 continue
             if self._sources.setdefault(key, source) is source:
@@ -103,11 +105,11 @@ class AddressMap:
         The address of a private bridge is known only for a ``client`` on the same node.
         """
         owners = self.owners(alias)
-        if self.source_of(alias) is Source.INTERNAL:
+        if self.source_of(alias) is AddressEvidence.INTERNAL:
             return next((name for name in (client, self.node_of(client)) if name in owners), None)
         return owners[0] if len(owners) == 1 else None
 
-    def source_of(self, alias: str) -> Source | None:
+    def source_of(self, alias: str) -> AddressEvidence | None:
         """Return the best evidence for the owner of an address or name."""
         return self._sources.get(_normalise(alias))
 
@@ -138,11 +140,11 @@ class AddressMap:
         is_seen = any(_normalise(address) in own.neighbours for own in self._networks.values())
         return is_seen and not self.owners(address)
 
-    def providers(self, role: Role) -> dict[str, list[str]]:
+    def providers(self, role: ServerRole) -> dict[str, list[str]]:
         """Return the machines that have a role, each with the other hosts that use it."""
         clients: dict[str, list[str]] = {}
         for host, network in sorted(self._networks.items()):
-            addresses = network.resolvers if role is Role.RESOLVER else network.gateways
+            addresses = network.resolvers if role is ServerRole.RESOLVER else network.gateways
             for machine in dict.fromkeys(self.machine_at(address, host) for address in addresses):
                 if machine and machine != host:
                     clients.setdefault(machine, []).append(host)
@@ -150,7 +152,7 @@ class AddressMap:
 
     def describe_roles(self, down: Collection[str]) -> Iterator[str]:
         """Yield a clause for each resolver and gateway among these machines and their guests."""
-        for role in Role:
+        for role in ServerRole:
             for machine, clients in self.providers(role).items():
                 if machine in down or self.node_of(machine) in down:
                     yield f"{machine} is a {role} of {join_first(clients, _MAX_CLIENTS)}"
@@ -181,7 +183,7 @@ def _build_map(inventory: Inventory, network: SiteNetwork, facts: SiteFacts | No
             entries += interface_entries(name, dict.fromkeys(addresses, interface))
     machines = AddressMap(entries, {name: own.node for name, own in guests.items()}, network.hosts)
     return machines.extended(
-        AddressEntry(name, owner, Source.CONFIGURED)
+        AddressEntry(name, owner, AddressEvidence.CONFIGURED)
         for name, record in (inventory.dns.names if inventory.dns else {}).items()
         for address in record.addresses
         for owner in machines.owners(str(address))
@@ -192,21 +194,25 @@ def _declared_entries(inventory: Inventory) -> Iterator[AddressEntry]:
     for name, machine in (inventory.nodes | inventory.guests).items():
         guest = inventory.guests.get(name)
         is_declared = guest is None or (guest.running and not is_undeclared(guest))
-        source = Source.DECLARED if is_declared else Source.CONFIGURED
+        source = AddressEvidence.DECLARED if is_declared else AddressEvidence.CONFIGURED
         names = (name, f"{name}.{inventory.domain}", *(guest.names if guest else ()))
         yield from (AddressEntry(alias, name, source) for alias in (str(machine.address), *names))
     for virtual in inventory.virtual_addresses.values():
         for name in virtual.held_by:
-            yield AddressEntry(str(virtual.address), name, Source.DECLARED)
+            yield AddressEntry(str(virtual.address), name, AddressEvidence.DECLARED)
     for server in inventory.dns.servers.values() if inventory.dns else ():
         if server.host:
-            yield AddressEntry(str(server.address), server.host, Source.CONFIGURED)
+            yield AddressEntry(str(server.address), server.host, AddressEvidence.CONFIGURED)
 
 
 def interface_entries(machine: str, interfaces: Mapping[str, str]) -> Iterator[AddressEntry]:
     """Yield the entries for a machine's own addresses, given the interface of each."""
     for address, interface in interfaces.items():
-        source = Source.INTERNAL if _INTERNAL_INTERFACE.match(interface) else Source.REPORTED
+        source = (
+            AddressEvidence.INTERNAL
+            if _INTERNAL_INTERFACE.match(interface)
+            else AddressEvidence.REPORTED
+        )
         yield AddressEntry(address, machine, source)
 
 
@@ -215,10 +221,18 @@ def observed_entries(
 ) -> Iterator[AddressEntry]:
     """Yield the addresses that hosts and hypervisors report. This needs no inventory."""
     for name, nics in guests.items():
-        yield from (AddressEntry(address, name, Source.REPORTED) for address in nics.reported)
-        yield from (AddressEntry(address, name, Source.CONFIGURED) for address in nics.configured)
-        yield from (AddressEntry(address, name, Source.INTERNAL) for address in nics.internal)
-        yield from (AddressEntry(address, name, Source.NEIGHBOUR) for address in nics.answered)
+        yield from (
+            AddressEntry(address, name, AddressEvidence.REPORTED) for address in nics.reported
+        )
+        yield from (
+            AddressEntry(address, name, AddressEvidence.CONFIGURED) for address in nics.configured
+        )
+        yield from (
+            AddressEntry(address, name, AddressEvidence.INTERNAL) for address in nics.internal
+        )
+        yield from (
+            AddressEntry(address, name, AddressEvidence.NEIGHBOUR) for address in nics.answered
+        )
     by_mac = {mac: name for name, nics in guests.items() for mac in nics.macs}
     for host, network in hosts.items():
         by_mac = dict(_macs_behind_ports(host, network, guests)) | by_mac
@@ -226,7 +240,7 @@ def observed_entries(
         yield from interface_entries(host, network.addresses)
         for address, mac in network.neighbours.items():
             if mac in by_mac and not mac.startswith(_VRRP_MACS):
-                yield AddressEntry(address, by_mac[mac], Source.NEIGHBOUR)
+                yield AddressEntry(address, by_mac[mac], AddressEvidence.NEIGHBOUR)
 
 
 def _macs_behind_ports(

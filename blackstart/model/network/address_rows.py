@@ -9,23 +9,23 @@ from typing import Any, TypeVar
 
 from blackstart.model.hypervisors.guest_ids import has_queryable_hypervisor, missing_agent_hint
 from blackstart.model.hypervisors.guest_network import (
-    Configured,
+    NicAddressConfig,
     address_setting_takes_effect,
     nic_address_config,
 )
 from blackstart.model.network.address_book import (
-    Acceptance,
-    Binding,
-    Book,
-    Cell,
+    AddressAssignment,
+    AddressBook,
+    AddressCell,
     Column,
-    Holder,
-    Row,
-    Served,
-    SourcedRange,
+    DhcpRangeWithSource,
+    DhcpServedNetwork,
+    GuestAddressRow,
+    SingleDhcpWaiver,
     Topic,
+    UndeclaredAddressHolder,
 )
-from blackstart.model.network.dhcp_facts import AddressRange, DhcpFacts, HostEntry
+from blackstart.model.network.dhcp_facts import AddressRange, DhcpFacts, DhcpHostEntry
 from blackstart.model.network.maas_facts import DnsRecord, MaasFacts, Reservation
 from blackstart.model.results.cause import Cause
 from blackstart.model.site.inventory import Guest, Inventory
@@ -54,15 +54,19 @@ def reported_addresses(facts: SiteFacts, name: str, mac: str) -> tuple[str, ...]
     return tuple(address.partition("/")[0] for address in found)
 
 
-def unread_cell(column: Column, seen: Observed[Any] | None, source: str, note: str = "") -> Cell:
+def unread_cell(
+    column: Column, seen: Observed[Any] | None, source: str, note: str = ""
+) -> AddressCell:
     """Return the cell for an unreadable source; ``source`` is used if ``seen`` is None."""
     if seen is None:
-        return Cell(column=column, source=source, error=NOT_READ, note=note)
+        return AddressCell(column=column, source=source, error=NOT_READ, note=note)
     error, because = seen.error or NOT_READ, seen.because
-    return Cell(column=column, source=seen.source, error=error, note=note, because=because)
+    return AddressCell(column=column, source=seen.source, error=error, note=note, because=because)
 
 
-def reservation_cells(inventory: Inventory, facts: SiteFacts, guest: Guest) -> Iterator[Cell]:
+def reservation_cells(
+    inventory: Inventory, facts: SiteFacts, guest: Guest
+) -> Iterator[AddressCell]:
     """Yield cells for MAAS's reservations that have the guest's MAC address or its IP address."""
     if inventory.maas is None:
         return
@@ -82,12 +86,12 @@ def reservation_cells(inventory: Inventory, facts: SiteFacts, guest: Guest) -> I
         if ours and _is_additional_address(item.ip, guest, kept):
             agrees = None
         note = item.kind if ours or item.mac is None else f"{item.kind} for {item.mac}"
-        yield Cell(
+        yield AddressCell(
             column="reserved",
             says=(item.ip,),
             agrees=agrees,
             note=note,
-            binding=Binding.RESERVED_IP if ours and item.kind == "reservedip" else None,
+            binding=AddressAssignment.RESERVED_IP if ours and item.kind == "reservedip" else None,
             source=item.source,
         )
 
@@ -106,13 +110,17 @@ def non_maas_dhcp_servers(inventory: Inventory) -> tuple[str, ...]:
 
 
 def dhcp_server_cells(
-    inventory: Inventory, facts: SiteFacts, name: str, guest: Guest, settings: Configured | None
-) -> Iterator[Cell]:
+    inventory: Inventory,
+    facts: SiteFacts,
+    name: str,
+    guest: Guest,
+    settings: NicAddressConfig | None,
+) -> Iterator[AddressCell]:
     """Yield cells for the DHCP servers' host entries and leases that concern a guest."""
     for other in non_maas_dhcp_servers(inventory):
         if other in facts.dhcp:
             yield from _host_entry_cells(
-                facts.dhcp[other], guest, f"on {other}", Binding.OTHER_SERVER
+                facts.dhcp[other], guest, f"on {other}", AddressAssignment.OTHER_SERVER
             )
             yield from _lease_cells(facts.dhcp[other], facts, name, guest, f"on {other}")
     if inventory.maas is None:
@@ -126,7 +134,9 @@ def dhcp_server_cells(
     server = facts.dhcp[inventory.maas.guest]
     dhcp = settings is not None and settings.mode == "dhcp"
     linked = () if dhcp else _maas_addresses_of_nic(facts, guest)
-    yield from _host_entry_cells(server, guest, "dhcpd.conf", Binding.MAAS_HOST_ENTRY, linked)
+    yield from _host_entry_cells(
+        server, guest, "dhcpd.conf", AddressAssignment.MAAS_HOST_ENTRY, linked
+    )
     yield from _lease_cells(server, facts, name, guest)
 
 
@@ -140,12 +150,16 @@ def _maas_addresses_of_nic(facts: SiteFacts, guest: Guest) -> set[str]:
 
 
 def _host_entry_cells(
-    server: DhcpFacts, guest: Guest, where: str, configured: Binding, linked: Collection[str] = ()
-) -> Iterator[Cell]:
+    server: DhcpFacts,
+    guest: Guest,
+    where: str,
+    configured: AddressAssignment,
+    linked: Collection[str] = (),
+) -> Iterator[AddressCell]:
     recorded = {entry.name: entry for entry in server.lease_file_host_entries.value or ()}
     for seen, usual, binding in (
         (server.configured_host_entries, where, configured),
-        (server.lease_file_host_entries, "dynamic", Binding.DYNAMIC_HOST_ENTRY),
+        (server.lease_file_host_entries, "dynamic", AddressAssignment.DYNAMIC_HOST_ENTRY),
     ):
         kept = {
             address
@@ -172,7 +186,7 @@ def _host_entry_cells(
             is_deleted = is_overridden and recorded[entry.name].deleted
             if is_deleted:
                 note, agrees = f"{usual}, deleted in the lease file", False
-            yield Cell(
+            yield AddressCell(
                 column="host entry",
                 says=entry.addresses,
                 agrees=agrees,
@@ -182,13 +196,13 @@ def _host_entry_cells(
             )
 
 
-def _entry_concerns_guest(entry: HostEntry, guest: Guest) -> bool:
+def _entry_concerns_guest(entry: DhcpHostEntry, guest: Guest) -> bool:
     return bool(entry.addresses) and (
         entry.mac == guest.mac or str(guest.address) in entry.addresses
     )
 
 
-def _entry_points_to_guest(entry: HostEntry, guest: Guest) -> bool:
+def _entry_points_to_guest(entry: DhcpHostEntry, guest: Guest) -> bool:
     """Return whether a host entry has the guest's address, or a name that dhcpd resolves to it."""
     return bool({*entry.addresses} & {str(guest.address), *guest.names})
 
@@ -206,7 +220,7 @@ def _would_get_declared_address(server: DhcpFacts, guest: Guest) -> bool:
 
 def _lease_cells(
     server: DhcpFacts, facts: SiteFacts, name: str, guest: Guest, where: str = ""
-) -> Iterator[Cell]:
+) -> Iterator[AddressCell]:
     seen = server.leases
     if seen.value is None:
         yield unread_cell("leased", seen, "dhcpd")
@@ -232,12 +246,12 @@ def _lease_cells(
                 None,
                 "this lease will expire; a DHCP host entry has the declared address",
             )
-        yield Cell(
+        yield AddressCell(
             column="leased",
             says=(lease.address,),
             agrees=agrees,
             note=note,
-            binding=Binding.OTHER_SERVER if where and ours else None,
+            binding=AddressAssignment.OTHER_SERVER if where and ours else None,
             source=seen.source,
         )
 
@@ -245,7 +259,7 @@ def _lease_cells(
 # --- A guest's row: the value in each source, and whether it matches the inventory.
 
 
-def guest_address_book_row(inventory: Inventory, facts: SiteFacts, name: str) -> Row:
+def guest_address_book_row(inventory: Inventory, facts: SiteFacts, name: str) -> GuestAddressRow:
     """Build the address book's row for one guest."""
     guest = inventory.guests[name]
     settings = _configured_nic_settings(facts, name, guest)
@@ -258,7 +272,7 @@ def guest_address_book_row(inventory: Inventory, facts: SiteFacts, name: str) ->
         *_reverse_dns_cells(inventory, facts, name, guest),
         *_certificate_cells(inventory, facts, name, guest),
     ]
-    return Row(
+    return GuestAddressRow(
         guest=name,
         mac=guest.mac,
         declared=str(guest.address),
@@ -267,7 +281,9 @@ def guest_address_book_row(inventory: Inventory, facts: SiteFacts, name: str) ->
     )
 
 
-def _configured_nic_settings(facts: SiteFacts, name: str, guest: Guest) -> Observed[Configured]:
+def _configured_nic_settings(
+    facts: SiteFacts, name: str, guest: Guest
+) -> Observed[NicAddressConfig]:
     seen = facts.guests.get(name)
     if seen is None:
         return Observed(source="api", error=NOT_READ)
@@ -276,13 +292,13 @@ def _configured_nic_settings(facts: SiteFacts, name: str, guest: Guest) -> Obser
     found = nic_address_config(guest.kind, seen.config.value, guest.mac, guest.address.version)
     other = found.address not in (None, str(guest.address))
     if other and not address_setting_takes_effect(seen.config.value, found):
-        found = Configured(mode="inside", key=found.key)
+        found = NicAddressConfig(mode="inside", key=found.key)
     return Observed(source=seen.config.source, value=found)
 
 
 def _hypervisor_config_cells(
-    inventory: Inventory, settings: Observed[Configured], name: str, guest: Guest
-) -> Iterator[Cell]:
+    inventory: Inventory, settings: Observed[NicAddressConfig], name: str, guest: Guest
+) -> Iterator[AddressCell]:
     """Yield the cell for the hypervisor's configuration, if the inventory declares a hypervisor."""
     found = settings.value
     if found is None:
@@ -295,12 +311,12 @@ def _hypervisor_config_cells(
         agrees: bool | None = found.address == str(guest.address)
     else:
         says, agrees = (found.mode,), (False if found.mode == "no such card" else None)
-    yield Cell(column="configured", says=says, agrees=agrees, source=source)
+    yield AddressCell(column="configured", says=says, agrees=agrees, source=source)
 
 
 def _reported_address_cells(
     inventory: Inventory, facts: SiteFacts, name: str, guest: Guest
-) -> Iterator[Cell]:
+) -> Iterator[AddressCell]:
     """Yield cells for the addresses that a guest reports, and for others that use its address."""
     shown = facts.guests[name].interfaces if name in facts.guests else None
     own = reported_addresses(facts, name, guest.mac)
@@ -313,12 +329,14 @@ def _reported_address_cells(
     else:
         agrees = str(guest.address) in own
         says = same_family_addresses(own, guest.address)
-        yield Cell(column="seen", says=says, agrees=agrees, source=shown.source)
+        yield AddressCell(column="seen", says=says, agrees=agrees, source=shown.source)
     address = str(guest.address)
     for other, mac in _nics_by_address(facts).get(address, ()):
         if other != name:
             note, source = f"on {other}, {mac}", facts.guests[other].interfaces.source
-            yield Cell(column="seen", says=(address,), agrees=False, note=note, source=source)
+            yield AddressCell(
+                column="seen", says=(address,), agrees=False, note=note, source=source
+            )
 
 
 @cache_last_call
@@ -332,7 +350,9 @@ def _nics_by_address(facts: SiteFacts) -> dict[str, list[tuple[str, str]]]:
     return found
 
 
-def _forward_dns_cells(inventory: Inventory, facts: SiteFacts, guest: Guest) -> Iterator[Cell]:
+def _forward_dns_cells(
+    inventory: Inventory, facts: SiteFacts, guest: Guest
+) -> Iterator[AddressCell]:
     """Yield cells for each DNS server's answers for the guest's names, and for MAAS's records."""
     dns = inventory.dns
     asked = {name: dns.names[name] for name in guest.names if dns is not None and name in dns.names}
@@ -349,7 +369,7 @@ def _forward_dns_cells(inventory: Inventory, facts: SiteFacts, guest: Guest) -> 
         if record.rrtype in ("A", "AAAA") and name in guest.names:
             several = asked[name].addresses if name in asked else ()
             right = same_family_addresses({str(guest.address), *map(str, several)}, record.value)
-            yield Cell(
+            yield AddressCell(
                 column="DNS",
                 says=(record.value,),
                 agrees=record.value in right if right else None,
@@ -360,7 +380,7 @@ def _forward_dns_cells(inventory: Inventory, facts: SiteFacts, guest: Guest) -> 
 
 def _reverse_dns_cells(
     inventory: Inventory, facts: SiteFacts, name: str, guest: Guest
-) -> Iterator[Cell]:
+) -> Iterator[AddressCell]:
     if inventory.dns is None or not guest.names:
         return
     wanted = _valid_reverse_names(inventory, facts, name, guest)
@@ -387,17 +407,17 @@ def _valid_reverse_names(
 
 def _dns_answer_cell(
     column: Column, seen: Observed[tuple[str, ...]] | None, note: str, wanted: set[str] | None
-) -> Cell:
+) -> AddressCell:
     """Return the cell for a DNS answer, which must contain one of ``wanted``, if given."""
     if seen is None or seen.value is None:
         return unread_cell(column, seen, "dns", note)
     agrees = bool(wanted & {*seen.value}) if wanted is not None else None
-    return Cell(column=column, says=seen.value, agrees=agrees, note=note, source=seen.source)
+    return AddressCell(column=column, says=seen.value, agrees=agrees, note=note, source=seen.source)
 
 
 def _certificate_cells(
     inventory: Inventory, facts: SiteFacts, name: str, guest: Guest
-) -> Iterator[Cell]:
+) -> Iterator[AddressCell]:
     for key, declared in inventory.certificates.items():
         if declared.guest != name:
             continue
@@ -406,7 +426,7 @@ def _certificate_cells(
             yield unread_cell("certificate", seen.addresses if seen else None, "tls", key)
             continue
         verifies = seen.verified.value is not False
-        yield Cell(
+        yield AddressCell(
             column="certificate",
             says=seen.addresses.value,
             agrees=str(guest.address) in seen.addresses.value and verifies,
@@ -426,7 +446,7 @@ ONE_SERVER = "dhcp_has_a_second_server"
 """The name of the check that a user with a single DHCP server accepts in the inventory."""
 
 
-def address_book(inventory: Inventory, facts: SiteFacts) -> Book:
+def address_book(inventory: Inventory, facts: SiteFacts) -> AddressBook:
     """Build the address book of a site. Without MAAS in the inventory, it has only guest rows."""
     rows = tuple(
         guest_address_book_row(inventory, facts, name)
@@ -440,7 +460,7 @@ def address_book(inventory: Inventory, facts: SiteFacts) -> Book:
     served = tuple(_dhcp_servers_by_network(sources)) if sources else ()
     serving = [server.guest for server in inventory.dhcp.values()]
     serving += [inventory.maas.guest] if inventory.maas is not None else []
-    return Book(
+    return AddressBook(
         site=inventory.site,
         maas=sources is not None,
         rows=rows,
@@ -461,22 +481,22 @@ def address_book(inventory: Inventory, facts: SiteFacts) -> Book:
     )
 
 
-def _dhcp_enabled_by_network(sources: _Sources) -> dict[str, bool] | None:
+def _dhcp_enabled_by_network(sources: _AddressSources) -> dict[str, bool] | None:
     seen = sources.maas.subnets.value
     return {item.cidr: item.dhcp_on for item in seen} if seen is not None else None
 
 
-def _single_server_acceptance(inventory: Inventory, taken_at: float) -> Acceptance | None:
+def _single_server_acceptance(inventory: Inventory, taken_at: float) -> SingleDhcpWaiver | None:
     """Return the inventory's acceptance of a single DHCP server, as of the time of the facts."""
     today = datetime.fromtimestamp(taken_at, UTC).date()
     for item in (it for it in inventory.accept if it.item is None):
         if (item.check, item.target) == (ONE_SERVER, inventory.site):
-            return Acceptance(reason=item.reason, until=item.until, over=today > item.until)
+            return SingleDhcpWaiver(reason=item.reason, until=item.until, over=today > item.until)
     return None
 
 
 @dataclass(frozen=True, slots=True)
-class _Sources:
+class _AddressSources:
     """The DHCP and MAAS facts for an address book; ``unread`` collects those that are missing."""
 
     inventory: Inventory
@@ -501,14 +521,14 @@ class _Sources:
         self.unread.setdefault(topic, {})[why] = None
 
 
-def _gather_dhcp_sources(inventory: Inventory, facts: SiteFacts) -> _Sources | None:
+def _gather_dhcp_sources(inventory: Inventory, facts: SiteFacts) -> _AddressSources | None:
     """Gather the DHCP and MAAS facts; return ``None`` if the inventory declares no MAAS."""
     if inventory.maas is None:
         return None
     unseen = unknown_record(DhcpFacts, "dhcpd", NOT_READ if inventory.maas.guest else NO_HOME)
     server = facts.dhcp.get(inventory.maas.guest, unseen) if inventory.maas.guest else unseen
     maas = facts.maas or unknown_record(MaasFacts, "MAAS", NOT_READ)
-    return _Sources(inventory, server, maas, facts.taken_at)
+    return _AddressSources(inventory, server, maas, facts.taken_at)
 
 
 def _non_guest_addresses(inventory: Inventory) -> Iterator[tuple[str, str]]:
@@ -526,37 +546,43 @@ def _non_guest_addresses(inventory: Inventory) -> Iterator[tuple[str, str]]:
         yield str(node.address), f"node {name}"
 
 
-def _dynamic_ranges(sources: _Sources) -> Iterator[SourcedRange]:
+def _dynamic_ranges(sources: _AddressSources) -> Iterator[DhcpRangeWithSource]:
     """Yield the dynamic ranges in the DHCP server's files, and then those defined in MAAS."""
     for item in sources.items("ranges", sources.server.ranges):
-        yield SourcedRange(range=item, source=sources.server.ranges.source)
+        yield DhcpRangeWithSource(range=item, source=sources.server.ranges.source)
     for each in sources.items("ranges", sources.maas.dynamic_ranges):
         meant = AddressRange(first=each.first, last=each.last)
-        yield SourcedRange(range=meant, source=sources.maas.dynamic_ranges.source)
+        yield DhcpRangeWithSource(range=meant, source=sources.maas.dynamic_ranges.source)
 
 
-def _all_address_records(sources: _Sources) -> Iterator[Holder]:
+def _all_address_records(sources: _AddressSources) -> Iterator[UndeclaredAddressHolder]:
     """Yield every reservation, host entry and active lease, whoever owns it."""
     server, maas = sources.server, sources.maas
     for item in sources.items("holders", maas.reservations):
         who = item.mac or item.hostname or "an unknown machine"
-        yield Holder(kind="reservation", address=item.ip, who=who, source=item.source)
+        yield UndeclaredAddressHolder(
+            kind="reservation", address=item.ip, who=who, source=item.source
+        )
     for seen in (server.configured_host_entries, server.lease_file_host_entries):
         for entry in sources.items("holders", seen):
             if entry.deleted:
                 continue
             source, who = entry.where(seen.source), entry.mac or entry.name
             for address in entry.addresses:
-                yield Holder(kind="host entry", address=address, who=who, source=source)
+                yield UndeclaredAddressHolder(
+                    kind="host entry", address=address, who=who, source=source
+                )
     for lease in sources.items("holders", server.leases):
         if lease.held_at(sources.taken_at):
             who, source = lease.mac or "an unknown machine", server.leases.source
-            yield Holder(kind="lease", address=lease.address, who=who, source=source)
+            yield UndeclaredAddressHolder(
+                kind="lease", address=lease.address, who=who, source=source
+            )
 
 
 def _orphaned_records(
-    sources: _Sources, others: dict[str, str], ranges: tuple[SourcedRange, ...]
-) -> Iterator[Holder]:
+    sources: _AddressSources, others: dict[str, str], ranges: tuple[DhcpRangeWithSource, ...]
+) -> Iterator[UndeclaredAddressHolder]:
     """Yield the reservations, leases and DNS records that belong to nothing in the inventory.
 
     Each pair of address and owner is reported once. These are not reported:
@@ -598,7 +624,9 @@ def _orphaned_records(
             continue  # a machine that MAAS knows, or a client
         if not _is_in_any_range(record.value, ranges):
             source = sources.maas.dns_records.source
-            yield Holder(kind="DNS record", address=record.value, who=name, source=source)
+            yield UndeclaredAddressHolder(
+                kind="DNS record", address=record.value, who=name, source=source
+            )
 
 
 def _may_belong_to_dns_record(held: Reservation, records: tuple[DnsRecord, ...] | None) -> bool:
@@ -610,18 +638,18 @@ def _may_belong_to_dns_record(held: Reservation, records: tuple[DnsRecord, ...] 
     )
 
 
-def _is_in_any_range(address: str, ranges: tuple[SourcedRange, ...]) -> bool:
+def _is_in_any_range(address: str, ranges: tuple[DhcpRangeWithSource, ...]) -> bool:
     return any(address in item.range for item in ranges)
 
 
-def _dhcp_servers_by_network(sources: _Sources) -> Iterator[Served]:
+def _dhcp_servers_by_network(sources: _AddressSources) -> Iterator[DhcpServedNetwork]:
     """Yield the DHCP servers of each network according to MAAS, then according to dhcpd's files."""
     hostnames = {rack.system_id: rack.hostname for rack in sources.maas.racks.value or ()}
     for subnet in sources.items("served", sources.maas.subnets):
         if subnet.dhcp_on:
             source = sources.maas.subnets.source
             racks = tuple(hostnames.get(rack, rack) for rack in subnet.racks)
-            yield Served(network=subnet.cidr, servers=racks, source=source)
+            yield DhcpServedNetwork(network=subnet.cidr, servers=racks, source=source)
     seen = sources.server.failover_partners
     partners = sources.items("served", seen)
     guest = sources.inventory.maas.guest if sources.inventory.maas else None
@@ -643,4 +671,6 @@ def _dhcp_servers_by_network(sources: _Sources) -> Iterator[Served]:
         else:
             away.append(f"{partner} is configured but unavailable: {state} ({states.source})")
     network = f"the network of {guest}"
-    yield Served(network=network, servers=tuple(serving), source=seen.source, away=tuple(away))
+    yield DhcpServedNetwork(
+        network=network, servers=tuple(serving), source=seen.source, away=tuple(away)
+    )

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from blackstart.model.network.dhcp_facts import DhcpFacts, HostEntry
+from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpHostEntry
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.observed import Observed, propagate_unknown
 
@@ -17,7 +17,7 @@ Assignments = dict[str, tuple[str, ...]]
 """The fixed addresses of each client, by its MAC address or else the name of its host entry."""
 
 
-def _by_client(entries: Iterable[HostEntry]) -> Assignments:
+def _by_client(entries: Iterable[DhcpHostEntry]) -> Assignments:
     found: Assignments = {}
     for entry in entries:
         if entry.addresses and not entry.deleted:

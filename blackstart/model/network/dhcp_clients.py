@@ -47,7 +47,7 @@ class LeaseLoss:
 
 
 @dataclass(frozen=True, slots=True)
-class ClientRecord:
+class DhcpClientRecord:
     """The observations of one host. A reading is ``None`` without a login, or if it failed.
 
     Attributes:

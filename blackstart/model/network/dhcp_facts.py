@@ -8,7 +8,7 @@ from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Observed, Record, stored_keys
 
 
-class Lease(Record):
+class DhcpLease(Record):
     """The latest lease record of one address. Times are Unix times; ``None`` if never or unset.
 
     ``state`` is dhcpd's: active, free, expired, released, abandoned, reset or backup.
@@ -26,7 +26,7 @@ class Lease(Record):
         return self.state == "active" and (self.ends is None or self.ends > wall)
 
 
-class HostEntry(Record):
+class DhcpHostEntry(Record):
     """A DHCP host declaration. ``addresses`` are as written, and may be host names.
 
     ``dynamic`` entries were made over OMAPI while the server ran, and exist only in its lease file;
@@ -91,7 +91,7 @@ class AddressRange(Record):
         return f"{self.first}-{self.last}"
 
 
-class LeaseTrial(Record):
+class LeaseTestResult(Record):
     """The result of requesting a DHCP lease and renewing it immediately.
 
     ``address`` and ``lease_s`` describe the lease. ``refused`` says what the server did instead,
@@ -112,11 +112,11 @@ class DhcpFacts(Record):
         failover_partners="partners",
     )
 
-    configured_host_entries: Observed[tuple[HostEntry, ...]]
+    configured_host_entries: Observed[tuple[DhcpHostEntry, ...]]
     """Host entries in the configuration, which survive a restart."""
-    lease_file_host_entries: Observed[tuple[HostEntry, ...]]
+    lease_file_host_entries: Observed[tuple[DhcpHostEntry, ...]]
     """Host entries in the lease file, made at run time; MAAS removes them at each start."""
-    leases: Observed[tuple[Lease, ...]]
+    leases: Observed[tuple[DhcpLease, ...]]
     """The latest lease of each address that the server has assigned."""
     ranges: Observed[tuple[AddressRange, ...]]
     """The dynamic ranges from which the server assigns addresses."""

@@ -54,7 +54,7 @@ class Reservation(Record):
         return self.mac is not None
 
 
-class Link(Record):
+class SubnetLink(Record):
     """How an interface gets its address on a subnet; ``address`` is ``None`` with DHCP."""
 
     mode: LinkMode
@@ -62,12 +62,12 @@ class Link(Record):
     subnet: int | None
 
 
-class Interface(Record):
+class MaasInterface(Record):
     """A network interface in MAAS; ``mac`` is in lower case, or ``None`` if it has none."""
 
     name: str
     mac: str | None
-    links: tuple[Link, ...]
+    links: tuple[SubnetLink, ...]
 
 
 class MaasNode(Record):
@@ -82,7 +82,7 @@ class MaasNode(Record):
     kind: Literal["machine", "device"]
     hostname: str
     fqdn: str
-    interfaces: tuple[Interface, ...]
+    interfaces: tuple[MaasInterface, ...]
     power: str | None = None
     pod: str | None = None
     activity: str = Field(default="", exclude=True)

@@ -1,7 +1,7 @@
 """The boot graph: which components wait for which after a cold start, with evidence.
 
-A component (``Part``) starts when all of its dependencies are up. DNS names, leases and quorum need
-only some of theirs. A component that depends on itself never starts.
+A component (``BootComponent``) starts when all of its dependencies are up. DNS names, leases and
+quorum need only some of theirs. A component that depends on itself never starts.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from blackstart.model.results.cause import Cause
 from blackstart.model.values.observed import Observed, Record
 
 
-class Support:
+class StartabilitySolver:
     """Computes which components can start, and which are lost if others are removed.
 
     ``needs`` lists each component's dependencies, with one entry for each link. ``enough`` says how
@@ -133,7 +133,7 @@ SEEN = (
 """The kinds of component whose loss a user notices; the others are intermediate steps."""
 
 
-class LinkKind(StrEnum):
+class BootDependencyKind(StrEnum):
     """How one component of the boot graph depends on another.
 
     ``needs``: it cannot work without the other. ``after``: it starts later, whether or not the
@@ -147,7 +147,7 @@ class LinkKind(StrEnum):
     USES = "uses"
 
 
-class Order(StrEnum):
+class LateProviderRisk(StrEnum):
     """What is known about a service whose provider starts late, the worst first.
 
     ``race``: it did not recover in a twin, and ``tested``: it did. ``ordered``: it waits.
@@ -161,7 +161,7 @@ class Order(StrEnum):
     ORDERED = "ordered"
 
 
-class Part(Record):
+class BootComponent(Record):
     """A component of the boot graph, such as a node, a mount or a guest.
 
     - ``id``: ``KIND/NAME``.
@@ -184,7 +184,7 @@ class Part(Record):
     evidence: tuple[str, ...] = ()
 
 
-class Link(Record):
+class BootDependency(Record):
     """A dependency: ``after`` starts ``delay_s`` seconds after ``before`` is up.
 
     ``why`` explains it to the user; ``evidence`` is the file and line, API path or inventory key
@@ -193,14 +193,14 @@ class Link(Record):
 
     before: str
     after: str
-    kind: LinkKind
+    kind: BootDependencyKind
     why: str
     evidence: tuple[str, ...]
     delay_s: float = 0.0
-    order: Order | None = None
+    order: LateProviderRisk | None = None
 
 
-class Unknown(Record):
+class UnknownBootFact(Record):
     """A fact about a component of the boot graph that could not be read, and its source.
 
     ``because`` is as in ``Observed``.
@@ -219,45 +219,49 @@ class BootGraph(Record):
     """A site's components, the dependencies between them, and the facts that could not be read."""
 
     site: str
-    parts: tuple[Part, ...]
-    links: tuple[Link, ...]
-    unknown: tuple[Unknown, ...] = ()
+    parts: tuple[BootComponent, ...]
+    links: tuple[BootDependency, ...]
+    unknown: tuple[UnknownBootFact, ...] = ()
     etcd: Observed[tuple[str, ...]] | None = None
     """The k3s servers that run embedded etcd."""
 
     @cached_property
-    def by_id(self) -> Mapping[str, Part]:
+    def by_id(self) -> Mapping[str, BootComponent]:
         """The components by id."""
         return {part.id: part for part in self.parts}
 
     @cached_property
-    def needs(self) -> Mapping[str, tuple[Link, ...]]:
+    def needs(self) -> Mapping[str, tuple[BootDependency, ...]]:
         """The hard dependencies of each component, by its id."""
-        return self._incoming_links({LinkKind.NEEDS})
+        return self._incoming_links({BootDependencyKind.NEEDS})
 
     @cached_property
-    def waits(self) -> Mapping[str, tuple[Link, ...]]:
+    def waits(self) -> Mapping[str, tuple[BootDependency, ...]]:
         """The hard dependencies and start-order links of each component, by its id."""
-        return self._incoming_links({LinkKind.NEEDS, LinkKind.AFTER})
+        return self._incoming_links({BootDependencyKind.NEEDS, BootDependencyKind.AFTER})
 
     @cached_property
-    def uses(self) -> tuple[Link, ...]:
+    def uses(self) -> tuple[BootDependency, ...]:
         """The observed dependencies between services, the least protected first."""
-        return tuple(link for order in Order for link in self.links if link.order is order)
+        return tuple(
+            link for order in LateProviderRisk for link in self.links if link.order is order
+        )
 
-    def _incoming_links(self, kinds: set[LinkKind]) -> dict[str, tuple[Link, ...]]:
-        found: dict[str, list[Link]] = {part.id: [] for part in self.parts}
+    def _incoming_links(
+        self, kinds: set[BootDependencyKind]
+    ) -> dict[str, tuple[BootDependency, ...]]:
+        found: dict[str, list[BootDependency]] = {part.id: [] for part in self.parts}
         for link in self.links:
             if link.kind in kinds:
                 found[link.after].append(link)
         return {part: tuple(links) for part, links in found.items()}
 
     @cached_property
-    def _support_cache(self) -> dict[frozenset[BootGraphPartKind], Support]:
+    def _support_cache(self) -> dict[frozenset[BootGraphPartKind], StartabilitySolver]:
         return {}
 
-    def _support_assuming(self, given: Iterable[BootGraphPartKind]) -> Support:
-        """Return a cached ``Support`` that assumes that components of the ``given`` kinds start."""
+    def _support_assuming(self, given: Iterable[BootGraphPartKind]) -> StartabilitySolver:
+        """Return a cached ``StartabilitySolver`` that assumes that the ``given`` kinds start."""
         granted = frozenset(given)
         if granted not in self._support_cache:
             enough = {
@@ -265,10 +269,12 @@ class BootGraph(Record):
                 for part in self.parts
                 if part.never is None
             }
-            self._support_cache[granted] = Support(self._dependency_ids, enough)
+            self._support_cache[granted] = StartabilitySolver(self._dependency_ids, enough)
         return self._support_cache[granted]
 
-    def _required_dependency_count(self, part: Part, granted: frozenset[BootGraphPartKind]) -> int:
+    def _required_dependency_count(
+        self, part: BootComponent, granted: frozenset[BootGraphPartKind]
+    ) -> int:
         """Return how many of a component's dependencies must be up before it starts."""
         if part.kind in granted:
             return 0
@@ -307,7 +313,7 @@ class BootGraph(Record):
         """
         turns: dict[str, list[str]] = {}
         for link in self.links:
-            if link.kind is LinkKind.AFTER:
+            if link.kind is BootDependencyKind.AFTER:
                 turns.setdefault(link.before, []).append(link.after)
         support, ordered = self._support_assuming(()), self._consistently_ordered_parts
         found: dict[str, frozenset[str]] = {}
@@ -325,7 +331,9 @@ class BootGraph(Record):
     def _consistently_ordered_parts(self) -> frozenset[str]:
         """The components whose start order is consistent with all of their dependencies."""
         waits = {part: tuple(link.before for link in links) for part, links in self.waits.items()}
-        return Support(waits, {part: len(before) for part, before in waits.items()}).parts
+        return StartabilitySolver(
+            waits, {part: len(before) for part, before in waits.items()}
+        ).parts
 
     def behind(self, part: str) -> frozenset[str]:
         """Return the ids of a component and of all its direct and indirect dependencies."""
@@ -349,7 +357,7 @@ def reachable_parts(part: str, turns: Mapping[str, Collection[str]]) -> frozense
     return frozenset(found)
 
 
-def time_dependencies_are_met(part: Part, times: Iterable[float]) -> float:
+def time_dependencies_are_met(part: BootComponent, times: Iterable[float]) -> float:
     """Return the time at which a component's dependencies are met, given when each is up.
 
     The result is 0 if it has no dependencies, and infinity if too few of them come up.

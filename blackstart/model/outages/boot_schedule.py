@@ -13,23 +13,23 @@ from functools import cached_property
 
 from blackstart.model.outages.boot_graph import (
     SEEN,
+    BootComponent,
+    BootDependency,
+    BootDependencyKind,
     BootGraph,
-    Link,
-    LinkKind,
-    Part,
     time_dependencies_are_met,
 )
 from blackstart.model.values.observed import Record
 
 
-class Own(Record):
+class MeasuredStartDuration(Record):
     """How long a component takes once its dependencies are up, and the drill that measured it."""
 
     seconds: float
     drill: str
 
 
-class Expected(Record):
+class PredictedReadyTime(Record):
     """The predicted time ``at_s`` at which a component is up.
 
     - ``stage``: its depth in the dependency graph.
@@ -44,60 +44,60 @@ class Expected(Record):
     held_by: str | None
 
 
-class Stage(Record):
+class BootStage(Record):
     """The components at the same dependency depth of the boot graph."""
 
     number: int
-    parts: tuple[Expected, ...]
+    parts: tuple[PredictedReadyTime, ...]
 
 
-class BootPrediction(Record):
+class BootPredictionInputs(Record):
     """The inputs of a boot prediction: the graph, measured start times and probed components."""
 
     graph: BootGraph
-    own: Mapping[str, Own] = {}
+    own: Mapping[str, MeasuredStartDuration] = {}
     probed: frozenset[str] = frozenset()
 
-    def expected(self, late: Mapping[str, float] | None = None) -> tuple[Expected, ...]:
+    def expected(self, late: Mapping[str, float] | None = None) -> tuple[PredictedReadyTime, ...]:
         """Predict when each component is up, earliest first.
 
         ``late`` gives the seconds by which the power of individual components returns late.
         """
-        return _Sweep(self, late or {}).predict_up_times()
+        return _BootGraphWalker(self, late or {}).predict_up_times()
 
-    def stages(self, late: Mapping[str, float] | None = None) -> tuple[Stage, ...]:
+    def stages(self, late: Mapping[str, float] | None = None) -> tuple[BootStage, ...]:
         """Group the user-visible components into stages, numbered from 1 and each in time order."""
-        found: dict[int, list[Expected]] = {}
+        found: dict[int, list[PredictedReadyTime]] = {}
         for item in self.expected(late):
             if self.graph.by_id[item.part].kind in SEEN:
                 found.setdefault(item.stage, []).append(item)
         return tuple(
-            Stage(number=number, parts=tuple(found[depth]))
+            BootStage(number=number, parts=tuple(found[depth]))
             for number, depth in enumerate(sorted(found), 1)
         )
 
 
 def derive_start_durations(
     graph: BootGraph, back_s: Mapping[str, float], drill: str
-) -> dict[str, Own]:
+) -> dict[str, MeasuredStartDuration]:
     """Derive each component's own start duration from the times at which a drill saw it recover."""
-    sweep = _Sweep(BootPrediction(graph=graph), {}, fixed=back_s)
+    sweep = _BootGraphWalker(BootPredictionInputs(graph=graph), {}, fixed=back_s)
     sweep.predict_up_times()
     return {
-        part: Own(seconds=round(max(0.0, back_s[part] - since), 3), drill=drill)
+        part: MeasuredStartDuration(seconds=round(max(0.0, back_s[part] - since), 3), drill=drill)
         for part, since in sweep.since.items()
         if part in back_s
     }
 
 
 @dataclass
-class _Sweep:
+class _BootGraphWalker:
     """Walks the boot graph in time order, like Dijkstra's algorithm.
 
     A component that needs only some of its dependencies is ready as soon as that many are up.
     """
 
-    prediction: BootPrediction
+    prediction: BootPredictionInputs
     late: Mapping[str, float]
     fixed: Mapping[str, float] = field(default_factory=dict)
     since: dict[str, float] = field(default_factory=dict)
@@ -113,15 +113,15 @@ class _Sweep:
         """The ids of the components that start at all."""
         return self.prediction.graph.starting()
 
-    def predict_up_times(self) -> tuple[Expected, ...]:
+    def predict_up_times(self) -> tuple[PredictedReadyTime, ...]:
         graph = self.prediction.graph
         order = {part.id: place for place, part in enumerate(graph.parts)}
         leads_to: dict[str, list[str]] = {part: [] for part in self.startable_parts}
         for part in self.startable_parts:
             for link in self._effective_links(part):
                 leads_to[link.before].append(part)
-        there: dict[str, Expected] = {}
-        queue: list[tuple[float, int, Expected]] = []
+        there: dict[str, PredictedReadyTime] = {}
+        queue: list[tuple[float, int, PredictedReadyTime]] = []
         queued: set[str] = set()
 
         def queue_if_ready(part: str) -> None:
@@ -140,7 +140,7 @@ class _Sweep:
                     queue_if_ready(part)
         return tuple(there.values())
 
-    def _effective_links(self, part: str) -> list[Link]:
+    def _effective_links(self, part: str) -> list[BootDependency]:
         """Return the links that a component waits on, omitting components that never start."""
         known = self._link_cache[self.patient]
         if part not in known:
@@ -150,27 +150,29 @@ class _Sweep:
         return known[part]
 
     @cached_property
-    def _link_cache(self) -> Mapping[bool, dict[str, list[Link]]]:
+    def _link_cache(self) -> Mapping[bool, dict[str, list[BootDependency]]]:
         return {True: {}, False: {}}
 
-    def _predict_part(self, part: Part, there: Mapping[str, Expected]) -> Expected | None:
+    def _predict_part(
+        self, part: BootComponent, there: Mapping[str, PredictedReadyTime]
+    ) -> PredictedReadyTime | None:
         """Predict when a component is up; return ``None`` while its dependencies are not met."""
         links = self._effective_links(part.id)
         met = [link for link in links if link.before in there]
         if len(met) < (len(links) if part.at_least is None else part.at_least):
             return None
 
-        def link_ready_s(link: Link) -> float:
+        def link_ready_s(link: BootDependency) -> float:
             return there[link.before].at_s + link.delay_s
 
         since = time_dependencies_are_met(part, [link_ready_s(link) for link in met])
         self.since[part.id] = since
         last = max(met, key=link_ready_s, default=None)
-        needed = [there[link.before] for link in met if link.kind is LinkKind.NEEDS]
+        needed = [there[link.before] for link in met if link.kind is BootDependencyKind.NEEDS]
         own = self.prediction.own.get(part.id)
         unmeasured = part.id in self.prediction.probed and own is None
         took = since + (own.seconds if own else 0.0) + self.late.get(part.id, 0.0)
-        return Expected(
+        return PredictedReadyTime(
             part=part.id,
             stage=max((item.stage for item in needed), default=-1) + 1,
             at_s=max(took, self.fixed.get(part.id, 0.0)),

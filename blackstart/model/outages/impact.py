@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
-from blackstart.model.outages.operation import Act
+from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.outages.subjects import host_of_subject
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.placement import with_placement
@@ -14,7 +14,7 @@ from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.ip_addresses import endpoint_parts
 
 
-class Disruptive(Protocol):
+class DisruptiveOperation(Protocol):
     """An operation that lists what it stops, such as the plan of a fault."""
 
     @property
@@ -27,14 +27,14 @@ class Disruptive(Protocol):
 
 
 class Disruption(NamedTuple):
-    """The simplest ``Disruptive``."""
+    """The simplest ``DisruptiveOperation``."""
 
     nodes_down: Sequence[str] = ()
     blast_radius: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Impact:
+class OperationImpact:
     """What an operation takes down.
 
     Attributes:
@@ -66,13 +66,15 @@ class Impact:
 
 
 def impact(
-    operation: Act | Disruptive, inventory: Inventory, facts: SiteFacts | None = None
-) -> Impact:
+    operation: PlannedOperation | DisruptiveOperation,
+    inventory: Inventory,
+    facts: SiteFacts | None = None,
+) -> OperationImpact:
     """Return what an operation takes down, with each guest where ``facts`` have observed it.
 
     Undeclared guests count if the census has added them to the inventory.
     """
-    if isinstance(operation, Act):
+    if isinstance(operation, PlannedOperation):
         operation = Disruption((operation.node,) if operation.node else (*inventory.nodes,))
     placed = with_observed_placement(inventory, facts)
     listed = {name.removeprefix("node/").removeprefix("guest/") for name in operation.blast_radius}
@@ -87,7 +89,7 @@ def impact(
         has_left = inventory.guests[name].node in down
         return name in listed and not has_left
 
-    return Impact(
+    return OperationImpact(
         placed,
         nodes=tuple(name for name in inventory.nodes if name in down or name in listed),
         guests=tuple(filter(goes_down, placed.guests)),
@@ -103,7 +105,7 @@ def with_observed_placement(inventory: Inventory, facts: SiteFacts | None) -> In
     )
 
 
-def scope_of(act: Act | None, inventory: Inventory) -> frozenset[str] | None:
+def scope_of(act: PlannedOperation | None, inventory: Inventory) -> frozenset[str] | None:
     """Return the names whose findings concern an operation; ``None`` for the whole site.
 
     A node's reboot concerns its guests, also the stopped ones, their services and its mounts. That

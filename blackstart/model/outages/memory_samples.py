@@ -8,11 +8,11 @@ STEP = "memory.sampled"
 """The journal step that holds a ``MemorySeries``."""
 
 
-class _Record(BaseModel):
+class _MemoryRecordBase(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid")
 
 
-class MemorySample(_Record):
+class MemorySample(_MemoryRecordBase):
     """One reading; ``at`` is when it arrived, in seconds on the drill's clock.
 
     ``pressure`` is the percentage of the time since the previous sample in which some process was
@@ -24,7 +24,7 @@ class MemorySample(_Record):
     pressure: float | None = None
 
 
-class MemorySeries(_Record):
+class MemorySeries(_MemoryRecordBase):
     """The samples of one host, requested every ``period_s`` seconds until ``ended_at``."""
 
     host: str
@@ -33,14 +33,14 @@ class MemorySeries(_Record):
     samples: tuple[MemorySample, ...]
 
 
-class BeforeAndDuring(_Record):
+class BeforeAndDuring(_MemoryRecordBase):
     """The worst value before and during the fault; ``None`` if there was no sample."""
 
     before: float | None = None
     during: float | None = None
 
 
-class MemoryImpact(_Record):
+class MemoryImpact(_MemoryRecordBase):
     """How a shortage of memory affected a host and its users.
 
     Attributes:

@@ -11,7 +11,7 @@ CHANGE = "change"
 ACTS = f"{REBOOT}:NODE, {COLD_START} or {UPGRADE}"
 
 
-class Act(Record):
+class PlannedOperation(Record):
     """A planned operation: a ``reboot`` of one node, or a ``cold-start`` or ``upgrade`` of the
     site.
 
@@ -35,16 +35,16 @@ class Act(Record):
         return not harms or not {self.kind, str(self)}.isdisjoint(harms)
 
 
-def parse_act(text: str, inventory: Inventory) -> Act:
+def parse_act(text: str, inventory: Inventory) -> PlannedOperation:
     """Parse ``reboot:pve1``, ``cold-start`` or ``upgrade``. Raises ``ValueError`` otherwise."""
     kind, _, node = text.partition(":")
     if kind == REBOOT and node in inventory.nodes:
-        return Act(kind=kind, node=node)
+        return PlannedOperation(kind=kind, node=node)
     if kind == REBOOT:
         problem = f"there is no node {node!r}" if node else "the node is missing"
         raise ValueError(
             f"{text!r}: {problem}; write {REBOOT}: and one of {', '.join(inventory.nodes)}"
         )
     if text in (COLD_START, UPGRADE):
-        return Act(kind=kind)
+        return PlannedOperation(kind=kind)
     raise ValueError(f"{text!r} is not a known operation; write {ACTS}")

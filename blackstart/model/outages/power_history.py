@@ -19,7 +19,7 @@ _WORDS: Mapping[Happening, str] = {
 }
 
 
-class PowerStep(Record):
+class PowerEvent(Record):
     """One event in a sequence of power events, such as "mains power fails".
 
     It happens ``after_s`` seconds after the previous step. Alternatively, the time counts from when
@@ -52,9 +52,9 @@ class PowerStep(Record):
 
 def mains_failure_event(
     *, after_s: float = 0.0, while_stopping: str | None = None, after_outlets_off: bool = False
-) -> PowerStep:
+) -> PowerEvent:
     """Return a step in which mains power fails and every UPS goes on battery."""
-    return PowerStep(
+    return PowerEvent(
         what="mains-fail",
         after_s=after_s,
         while_stopping=while_stopping,
@@ -62,16 +62,16 @@ def mains_failure_event(
     )
 
 
-def battery_low_event(*, after_s: float = 0.0, while_stopping: str | None = None) -> PowerStep:
+def battery_low_event(*, after_s: float = 0.0, while_stopping: str | None = None) -> PowerEvent:
     """Return a step in which the battery becomes low, earlier than its runtime predicted."""
-    return PowerStep(what="battery-low", after_s=after_s, while_stopping=while_stopping)
+    return PowerEvent(what="battery-low", after_s=after_s, while_stopping=while_stopping)
 
 
 def mains_return_event(
     *, after_s: float = 0.0, while_stopping: str | None = None, after_outlets_off: bool = False
-) -> PowerStep:
+) -> PowerEvent:
     """Return a step in which mains power returns."""
-    return PowerStep(
+    return PowerEvent(
         what="mains-return",
         after_s=after_s,
         while_stopping=while_stopping,
@@ -79,12 +79,12 @@ def mains_return_event(
     )
 
 
-def describe_power_history(history: Iterable[PowerStep]) -> str:
+def describe_power_history(history: Iterable[PowerEvent]) -> str:
     """Describe a history, as in ``mains fail, battery low 10s later, mains return``."""
     return ", ".join(map(str, history))
 
 
-def check_history(history: tuple[PowerStep, ...]) -> None:
+def check_history(history: tuple[PowerEvent, ...]) -> None:
     """Raise ``ValueError`` if the steps of a power history are in an impossible order."""
     mains = True
     for number, step in enumerate(history, start=1):
@@ -105,7 +105,7 @@ State = Literal["running", "stopping", "waiting", "off", "dark", "booting"]
 """
 
 
-class Change(Record):
+class PowerStateChange(Record):
     """A state change of a machine, a UPS or mains power, ``at_s`` seconds after the first step."""
 
     at_s: float
@@ -118,7 +118,7 @@ class Change(Record):
     """
 
 
-class Edit(Record):
+class PowerSettingEdit(Record):
     """One setting that a fix changes in the power setup; see ``blackstart.predict.power.fixes``."""
 
     part: Literal["supply", "machine", "monitor", "network"]
@@ -127,14 +127,14 @@ class Edit(Record):
     value: bool | float | str
 
 
-class Loss(Record):
+class PowerFailureCause(Record):
     """Why a machine stays off or loses power while running, and how to prevent that."""
 
     cause: str
     """A reason code, such as ``ignores-cut-on-mains``."""
     why: str
     fix: str
-    edits: tuple[Edit, ...] = Field(default=(), exclude=True)
+    edits: tuple[PowerSettingEdit, ...] = Field(default=(), exclude=True)
     """The fix as a list of changed settings. It is not saved."""
 
     @property
@@ -143,7 +143,7 @@ class Loss(Record):
         return self.cause in {"no-ups", "no-monitor"}
 
 
-class Outcome(Record):
+class PowerSequenceResult(Record):
     """What a sequence of power events does to each machine.
 
     - ``lost``: machines that stay off until someone switches them on.
@@ -152,7 +152,7 @@ class Outcome(Record):
       They are in neither of the other groups.
     """
 
-    changes: tuple[Change, ...] = ()
-    lost: Mapping[str, Loss] = {}
-    hard_cut: Mapping[str, Loss] = {}
+    changes: tuple[PowerStateChange, ...] = ()
+    lost: Mapping[str, PowerFailureCause] = {}
+    hard_cut: Mapping[str, PowerFailureCause] = {}
     unproven: Mapping[str, str] = {}

@@ -17,7 +17,7 @@ MIN_COVERAGE = 0.5
 """The fraction of its expected samples that a series needs in order to count as evidence."""
 
 
-class Sample(BaseModel):
+class ProbeSample(BaseModel):
     """One result of a probe; ``at`` and ``latency_s`` are seconds on the drill's clock."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -30,7 +30,7 @@ class Sample(BaseModel):
     """Whether a forwarding DNS server answers only from its cache. It is not stored."""
 
 
-class Series(BaseModel):
+class ProbeSeries(BaseModel):
     """All samples of one probe, taken every ``period_s`` seconds.
 
     ``subject`` is the guest, host, server or service whose recovery it measures. ``broken`` says
@@ -45,13 +45,13 @@ class Series(BaseModel):
     kind: str
     subject: str
     period_s: float
-    samples: tuple[Sample, ...] = ()
+    samples: tuple[ProbeSample, ...] = ()
     broken: str | None = None
     skipped: int = 0
     asked: int | None = None
 
 
-class Outage(BaseModel):
+class ProbeOutage(BaseModel):
     """One outage, with lower and upper bounds on its length; ``ended_at`` is ``None`` if ongoing.
 
     ``upper_s`` is also ``None`` if the target was already down at the first sample.
@@ -65,7 +65,7 @@ class Outage(BaseModel):
     upper_s: float | None
 
 
-class Gap(BaseModel):
+class SamplingGap(BaseModel):
     """A period on the drill's clock in which a probe took no samples."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -74,14 +74,14 @@ class Gap(BaseModel):
     ended_at: float
 
 
-def outages(samples: Sequence[Sample], max_gap_s: float) -> tuple[Outage, ...]:
+def outages(samples: Sequence[ProbeSample], max_gap_s: float) -> tuple[ProbeOutage, ...]:
     """Return an outage for each run of failed samples; ``samples`` must be sorted by time.
 
     A pause of more than ``max_gap_s`` between samples does not count towards the lower bound.
     """
-    found: list[Outage] = []
+    found: list[ProbeOutage] = []
     last_good: float | None = None
-    failed: list[Sample] = []
+    failed: list[ProbeSample] = []
     for sample in samples:
         if not sample.ok:
             failed.append(sample)
@@ -96,13 +96,16 @@ def outages(samples: Sequence[Sample], max_gap_s: float) -> tuple[Outage, ...]:
 
 
 def _build_outage(
-    last_good: float | None, failed: Sequence[Sample], good: Sample | None, max_gap_s: float
-) -> Outage:
+    last_good: float | None,
+    failed: Sequence[ProbeSample],
+    good: ProbeSample | None,
+    max_gap_s: float,
+) -> ProbeOutage:
     began = failed[0].at if last_good is None else last_good
     # The target is known to be up only from when the answer arrived: the kernel repeats a SYN, so a
     # connection begun while the target was down can still succeed a second later.
     ended = None if good is None else good.at + good.latency_s
-    return Outage(
+    return ProbeOutage(
         began_at=began,
         ended_at=ended,
         lower_s=max(last - first for first, last in certain_downtime_periods(failed, max_gap_s)),
@@ -111,13 +114,13 @@ def _build_outage(
 
 
 def certain_downtime_periods(
-    samples: Sequence[Sample], max_gap_s: float
+    samples: Sequence[ProbeSample], max_gap_s: float
 ) -> tuple[tuple[float, float], ...]:
     """Return the start and end of each period in which consecutive samples failed.
 
     A good sample ends such a period, and so does a pause of more than ``max_gap_s``.
     """
-    runs: list[list[Sample]] = []
+    runs: list[list[ProbeSample]] = []
     going_on = False
     for sample in samples:
         if sample.ok:
@@ -130,7 +133,7 @@ def certain_downtime_periods(
     return tuple((_first_certain_downtime(run), run[-1].at) for run in runs)
 
 
-def _first_certain_downtime(failed: Sequence[Sample]) -> float:
+def _first_certain_downtime(failed: Sequence[ProbeSample]) -> float:
     """Return the earliest time at which the target of these failed samples was certainly down.
 
     That is when the first sample completed or the second began, whichever is earlier. The start of
@@ -140,7 +143,7 @@ def _first_certain_downtime(failed: Sequence[Sample]) -> float:
     return min(first.at + first.latency_s, second.at)
 
 
-def healthy_since(samples: Sequence[Sample], max_gap_s: float | None = None) -> float | None:
+def healthy_since(samples: Sequence[ProbeSample], max_gap_s: float | None = None) -> float | None:
     """Return when the current run of good samples began; ``None`` if the last sample failed.
 
     With ``max_gap_s``, a longer pause between two samples also ends a run.
@@ -165,24 +168,26 @@ def longest_silence_s(period_s: float) -> float:
     return max(3 * period_s, period_s + 1.0)
 
 
-def gaps(series: Series, began_at: float, ended_at: float) -> tuple[Gap, ...]:
+def gaps(series: ProbeSeries, began_at: float, ended_at: float) -> tuple[SamplingGap, ...]:
     """Return the periods between two times in which a probe took no samples."""
     seen = [sample.at for sample in series.samples if began_at <= sample.at <= ended_at]
     edges = [began_at, *seen, ended_at]
     limit = longest_silence_s(series.period_s)
     return tuple(
-        Gap(began_at=one, ended_at=other) for one, other in pairwise(edges) if other - one > limit
+        SamplingGap(began_at=one, ended_at=other)
+        for one, other in pairwise(edges)
+        if other - one > limit
     )
 
 
-def coverage(series: Series, began_at: float, ended_at: float) -> float:
+def coverage(series: ProbeSeries, began_at: float, ended_at: float) -> float:
     """Return the fraction of the expected samples that a probe took between two times."""
     promised = max(1.0, (ended_at - began_at) / series.period_s)
     seen = sum(1 for sample in series.samples if began_at <= sample.at <= ended_at)
     return min(1.0, seen / promised)
 
 
-def why_samples_are_unreliable(series: Series, began_at: float, ended_at: float) -> str | None:
+def why_samples_are_unreliable(series: ProbeSeries, began_at: float, ended_at: float) -> str | None:
     """Return why a probe's samples between two times are unreliable; ``None`` if they are fine.
 
     The reasons are a broken probe, lost samples, or less than ``MIN_COVERAGE`` of the expected

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from blackstart.model.results.cause import SSH_FAILED
-from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.without_ssh import (
@@ -108,7 +108,7 @@ def _unneeded_entry_finding(check: str, target: str) -> Finding:
         target=target,
         verdict=Verdict.FAIL,
         severity=Severity.WARNING,
-        breaks=Breaks.VISIBILITY,
+        breaks=FindingImpact.VISIBILITY,
         claim="Every `not_applicable` entry in the inventory must still be needed.",
         problem=f"{check} is declared not applicable, but it passes or does not run on {target}",
         evidence=(DECLARED,),

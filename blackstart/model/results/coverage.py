@@ -6,7 +6,7 @@ from typing import Any
 
 from pydantic import Field, SerializerFunctionWrapHandler, model_serializer
 
-from blackstart.model.results.questions import Missing, Question
+from blackstart.model.results.questions import UnrecoveredItem, VerdictCategory
 from blackstart.model.values.observed import Record
 from blackstart.model.values.text import join_with_and
 
@@ -16,7 +16,7 @@ _ORDER = ("guest", "unit", "port", "container", "workload", "mount", "address", 
 _OPTIONAL = ("missing", "dns_servers", "dns_clients", "unjudged_guests", "clusters")
 
 
-class Coverage(Record):
+class ComparisonCoverage(Record):
     """The numbers of items by kind, with guests first, and the gaps with their reasons.
 
     Results of earlier versions lack the following fields.
@@ -32,7 +32,7 @@ class Coverage(Record):
     compared: dict[str, int] = Field(default_factory=dict)
     came_back: dict[str, int] = Field(default_factory=dict)
     not_compared: tuple[str, ...] = ()
-    missing: tuple[Missing, ...] = ()
+    missing: tuple[UnrecoveredItem, ...] = ()
     dns_servers: tuple[str, ...] = ()
     dns_clients: tuple[str, ...] = ()
     unjudged_guests: tuple[str, ...] = ()
@@ -50,7 +50,7 @@ class Coverage(Record):
         failed = (
             f"{entry.name} in {entry.guest}" if entry.guest else entry.name
             for entry in self.missing
-            if entry.question is Question.DNS and entry.name
+            if entry.question is VerdictCategory.DNS and entry.name
         )
         return {*self.dns_servers, *self.dns_clients, *failed}
 

@@ -14,7 +14,7 @@ from typing import Any, Literal
 from pydantic import TypeAdapter, model_validator
 
 from blackstart.model.outages.impact import scope_of
-from blackstart.model.outages.operation import Act
+from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.results.cause import NO_QUORUM, Cause
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Acceptance, Inventory
@@ -29,7 +29,7 @@ LEFT_STOPPED = "nothing_is_left_stopped"
 """The warning about what the owner stopped around a reboot, and has not started again."""
 
 
-class Breaks(StrEnum):
+class FindingImpact(StrEnum):
     """What the problem would break (docs/explanation/checks.md)."""
 
     BOOT = "boot"
@@ -47,7 +47,7 @@ class Severity(StrEnum):
     WARNING = "warning"
 
 
-class Origin(StrEnum):
+class FindingOrigin(StrEnum):
     """The method that produced a finding.
 
     ``modified-twin`` is a twin in which an upgrade, a change or the owner's tests were run.
@@ -62,19 +62,19 @@ class Origin(StrEnum):
     PRECONDITION = "precondition"
 
     @classmethod
-    def from_check_name(cls, check: str) -> Origin:
+    def from_check_name(cls, check: str) -> FindingOrigin:
         """Return the origin of a built-in check where only its name is known, as in old files."""
         matches = (origin for origin, names in _CHECK_NAMES.items() if re.fullmatch(names, check))
         return next(matches, cls.CHECK)
 
 
 _CHECK_NAMES = {
-    Origin.MODIFIED_TWIN: "twin_(upgrade|change|tests)_.*",
-    Origin.TWIN: "twin_.*",
-    Origin.DRILL: "drill_.*",
-    Origin.PRECONDITION: "no_work_is_interrupted|no_guest_in_use_is_locked|ups_is_on_mains"
+    FindingOrigin.MODIFIED_TWIN: "twin_(upgrade|change|tests)_.*",
+    FindingOrigin.TWIN: "twin_.*",
+    FindingOrigin.DRILL: "drill_.*",
+    FindingOrigin.PRECONDITION: "no_work_is_interrupted|no_guest_in_use_is_locked|ups_is_on_mains"
     "|never_down_groups_keep_a_member|no_critical_alert_is_firing|monitor_stays_up",
-    Origin.UPGRADE: ".*_survive_the_upgrade|state_is_kept|way_back_is_open|new_kernel_runs",
+    FindingOrigin.UPGRADE: ".*_survive_the_upgrade|state_is_kept|way_back_is_open|new_kernel_runs",
 }
 _DNS_OUTAGES = ("host_has_a_second_resolver", "resolver_is_not_a_guest_of_its_own")
 """These warnings come before others, because their outage is certain and affects every client."""
@@ -123,7 +123,7 @@ class Finding(Record):
     target: str
     verdict: Verdict
     severity: Severity
-    breaks: Breaks
+    breaks: FindingImpact
     claim: str
     problem: str = ""
     evidence: tuple[str, ...] = ()
@@ -138,7 +138,7 @@ class Finding(Record):
     notes: tuple[str, ...] = ()
     path: str | None = None
     services: tuple[str, ...] = ()
-    origin: Origin = Origin.CHECK
+    origin: FindingOrigin = FindingOrigin.CHECK
 
     @model_validator(mode="before")
     @classmethod
@@ -146,7 +146,7 @@ class Finding(Record):
         """Add ``origin``, ``path`` and ``services`` to a finding that an earlier version stored."""
         if not isinstance(data, dict) or "origin" in data or data.get("own") is not None:
             return data
-        derived: dict[str, Any] = {"origin": Origin.from_check_name(str(data.get("check")))}
+        derived: dict[str, Any] = {"origin": FindingOrigin.from_check_name(str(data.get("check")))}
         evidence = data.get("evidence")
         if isinstance(evidence, list) and (path := path_in_evidence(map(str, evidence))):
             derived |= {"path": path, "services": _identifiers(str(data.get("problem")))}
@@ -160,7 +160,7 @@ class Finding(Record):
     @property
     def is_of_twin(self) -> bool:
         """Whether the finding comes from a twin and not from a check."""
-        return self.origin in (Origin.TWIN, Origin.MODIFIED_TWIN)
+        return self.origin in (FindingOrigin.TWIN, FindingOrigin.MODIFIED_TWIN)
 
     @property
     def awaits_quorum(self) -> bool:
@@ -170,7 +170,7 @@ class Finding(Record):
     @property
     def blocks_boot(self) -> bool:
         """Whether the problem would keep something from starting."""
-        return self.breaks is Breaks.BOOT
+        return self.breaks is FindingImpact.BOOT
 
     @property
     def key(self) -> tuple[str, str]:
@@ -188,7 +188,7 @@ class Finding(Record):
         entries = valid_acceptances(accept, self.key, today)
         if self.items and all(item in entries for item in self.items):
             return min((entries[item] for item in self.items), key=lambda it: it.until)
-        if self.origin is Origin.UPGRADE and _FORMERLY_OTHER.match(self.path or ""):
+        if self.origin is FindingOrigin.UPGRADE and _FORMERLY_OTHER.match(self.path or ""):
             entries = valid_acceptances(accept, (_OTHER_SUBJECTS, self.target), today) | entries
         return entries.get(None)
 
@@ -196,7 +196,7 @@ class Finding(Record):
         """Return whether the finding concerns a name in ``scope`` (``None``: the whole site)."""
         return scope is None or not scope.isdisjoint({self.target, *self.touches})
 
-    def harms_act(self, act: Act | None) -> bool:
+    def harms_act(self, act: PlannedOperation | None) -> bool:
         """Return whether the finding harms an operation; ``None`` means any operation."""
         return act is None or act.is_harmed(self.harms)
 
@@ -237,7 +237,7 @@ def _distinct_findings(same: list[Finding]) -> Iterable[Finding]:
     return [next((item for item in same if item.not_applicable is None), same[0])]
 
 
-class Accepted(Record):
+class AcceptedFinding(Record):
     """A finding that the user accepts until a date, with the reason."""
 
     finding: Finding
@@ -245,7 +245,7 @@ class Accepted(Record):
     until: date
 
 
-class Decision(Record):
+class GoNoGoDecision(Record):
     """The GO or NO-GO decision for one operation (or in general), and the findings behind it.
 
     Attributes:
@@ -265,7 +265,7 @@ class Decision(Record):
     warnings: tuple[Finding, ...]
     unread: tuple[Finding, ...]
     elsewhere: tuple[Finding, ...]
-    accepted: tuple[Accepted, ...]
+    accepted: tuple[AcceptedFinding, ...]
     good: int
     not_applicable: tuple[Finding, ...]
 
@@ -283,8 +283,8 @@ class Decision(Record):
 
 
 def decide(
-    findings: Iterable[Finding], act: Act | None, inventory: Inventory, today: date
-) -> Decision:
+    findings: Iterable[Finding], act: PlannedOperation | None, inventory: Inventory, today: date
+) -> GoNoGoDecision:
     """Decide from the findings whether an operation is safe: GO, NO-GO or UNPROVEN.
 
     GO requires that at least one relevant check passed, and that no critical check that harms the
@@ -298,7 +298,7 @@ def decide(
       acceptance has no effect, and is itself a finding.
     """
     scope = scope_of(act, inventory)
-    accepted: list[Accepted] = []
+    accepted: list[AcceptedFinding] = []
     blockers: list[Finding] = []
     unseen: list[Finding] = []
     warnings: list[Finding] = []
@@ -310,7 +310,9 @@ def decide(
         if finding.verdict is Verdict.PASS:
             holding.append(finding)
         elif acceptance is not None:
-            kept = Accepted(finding=finding, reason=acceptance.reason, until=acceptance.until)
+            kept = AcceptedFinding(
+                finding=finding, reason=acceptance.reason, until=acceptance.until
+            )
             accepted.append(kept)
         elif not finding.is_touched_by(scope):
             elsewhere.append(finding)
@@ -326,7 +328,7 @@ def decide(
     verdict = Verdict.FAIL if blockers else Verdict.UNPROVEN if unseen else Verdict.PASS
     if verdict is Verdict.PASS and not any(item.is_touched_by(scope) for item in good):
         verdict = Verdict.UNPROVEN  # nothing that the operation affects was checked
-    return Decision(
+    return GoNoGoDecision(
         act=str(act) if act else None,
         verdict=verdict,
         blockers=tuple(blockers),
@@ -345,7 +347,7 @@ def is_critical_failure(finding: Finding) -> bool:
     return finding.verdict is Verdict.FAIL and finding.severity is Severity.CRITICAL
 
 
-def downgrade_partial_decision(decision: Decision) -> Decision:
+def downgrade_partial_decision(decision: GoNoGoDecision) -> GoNoGoDecision:
     """Downgrade GO to unproven, since a subset of the checks cannot approve an operation."""
     if decision.verdict is not Verdict.PASS:
         return decision
@@ -360,7 +362,7 @@ def expired_acceptance_findings(inventory: Inventory, today: date) -> tuple[Find
             target=item.target,
             verdict=Verdict.FAIL,
             severity=Severity.WARNING,
-            breaks=Breaks.VISIBILITY,
+            breaks=FindingImpact.VISIBILITY,
             claim="Accepted findings must be reviewed before their acceptance expires.",
             problem=f"the acceptance of {item.check} expired after {item.until} ({item.reason})",
             evidence=("inventory: accept",),

@@ -6,7 +6,7 @@ from typing import Any, Literal
 
 from pydantic import SerializerFunctionWrapHandler, model_serializer
 
-from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.values.observed import Record
 
 STEP = "hosts.compared"
@@ -16,7 +16,7 @@ COPY_OF = "copy of "
 COLUMNS = ("host", "result", "item", "before", "after", "details")
 
 
-class Row(Record):
+class HostDifference(Record):
     """One difference. ``path`` names it in ``tolerate:``, and ``details`` explain it."""
 
     result: Literal["lost", "consequence", "warning", "tolerated"]
@@ -31,9 +31,9 @@ class HostComparison(Record):
 
     host: str
     compared: str = ""
-    rows: tuple[Row, ...] = ()
+    rows: tuple[HostDifference, ...] = ()
     uncompared: tuple[str, ...] = ()
-    coverage: Coverage | None = None
+    coverage: ComparisonCoverage | None = None
 
     @model_serializer(mode="wrap")
     def _omit_missing_coverage(self, serialize: SerializerFunctionWrapHandler) -> dict[str, Any]:

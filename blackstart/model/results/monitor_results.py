@@ -13,7 +13,7 @@ NO_CRITICAL_ALERT = "no_critical_alert_is_firing"
 READABLE, STAYS_UP = "monitor_is_readable", "monitor_stays_up"
 
 
-class MonitorItem(Record):
+class UnhealthyMonitorItem(Record):
     """A probe, alert or server that does not confirm the recovery.
 
     Attributes:
@@ -30,7 +30,7 @@ class MonitorItem(Record):
     cause: str = ""
 
 
-class Alerting(Record):
+class AlertingResult(Record):
     """Whether an outage raised an alert. Times are seconds since the fault began."""
 
     text: str = ""
@@ -54,11 +54,11 @@ class MonitorResults(Record):
     machines: tuple[str, ...] = ()
     green: int = 0
     last: tuple[str, float] | None = None
-    items: tuple[MonitorItem, ...] = ()
+    items: tuple[UnhealthyMonitorItem, ...] = ()
     warnings: tuple[str, ...] = ()
     gaps: tuple[str, ...] = ()
     untested: tuple[str, ...] = ()
-    alerting: Alerting | None = None
+    alerting: AlertingResult | None = None
 
     @property
     def verdict(self) -> Verdict:
@@ -66,7 +66,7 @@ class MonitorResults(Record):
         return worst((Verdict.PASS, *(item.verdict for item in self.items)))
 
     @property
-    def problems(self) -> list[MonitorItem]:
+    def problems(self) -> list[UnhealthyMonitorItem]:
         """The items that need a result of their own."""
         return [item for item in self.items if item.verdict is not Verdict.PASS and not item.cause]
 

@@ -8,7 +8,7 @@ from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.observed import Record
 
 
-class Question(StrEnum):
+class VerdictCategory(StrEnum):
     """A row at the top of a verdict; the order is that of the output."""
 
     GUESTS = "guests"
@@ -22,20 +22,20 @@ class Question(StrEnum):
 
 
 TITLES = {
-    Question.GUESTS: "guests boot",
-    Question.DNS: "DNS resolves",
-    Question.CONTAINERS: "containers redeploy",
-    Question.ADDRESSES: "addresses stay",
-    Question.MOUNTS: "mounts respond",
-    Question.CLUSTERS: "clusters recover",
-    Question.OTHER: "other services",
-    Question.MONITORS: "monitors agree",
+    VerdictCategory.GUESTS: "guests boot",
+    VerdictCategory.DNS: "DNS resolves",
+    VerdictCategory.CONTAINERS: "containers redeploy",
+    VerdictCategory.ADDRESSES: "addresses stay",
+    VerdictCategory.MOUNTS: "mounts respond",
+    VerdictCategory.CLUSTERS: "clusters recover",
+    VerdictCategory.OTHER: "other services",
+    VerdictCategory.MONITORS: "monitors agree",
 }
 ROW_INVARIANTS = {
-    "guests-boot": Question.GUESTS,
-    "names-resolve": Question.DNS,
-    "containers-run": Question.CONTAINERS,
-    "addresses-stable": Question.ADDRESSES,
+    "guests-boot": VerdictCategory.GUESTS,
+    "names-resolve": VerdictCategory.DNS,
+    "containers-run": VerdictCategory.CONTAINERS,
+    "addresses-stable": VerdictCategory.ADDRESSES,
 }
 """The invariants that judge a whole row: its declared targets, and the hosts' compared items."""
 RESOLVER = "resolver "
@@ -49,7 +49,7 @@ def repeats_comparison(judgement: Judgement) -> bool:
     return judgement.name in ROW_INVARIANTS and judgement.target.startswith(ON_HOST)
 
 
-class Missing(Record):
+class UnrecoveredItem(Record):
     """An item of a host that was not seen to come back.
 
     Attributes:
@@ -58,7 +58,7 @@ class Missing(Record):
         guest: The guest that contains the item, if it was read through its hypervisor.
     """
 
-    question: Question
+    question: VerdictCategory
     name: str
     verdict: Verdict
     guest: str = ""

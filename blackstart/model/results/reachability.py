@@ -9,7 +9,7 @@ from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.values.observed import Record
 
 
-class State(StrEnum):
+class ConnectivityState(StrEnum):
     """The result of contacting a host or API.
 
     ``wrong``: it answers, but refuses the login or shows too little. ``away``: it does not answer.
@@ -22,22 +22,22 @@ class State(StrEnum):
     CLOSED = "closed"
 
 
-class Reach(Record):
+class ConnectivityResult(Record):
     """The result of contacting one host or API; ``fix`` is a command or an instruction."""
 
     thing: str
-    state: State
+    state: ConnectivityState
     said: str
     fix: str = ""
 
 
 _VERDICTS = {
-    State.REACHED: Verdict.PASS,
-    State.WRONG: Verdict.FAIL,
-    State.AWAY: Verdict.UNPROVEN,
+    ConnectivityState.REACHED: Verdict.PASS,
+    ConnectivityState.WRONG: Verdict.FAIL,
+    ConnectivityState.AWAY: Verdict.UNPROVEN,
 }
 
 
-def verdict_of(things: Iterable[Reach]) -> Verdict:
+def verdict_of(things: Iterable[ConnectivityResult]) -> Verdict:
     """Return fail if a login is wrong; unproven if anything is unreachable, or there are none."""
     return worst(_VERDICTS[item.state] for item in things if item.state in _VERDICTS)

@@ -9,13 +9,13 @@ from __future__ import annotations
 from enum import StrEnum
 
 
-class Reason(StrEnum):
+class EngineVerdictReason(StrEnum):
     """A judgement that the drill engine makes itself: its name, its verdict and its meaning."""
 
     verdict: str
     meaning: str
 
-    def __new__(cls, name: str, verdict: str, meaning: str) -> Reason:
+    def __new__(cls, name: str, verdict: str, meaning: str) -> EngineVerdictReason:
         member = str.__new__(cls, name)
         member._value_, member.verdict, member.meaning = name, verdict, meaning
         return member

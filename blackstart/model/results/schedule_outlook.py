@@ -5,15 +5,15 @@ from __future__ import annotations
 from blackstart.model.values.observed import Record
 
 
-class Obstacle(Record):
+class RunRefusalReason(Record):
     """A reason why the run would be refused. ``key`` stays the same while its ``text`` changes."""
 
     key: str
     text: str
 
 
-class Outlook(Record):
+class RunPrecheck(Record):
     """The obstacles to a run, and notes about the drills that it selects."""
 
-    obstacles: tuple[Obstacle, ...] = ()
+    obstacles: tuple[RunRefusalReason, ...] = ()
     notes: tuple[str, ...] = ()

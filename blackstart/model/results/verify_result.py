@@ -8,7 +8,7 @@ from typing import Any, Literal
 from pydantic import AwareDatetime, ConfigDict, Field, field_validator
 
 from blackstart.model.outages.service_outages import HostOutages
-from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.monitor_results import MonitorResults
 from blackstart.model.results.verdict import Verdict
@@ -40,8 +40,8 @@ class ObservedBoot(Record):
     summary: str
     clean: bool | None = None
     started_later: tuple[str, ...] = ()
-    coverage: Coverage = Field(default_factory=Coverage)
-    neighbours: dict[str, Coverage] = Field(default_factory=dict)
+    coverage: ComparisonCoverage = Field(default_factory=ComparisonCoverage)
+    neighbours: dict[str, ComparisonCoverage] = Field(default_factory=dict)
     accepted: tuple[str, ...] = ()
     outages: HostOutages | None = None
     brief: str = ""
@@ -54,8 +54,8 @@ class ObservedBoot(Record):
         return self.model_copy(update={"accepted": tuple(dict.fromkeys((*self.accepted, *keys)))})
 
 
-class HostLoss(Record):
-    """What a cluster would do without one node. ``outcome`` is a value of ``rules.Outcome``."""
+class NodeLossImpact(Record):
+    """What a cluster would do without one node. ``outcome`` is a ``MemberLossOutcome`` value."""
 
     host: str
     outcome: str
@@ -67,7 +67,7 @@ class ClusterStatus(Record):
 
     name: str
     title: str
-    without: tuple[HostLoss, ...]
+    without: tuple[NodeLossImpact, ...]
 
 
 class VerifyResult(Record):

@@ -33,7 +33,7 @@ class UndeclaredGuest(Guest):
     """A guest that runs but is not in the inventory. An unknown address is ``NO_ADDRESS``."""
 
 
-class FoundGuest(Record):
+class ActiveUndeclaredGuest(Record):
     """An undeclared guest that runs, or that its hypervisor is set to start."""
 
     id: int | str
@@ -44,7 +44,7 @@ class FoundGuest(Record):
     nics: GuestNics | None = None
 
 
-class FoundMount(Record):
+class UndeclaredMount(Record):
     """An undeclared network mount. ``required``: it is mounted now, or fstab mounts it at boot."""
 
     path: str
@@ -54,26 +54,26 @@ class FoundMount(Record):
     required: bool
 
 
-class HostCensus(Record):
+class UndeclaredOnHost(Record):
     """The undeclared guests, mounts and containers of one host; ``gaps`` could not be listed."""
 
     api: Api | None = None
     libvirt_uri: LibvirtUri | None = None
-    guests: tuple[FoundGuest, ...] = ()
-    mounts: tuple[FoundMount, ...] = ()
+    guests: tuple[ActiveUndeclaredGuest, ...] = ()
+    mounts: tuple[UndeclaredMount, ...] = ()
     has_containers: bool = False
     gaps: tuple[Cause, ...] = ()
     network: HostNetwork | None = None
 
 
-class Census(Record):
+class UndeclaredByHost(Record):
     """What each host runs that the inventory omits.
 
     ``nodes_of`` maps the guests among the ``hosts`` to their nodes. ``moved`` has the present node
     of each declared guest that is not on its declared one.
     """
 
-    hosts: dict[str, HostCensus] = {}  # noqa: RUF012 - pydantic copies it
+    hosts: dict[str, UndeclaredOnHost] = {}  # noqa: RUF012 - pydantic copies it
     nodes_of: dict[str, str] = {}  # noqa: RUF012 - pydantic copies it
     moved: dict[str, str] = {}  # noqa: RUF012 - pydantic copies it
 
@@ -87,7 +87,7 @@ class Census(Record):
         return tuple(dict.fromkeys(found))
 
 
-def with_hypervisors(inventory: Inventory, census: Census) -> Inventory:
+def with_hypervisors(inventory: Inventory, census: UndeclaredByHost) -> Inventory:
     """Return the inventory with ``api:`` on every node that runs a hypervisor."""
     nodes = {
         name: _with_discovered_hypervisor(it, census.hosts.get(name))
@@ -100,7 +100,7 @@ def with_hypervisors(inventory: Inventory, census: Census) -> Inventory:
     return inventory.model_copy(update={"nodes": nodes, "proxmox": proxmox})
 
 
-def with_census_additions(inventory: Inventory, census: Census) -> Inventory:
+def with_census_additions(inventory: Inventory, census: UndeclaredByHost) -> Inventory:
     """Return the inventory with the hypervisors, guests and mounts that the census has found.
 
     Each declared guest is on the node where the census has found it. The result also carries
@@ -152,7 +152,7 @@ def undeclared_keys(inventory: Inventory) -> dict[str, str]:
     }
 
 
-def _with_discovered_hypervisor(node: Node, found: HostCensus | None) -> Node:
+def _with_discovered_hypervisor(node: Node, found: UndeclaredOnHost | None) -> Node:
     if found is None or found.api is None or node.api is not None:
         return node
     role = "hypervisor" if node.role == "host" else node.role
@@ -160,7 +160,9 @@ def _with_discovered_hypervisor(node: Node, found: HostCensus | None) -> Node:
     return node.model_copy(update=changes)
 
 
-def _to_undeclared_guest(inventory: Inventory, node: str, found: FoundGuest) -> UndeclaredGuest:
+def _to_undeclared_guest(
+    inventory: Inventory, node: str, found: ActiveUndeclaredGuest
+) -> UndeclaredGuest:
     own_id: dict[str, Any] = {hypervisor_of(inventory, node).id_key: found.id}
     return UndeclaredGuest.model_construct(
         node=node,
@@ -171,7 +173,7 @@ def _to_undeclared_guest(inventory: Inventory, node: str, found: FoundGuest) -> 
     )
 
 
-def _to_mount_entry(inventory: Inventory, host: str, found: FoundMount) -> NfsMount | None:
+def _to_mount_entry(inventory: Inventory, host: str, found: UndeclaredMount) -> NfsMount | None:
     """Return the entry for an NFS or SMB mount whose server is a node."""
     called = canonical_address(found.server).lower()
     server = next(

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from blackstart.model.site.sections import FileReference, Label, Part, Path, Port
+from blackstart.model.site.sections import FileReference, InventorySection, Label, Path, Port
 
 
-class Comparing(Part):
+class Comparing(InventorySection):
     """What blackstart reads to compare a host before and after a fault or a boot."""
 
     requests: bool = True

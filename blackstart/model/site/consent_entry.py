@@ -12,8 +12,8 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import BeforeValidator, Field, model_validator
 
 from blackstart.model.faults import parameters
-from blackstart.model.faults.parameters import ALL, BY_NAME, Parameter, Value
-from blackstart.model.site.sections import Part
+from blackstart.model.faults.parameters import ALL, BY_NAME, FaultParameter, Value
+from blackstart.model.site.sections import InventorySection
 from blackstart.model.values.durations import Written
 
 _Percent = Annotated[str, Field(pattern=r"^[0-9]{1,3}%$", examples=["90%"])]
@@ -22,7 +22,7 @@ _PLAIN_WORD = r"(?!(null|true|false|yes|no|on|off|y|n)$)[a-z][\w.@-]*"
 _OPTIONAL: Any = Field(default=None, exclude_if=not_)
 
 
-def _limit(parameter: Parameter) -> BeforeValidator:
+def _limit(parameter: FaultParameter) -> BeforeValidator:
     """Return a validator that reads the value of a parameter as ``--set`` does."""
     schema = _Percent if parameter.type == "percent" else Written
     return BeforeValidator(lambda text: parameter.parse(str(text)), json_schema_input_type=schema)
@@ -47,7 +47,7 @@ def _read_units(value: object) -> object:
     return tuple(dict.fromkeys(names))
 
 
-class Consent(Part):
+class Consent(InventorySection):
     """Permission to inject one fault into this node or guest. ``NAME`` is the name of the fault."""
 
     until: date
@@ -87,7 +87,7 @@ class Consent(Part):
             raise ValueError(f"{both[0]} is in both `units:` and `exclude_units:`; remove one")
         return self
 
-    def limit_of(self, parameter: Parameter) -> Value | None:
+    def limit_of(self, parameter: FaultParameter) -> Value | None:
         """Return the value of the key that limits a parameter, or ``None`` without that key."""
         limit: Value | None = getattr(self, parameter.consent_key)
         return limit or None
@@ -113,7 +113,7 @@ class Consent(Part):
         return f"{{{', '.join(keys)}}}"
 
 
-def _format_limit(parameter: Parameter, limit: Value) -> str:
+def _format_limit(parameter: FaultParameter, limit: Value) -> str:
     if not isinstance(limit, tuple):
         return parameter.format(limit)
     names = (name if re.fullmatch(_PLAIN_WORD, name) else json.dumps(name) for name in limit)

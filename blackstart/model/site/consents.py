@@ -12,8 +12,8 @@ from blackstart.model.faults.parameters import BY_NAME, PROTOCOLS, Value
 from blackstart.model.faults.table import Kind, Need, faults
 from blackstart.model.site.document import (
     Document,
+    InventoryProblem,
     Path,
-    Problem,
     Rule,
     entries,
     host_key,
@@ -35,7 +35,7 @@ def _iter_consents(document: Document) -> Iterator[tuple[Kind, str, Document, st
                     yield kind, name, body, fault
 
 
-def _check_fault_fits_target(document: Document) -> Iterator[Problem]:
+def _check_fault_fits_target(document: Document) -> Iterator[InventoryProblem]:
     known = faults()
     for kind, name, _, fault in _iter_consents(document):
         fitting = known[fault].applies_to
@@ -47,10 +47,10 @@ def _check_fault_fits_target(document: Document) -> Iterator[Problem]:
             "remove the `may_break:` entry, or name one of these faults instead: "
             f"{', '.join(others)}"
         )
-        yield Problem((kind, name, "may_break", fault), what, remedy)
+        yield InventoryProblem((kind, name, "may_break", fault), what, remedy)
 
 
-def _check_fault_prerequisites(document: Document) -> Iterator[Problem]:
+def _check_fault_prerequisites(document: Document) -> Iterator[InventoryProblem]:
     """Report consents to faults that need something that the inventory does not declare."""
     for kind, name, body, fault in _iter_consents(document):
         row = faults()[fault]
@@ -62,13 +62,15 @@ def _check_fault_prerequisites(document: Document) -> Iterator[Problem]:
             allowed = section(body, "may_break", fault).get(PROTOCOLS.consent_key, ["nfs"])
             if isinstance(allowed, list | tuple) and not any(item in allowed for item in used):
                 what = f"the mounts from '{name}' use {used[0].upper()}, which this does not allow"
-                yield Problem(path, what, f"write `protocols: [{used[0]}]` in this consent")
+                yield InventoryProblem(
+                    path, what, f"write `protocols: [{used[0]}]` in this consent"
+                )
         elif not declared(document, name, body):
             what, todo = (words.format(fault=fault, name=name) for words in (missing, remedy))
-            yield Problem(path, what, todo)
+            yield InventoryProblem(path, what, todo)
 
 
-def _check_limits_fit_fault(document: Document) -> Iterator[Problem]:
+def _check_limits_fit_fault(document: Document) -> Iterator[InventoryProblem]:
     """Report a key such as ``units:`` in the consent to a fault without that parameter."""
     for kind, name, body, fault in _iter_consents(document):
         known = [parameter.consent_key for parameter in faults()[fault].parameters]
@@ -76,7 +78,7 @@ def _check_limits_fit_fault(document: Document) -> Iterator[Problem]:
             if key in section(body, "may_break", fault) and key not in known:
                 remedy = f"remove it; {fault} takes {', '.join(['until', 'reason', *known])}"
                 path: Path = (kind, name, "may_break", fault, key)
-                yield Problem(path, f"`{key}:` does not apply to {fault}", remedy)
+                yield InventoryProblem(path, f"`{key}:` does not apply to {fault}", remedy)
 
 
 def _protocols_served_by(document: Document, name: str) -> list[str]:

@@ -14,8 +14,8 @@ from blackstart.model.faults.undo import COMPOSE_PATH, SERVICE_NAME
 from blackstart.model.hypervisors.guest_tools import hypervisor
 from blackstart.model.site.document import (
     Document,
+    InventoryProblem,
     Path,
-    Problem,
     Rule,
     entries,
     host_key,
@@ -27,7 +27,7 @@ from blackstart.model.site.document import (
 _NO_UNDO = "no fault could be undone"
 
 
-def _check_compose_paths(document: Document) -> Iterator[Problem]:
+def _check_compose_paths(document: Document) -> Iterator[InventoryProblem]:
     for name, project in entries(document, "compose"):
         directory, sentinel = text(project, "directory"), text(project, "sentinel")
         if directory is None:
@@ -35,24 +35,24 @@ def _check_compose_paths(document: Document) -> Iterator[Problem]:
         root, file = posixpath.normpath(directory), sentinel and posixpath.normpath(sentinel)
         if not re.fullmatch(COMPOSE_PATH, directory) or root.strip("/") == "":
             what = f"directory '{directory}' is not the absolute path of a Compose project"
-            yield Problem(("compose", name, "directory"), what, "write it as /opt/project")
+            yield InventoryProblem(("compose", name, "directory"), what, "write it as /opt/project")
         elif file is not None and not file.startswith(f"{root}/"):
             what = f"sentinel '{sentinel}' is not below '{root}'"
             remedy = "name a file in a volume of the project"
-            yield Problem(("compose", name, "sentinel"), what, remedy)
+            yield InventoryProblem(("compose", name, "sentinel"), what, remedy)
 
 
-def _check_compose_service_names(document: Document) -> Iterator[Problem]:
+def _check_compose_service_names(document: Document) -> Iterator[InventoryProblem]:
     for name, project in entries(document, "compose"):
         services = project.get("services")
         for index, service in enumerate(services if isinstance(services, list) else ()):
             if isinstance(service, str) and not re.fullmatch(SERVICE_NAME, service):
                 what = f"{service!r} is not the name of a Compose service"
                 remedy = "write it as `docker compose config --services` prints it, one per entry"
-                yield Problem(("compose", name, "services", index), what, remedy)
+                yield InventoryProblem(("compose", name, "services", index), what, remedy)
 
 
-def _check_compose_guests_have_ssh(document: Document) -> Iterator[Problem]:
+def _check_compose_guests_have_ssh(document: Document) -> Iterator[InventoryProblem]:
     guests = section(document, "guests")
     for name, project in entries(document, "compose"):
         guest = text(project, key := host_key(project))
@@ -61,17 +61,17 @@ def _check_compose_guests_have_ssh(document: Document) -> Iterator[Problem]:
         if section(guests, guest).get("ssh") is not True:
             what = f"containers are read over ssh, but guest '{guest}' has no `ssh: true`"
             remedy = f"add that to guest '{guest}'"
-            yield Problem(("compose", name, key), what, remedy, also=("guests", guest))
+            yield InventoryProblem(("compose", name, key), what, remedy, also=("guests", guest))
 
 
-def _check_services_have_one_probe(document: Document) -> Iterator[Problem]:
+def _check_services_have_one_probe(document: Document) -> Iterator[InventoryProblem]:
     for name, service in entries(document, "services"):
         if ("http" in service) == ("tcp" in service):
             what = f"service '{name}' needs exactly one probe"
-            yield Problem(("services", name), what, "give it either `http` or `tcp`")
+            yield InventoryProblem(("services", name), what, "give it either `http` or `tcp`")
 
 
-def _check_no_probe_of_ssh_port(document: Document) -> Iterator[Problem]:
+def _check_no_probe_of_ssh_port(document: Document) -> Iterator[InventoryProblem]:
     """Report TCP probes of an ssh port: sshd blocks clients that connect without logging in."""
     logins = [body for _, body in entries(document, "nodes")]
     ports = {section(body, "ssh").get("port", 22) for body in (document, *logins)}
@@ -79,10 +79,12 @@ def _check_no_probe_of_ssh_port(document: Document) -> Iterator[Problem]:
         port = (text(service, "tcp") or "").rpartition(":")[2]
         if port.isdecimal() and int(port) in {22, *ports}:
             what = f"port {port} is an ssh port, and sshd blocks clients that never log in"
-            yield Problem(("services", name, "tcp"), what, "probe another port of this service")
+            yield InventoryProblem(
+                ("services", name, "tcp"), what, "probe another port of this service"
+            )
 
 
-def _check_all_urls(document: Document) -> Iterator[Problem]:
+def _check_all_urls(document: Document) -> Iterator[InventoryProblem]:
     for name, node in entries(document, "nodes"):
         url = text(section(node, "out_of_band"), "url")
         if url is not None:
@@ -97,54 +99,56 @@ def _check_all_urls(document: Document) -> Iterator[Problem]:
         yield from _check_maas_url(url, section(document, "maas"))
 
 
-def _check_maas_url(url: str, maas: Document) -> Iterator[Problem]:
+def _check_maas_url(url: str, maas: Document) -> Iterator[InventoryProblem]:
     """Report a MAAS URL that does not end with ``/MAAS``, and TLS settings on a plain http URL."""
     if not url.rstrip("/").endswith("/MAAS"):
         what = "the URL of MAAS must end with /MAAS"
-        yield Problem(("maas", "url"), what, "write it as https://192.0.2.53:5443/MAAS")
+        yield InventoryProblem(("maas", "url"), what, "write it as https://192.0.2.53:5443/MAAS")
     for key in ("ca", "fingerprint"):
         if url.startswith("http:") and key in maas:
             what = f"`{key}` has no effect on an http:// URL, which sends the API key unencrypted"
             remedy = f"use https://, or remove `{key}`"
-            yield Problem(("maas", key), what, remedy, also=("maas", "url"))
+            yield InventoryProblem(("maas", key), what, remedy, also=("maas", "url"))
 
 
-def _check_url(path: Path, url: str, schemes: tuple[str, ...]) -> Iterator[Problem]:
+def _check_url(path: Path, url: str, schemes: tuple[str, ...]) -> Iterator[InventoryProblem]:
     try:
         parts = urlsplit(url)
         sound = parts.scheme in schemes and bool(parts.hostname) and parts.port != 0
     except ValueError:
-        yield Problem(path, "the URL is malformed", f"write it as {schemes[-1]}://192.0.2.10")
+        yield InventoryProblem(
+            path, "the URL is malformed", f"write it as {schemes[-1]}://192.0.2.10"
+        )
         return
     if "@" in parts.netloc:
         remedy = "remove the credentials from the URL; an inventory may only refer to secrets"
-        yield Problem(path, "the URL contains credentials", remedy)
+        yield InventoryProblem(path, "the URL contains credentials", remedy)
     elif not sound:
         what = f"the URL must begin with {' or '.join(f'{scheme}://' for scheme in schemes)}"
-        yield Problem(path, what, f"write it as {schemes[-1]}://192.0.2.10")
+        yield InventoryProblem(path, what, f"write it as {schemes[-1]}://192.0.2.10")
 
 
-def _check_ca_or_fingerprint(document: Document) -> Iterator[Problem]:
+def _check_ca_or_fingerprint(document: Document) -> Iterator[InventoryProblem]:
     """Report ``ca`` together with ``fingerprint``, and a fingerprint on a node without an API."""
     one = "keep only one of these two entries"
     for name in ("proxmox", "maas"):
         access = section(document, name)
         if "ca" in access and "fingerprint" in access:
             what = f"{name} has both `ca` and `fingerprint`"
-            yield Problem((name, "fingerprint"), what, one, also=(name, "ca"))
+            yield InventoryProblem((name, "fingerprint"), what, one, also=(name, "ca"))
     for name, node in entries(document, "nodes"):
         path: Path = ("nodes", name, "fingerprint")
         if "fingerprint" not in node:
             continue
         if node.get("api") != "proxmox":
             what = f"`fingerprint` pins the Proxmox VE API, but node '{name}' has no such API"
-            yield Problem(path, what, "add `api: proxmox`, or remove `fingerprint`")
+            yield InventoryProblem(path, what, "add `api: proxmox`, or remove `fingerprint`")
         elif "ca" in section(document, "proxmox"):
             what = f"node '{name}' has a `fingerprint`, but proxmox already has `ca`"
-            yield Problem(path, what, one, also=("proxmox", "ca"))
+            yield InventoryProblem(path, what, one, also=("proxmox", "ca"))
 
 
-def _check_ssh_none_conflicts(document: Document) -> Iterator[Problem]:
+def _check_ssh_none_conflicts(document: Document) -> Iterator[InventoryProblem]:
     """Report entries that need ssh, to be read or undone, on a host with ``ssh: none``."""
     everywhere = document.get("ssh") == "none"
     closed = {
@@ -156,21 +160,21 @@ def _check_ssh_none_conflicts(document: Document) -> Iterator[Problem]:
         if guest.get("ssh") is True and everywhere:
             what = f"guest '{name}' has `ssh: true`, but the site has `ssh: none`"
             remedy = "declare `ssh:` for the site, or remove `ssh: true`"
-            yield Problem(("guests", name, "ssh"), what, remedy)
+            yield InventoryProblem(("guests", name, "ssh"), what, remedy)
         if section(guest, "may_break") and text(guest, "node") in closed:
             what = f"'{name}' has `may_break`, but its node has `ssh: none`, so {_NO_UNDO}"
             remedy = "declare `ssh:` for the node, or remove `may_break`"
-            yield Problem(("guests", name, "may_break"), what, remedy)
+            yield InventoryProblem(("guests", name, "may_break"), what, remedy)
     for name in closed:
         api = text(section(document, "nodes", name), "api")
         if hypervisor(api).over_ssh:
             what = f"`api: {api}` works over ssh, but node '{name}' has `ssh: none`"
             remedy = "declare `ssh:` for the node, or remove `api`"
-            yield Problem(("nodes", name, "api"), what, remedy)
+            yield InventoryProblem(("nodes", name, "api"), what, remedy)
         if section(document, "nodes", name, "may_break"):
             what = f"'{name}' has `may_break` but `ssh: none`, so {_NO_UNDO}"
             remedy = "declare `ssh:` for the node, or remove `may_break`"
-            yield Problem(("nodes", name, "may_break"), what, remedy)
+            yield InventoryProblem(("nodes", name, "may_break"), what, remedy)
     places: list[Path] = [("mounts", name) for name, _ in entries(document, "mounts")]
     for place in (*places, ("backups", "etc_pve"), ("ups",)):
         host = text(section(document, *map(str, place)), "host")
@@ -179,39 +183,43 @@ def _check_ssh_none_conflicts(document: Document) -> Iterator[Problem]:
                 f"{'.'.join(map(str, place))} is read over ssh, but node '{host}' has `ssh: none`"
             )
             remedy = "declare `ssh:` for the node, or remove this entry"
-            yield Problem((*place, "host"), what, remedy)
+            yield InventoryProblem((*place, "host"), what, remedy)
 
 
-def _check_libvirt_uri_has_api(document: Document) -> Iterator[Problem]:
+def _check_libvirt_uri_has_api(document: Document) -> Iterator[InventoryProblem]:
     for name, node in entries(document, "nodes"):
         if "libvirt_uri" in node and node.get("api") != "libvirt":
             what = f"node '{name}' has `libvirt_uri`, but no `api: libvirt`"
             remedy = "add `api: libvirt`, or remove `libvirt_uri`"
-            yield Problem(("nodes", name, "libvirt_uri"), what, remedy)
+            yield InventoryProblem(("nodes", name, "libvirt_uri"), what, remedy)
 
 
-def _check_plain_hosts_have_no_api(document: Document) -> Iterator[Problem]:
+def _check_plain_hosts_have_no_api(document: Document) -> Iterator[InventoryProblem]:
     for name, node in entries(document, "nodes"):
         if node.get("role") == "host" and "api" in node:
             what = f"node '{name}' has an `api` for guests, but `role: host` means it has no guests"
-            yield Problem(("nodes", name, "role"), what, "remove one of these two settings")
+            yield InventoryProblem(
+                ("nodes", name, "role"), what, "remove one of these two settings"
+            )
 
 
-def _check_proxmox_login(document: Document) -> Iterator[Problem]:
+def _check_proxmox_login(document: Document) -> Iterator[InventoryProblem]:
     """Report Proxmox VE nodes that have neither an API token nor an ssh login for pvesh."""
     access = document.get("proxmox")
     if isinstance(access, Mapping) and access and access.get("token") is None:
         remedy = "add `token:`, or remove `proxmox:` to use pvesh over ssh"
-        yield Problem(("proxmox", "token"), "'token' is missing in proxmox", remedy)
+        yield InventoryProblem(("proxmox", "token"), "'token' is missing in proxmox", remedy)
     members = {name: it for name, it in entries(document, "nodes") if it.get("api") == "proxmox"}
     logins = (node.get("ssh", document.get("ssh")) for node in members.values())
     if members and not access and all(login == "none" for login in logins):
         name = next(iter(members))
         what = f"node '{name}' has `api: proxmox`, but no login is declared for it"
-        yield Problem(("nodes", name, "api"), what, "add `proxmox:` with its `token`, or `ssh:`")
+        yield InventoryProblem(
+            ("nodes", name, "api"), what, "add `proxmox:` with its `token`, or `ssh:`"
+        )
 
 
-def _check_required_sections(document: Document) -> Iterator[Problem]:
+def _check_required_sections(document: Document) -> Iterator[InventoryProblem]:
     yield from _check_proxmox_login(document)
     if "rack" not in document:
         for path in _find_rack_references(document, ()):
@@ -219,7 +227,7 @@ def _check_required_sections(document: Document) -> Iterator[Problem]:
                 "secret references of the form rack:NAME work only in the inventory of the "
                 "practice rack"
             )
-            yield Problem(path, what, "write env:NAME or file:/path")
+            yield InventoryProblem(path, what, "write env:NAME or file:/path")
 
 
 def _find_rack_references(value: object, path: Path) -> Iterator[Path]:
@@ -230,20 +238,22 @@ def _find_rack_references(value: object, path: Path) -> Iterator[Path]:
             yield from _find_rack_references(item, (*path, key))
 
 
-def _check_power_network_names(document: Document) -> Iterator[Problem]:
+def _check_power_network_names(document: Document) -> Iterator[InventoryProblem]:
     machines = {*section(document, "nodes"), *section(document, "guests")}
     named: set[str] = set()
     for index, name in string_items(section(document, "power"), "network"):
         path: Path = ("power", "network", index)
         if name in machines:
             what = f"device '{name}' has the name of a node or guest"
-            yield Problem(path, what, "list only switches and routers that are not nodes or guests")
+            yield InventoryProblem(
+                path, what, "list only switches and routers that are not nodes or guests"
+            )
         elif name in named:
-            yield Problem(path, f"device '{name}' is listed twice", "remove one")
+            yield InventoryProblem(path, f"device '{name}' is listed twice", "remove one")
         named.add(name)
 
 
-def _check_power_supplies_are_unique(document: Document) -> Iterator[Problem]:
+def _check_power_supplies_are_unique(document: Document) -> Iterator[InventoryProblem]:
     """Report a UPS that is declared twice, and a machine that is listed under more than one."""
     first: dict[tuple[str, str], Path] = {}
     ups = section(document, "ups")
@@ -254,19 +264,25 @@ def _check_power_supplies_are_unique(document: Document) -> Iterator[Problem]:
             what = (
                 f"the power supplies {other[2]} and {label} describe the same UPS, {name} on {host}"
             )
-            yield Problem(path, what, "merge them into one entry", also=other)
+            yield InventoryProblem(path, what, "merge them into one entry", also=other)
         if label == text(ups, "name") and (host, name) != (text(ups, "host"), label):
             what = f"supply {label} has the same name as `ups`, but describes another UPS"
-            yield Problem(path, what, "give it another label, or remove `ups`", also=("ups",))
+            yield InventoryProblem(
+                path, what, "give it another label, or remove `ups`", also=("ups",)
+            )
         for key, verb in (("feeds", "fed by"), ("secondaries", "a secondary of")):
             for index, machine in string_items(supply, key):
                 place = (*path, key, index)
                 if key == "secondaries" and machine == host:
                     what = f"'{machine}' is both the primary of {label} and one of its secondaries"
-                    yield Problem(place, what, "remove this node from the UPS's secondaries")
+                    yield InventoryProblem(
+                        place, what, "remove this node from the UPS's secondaries"
+                    )
                 elif (other := first.setdefault((key, machine), place)) != place:
                     what = f"'{machine}' is already {verb} {other[2]}"
-                    yield Problem(place, what, "list it only once, under one UPS", also=other)
+                    yield InventoryProblem(
+                        place, what, "list it only once, under one UPS", also=other
+                    )
 
 
 RULES: tuple[Rule, ...] = (

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from pydantic import AfterValidator, model_validator
 
-from blackstart.model.site.sections import Hostname, Part, Path, ShellLine
+from blackstart.model.site.sections import Hostname, InventorySection, Path, ShellLine
 from blackstart.model.values.durations import Budget, Duration
 
 
@@ -19,7 +19,7 @@ def _validate_file_path(text: str) -> str:
 File = Annotated[str, AfterValidator(_validate_file_path)]
 
 
-class OwnRestore(Part):
+class OwnRestore(InventorySection):
     """A backup that your own command restores in a rehearsal: restic, borg, a dump or an image.
 
     Give ``sentinel``, ``proof`` or both, so that the restored data can be verified.

@@ -17,7 +17,7 @@ Document = Mapping[str, object]
 
 
 @dataclass(frozen=True, slots=True)
-class Problem:
+class InventoryProblem:
     """An error at ``path`` in the inventory, with its remedy; ``also`` is the conflicting entry."""
 
     path: Path
@@ -26,7 +26,7 @@ class Problem:
     also: Path | None = None
 
 
-Rule = Callable[[Document], Iterator[Problem]]
+Rule = Callable[[Document], Iterator[InventoryProblem]]
 
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:

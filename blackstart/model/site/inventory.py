@@ -44,9 +44,9 @@ from blackstart.model.site.sections import (
     Fqdn,
     Hostname,
     Interface,
+    InventorySection,
     Label,
     Mac,
-    Part,
     Path,
     Port,
     Reference,
@@ -66,7 +66,7 @@ _HOST_KEY = Field(validation_alias=AliasChoices(*HOST_KEYS))
 HostService = Literal["docker", "dns", "dhcp", "maas"]
 
 
-class Hosted(Part):
+class Hosted(InventorySection):
     """Base of the sections that describe a service on a node or guest."""
 
     host: Annotated[str | None, _HOST_KEY] = None
@@ -131,7 +131,7 @@ class DhcpServer(Hosted):
     """Whether a drill may take a real lease, renew it and release it."""
 
 
-class VirtualAddress(Part):
+class VirtualAddress(InventorySection):
     """An IP address that moves between machines, as with VRRP (keepalived) or MetalLB."""
 
     address: Address
@@ -142,7 +142,7 @@ class VirtualAddress(Part):
     addresses are compared."""
 
 
-class K3s(Part):
+class K3s(InventorySection):
     """A k3s cluster whose nodes must be ready again after a drill.
 
     Give either ``token`` and ``ca``, or ``kubeconfig``.
@@ -193,7 +193,7 @@ MetricsFile = Annotated[str, AfterValidator(_validate_metrics_path)]
 DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 
 
-class Window(Part):
+class Window(InventorySection):
     """The maintenance window: the times at which drills may run."""
 
     days: Annotated[
@@ -225,7 +225,7 @@ class Window(Part):
         return None
 
 
-class Notify(Part):
+class Notify(InventorySection):
     """Where notifications about unattended drills (``--unattended``) and the nightly watch go."""
 
     to: tuple[Reference, ...] = ()
@@ -250,7 +250,7 @@ Ssh = Annotated[
 """An ssh login, or ``none`` for a host that blackstart must not log in to."""
 
 
-class ProxmoxAccess(Part):
+class ProxmoxAccess(InventorySection):
     """Access to the Proxmox VE API over HTTPS.
 
     Without this section, nodes with ``api: proxmox`` are read by running pvesh over ssh.
@@ -270,7 +270,7 @@ class ProxmoxAccess(Part):
 Consents = dict[FaultName, Consent]
 
 
-class Attestation(Part):
+class Attestation(InventorySection):
     """Your statement of something that you tested yourself and blackstart cannot read."""
 
     until: date
@@ -279,7 +279,7 @@ class Attestation(Part):
     """What you observed, in your own words."""
 
 
-class Node(Part):
+class Node(InventorySection):
     """A physical machine or standalone host: a hypervisor, a NAS or any other server."""
 
     address: Address
@@ -326,7 +326,7 @@ class Node(Part):
         return {key: access for key, access in declared.items() if access is not None}
 
 
-class Guest(Part):
+class Guest(InventorySection):
     """A virtual machine or container."""
 
     vmid: Vmid | None = None
@@ -380,7 +380,7 @@ class NameServer(Hosted):
     """The time within which the server must answer again after a fault."""
 
 
-class Name(Part):
+class Name(InventorySection):
     """A fully qualified DNS name that every server in ``dns.servers`` must resolve."""
 
     addresses: Annotated[tuple[AnyAddress, ...], Field(min_length=1)]
@@ -388,7 +388,7 @@ class Name(Part):
     addresses, and AAAA records if you list IPv6 addresses."""
 
 
-class Dns(Part):
+class Dns(InventorySection):
     """The site's DNS servers and the names that they must resolve."""
 
     servers: dict[Label, NameServer]
@@ -397,7 +397,7 @@ class Dns(Part):
     """The names that every server must resolve."""
 
 
-class ComposeProject(Part):
+class ComposeProject(InventorySection):
     """A Docker Compose project whose containers and data must survive a drill."""
 
     host: Annotated[str, _HOST_KEY]
@@ -431,7 +431,7 @@ class Service(Hosted):
     """The time within which the service must answer again after a fault."""
 
 
-class NfsMount(Part):
+class NfsMount(InventorySection):
     """An NFS or SMB mount that is probed during drills."""
 
     host: str
@@ -449,7 +449,7 @@ class NfsMount(Part):
     """The time within which the mount must answer again after a fault."""
 
 
-class NeverDown(Part):
+class NeverDown(InventorySection):
     """A redundant group of which at least one member must keep answering during every drill."""
 
     any_of: Annotated[tuple[str, ...], Field(min_length=1)]
@@ -458,7 +458,7 @@ class NeverDown(Part):
     """How long all members may be down before the drill stops and reverts its fault."""
 
 
-class Backup(Part):
+class Backup(InventorySection):
     """A directory that must contain a recent backup."""
 
     host: str
@@ -469,7 +469,7 @@ class Backup(Part):
     """The maximum age of that file (the recovery point objective)."""
 
 
-class Backups(Part):
+class Backups(InventorySection):
     """The backups that must exist before a drill may run."""
 
     etc_pve: Backup | None = None
@@ -481,7 +481,7 @@ class Backups(Part):
     If neither is set, the time is measured but has no limit."""
 
 
-class Rehearse(Part):
+class Rehearse(InventorySection):
     """Limits for ``blackstart rehearse``, which restores copies of guests beside the originals."""
 
     share: Annotated[float, Field(ge=0.1, le=0.95)] = 0.8
@@ -499,7 +499,7 @@ class Rehearse(Part):
     """
 
 
-class Ups(Part):
+class Ups(InventorySection):
     """The site's UPS, if there is only one. For several, or for a power forecast, use ``power``."""
 
     host: str
@@ -508,7 +508,7 @@ class Ups(Part):
     """The name of the UPS on that host, as ``upsc -l`` lists it."""
 
 
-class PowerSupply(Part):
+class PowerSupply(InventorySection):
     """A UPS and the machines that depend on it."""
 
     host: Annotated[str, Field(pattern=r"^[A-Za-z0-9:][A-Za-z0-9.:-]*$")]
@@ -528,7 +528,7 @@ class PowerSupply(Part):
     UPS's own estimate."""
 
 
-class Power(Part):
+class Power(InventorySection):
     """Which machines are plugged into which UPS, so that blackstart can forecast a power failure.
 
     A node or device that no UPS feeds is assumed to be plugged directly into mains power.
@@ -540,7 +540,7 @@ class Power(Part):
     """The names of the switches and routers that connect the machines."""
 
 
-class Certificate(Part):
+class Certificate(InventorySection):
     """A TLS endpoint whose certificate must contain the IP address of its guest."""
 
     guest: str
@@ -551,7 +551,7 @@ class Certificate(Part):
     """A reference to the CA certificate that the certificate is verified against."""
 
 
-class Tolerance(Part):
+class Tolerance(InventorySection):
     """A difference between the site before and after a drill that must not fail the drill."""
 
     path: str
@@ -569,7 +569,7 @@ def _require_nonblank_reason(text: str) -> str:
     return text
 
 
-class Acceptance(Part):
+class Acceptance(InventorySection):
     """A finding of ``blackstart verify`` that you accept for now, so that it does not block."""
 
     check: Annotated[str, Field(pattern=r"^[a-z0-9_]+$")]
@@ -584,7 +584,7 @@ class Acceptance(Part):
     """The last day on which it is accepted."""
 
 
-class NotApplicable(Part):
+class NotApplicable(InventorySection):
     """A check of ``blackstart verify`` that does not apply to some targets.
 
     This entry never expires. For a real problem that you accept for a while, use ``accept``.
@@ -598,7 +598,7 @@ class NotApplicable(Part):
     """Why it does not apply."""
 
 
-class Probing(Part):
+class Probing(InventorySection):
     """How much load blackstart's probes and queries put on the site."""
 
     rate_hz: Annotated[float, Field(ge=0.1, le=20)] = 1.0
@@ -610,7 +610,7 @@ class Probing(Part):
     configuration, APIs) are read in parallel. Lower it for hosts with little spare CPU."""
 
 
-class Inventory(Part):
+class Inventory(InventorySection):
     """A site: its machines and services, their recovery objectives, and the faults you permit."""
 
     site: Hostname

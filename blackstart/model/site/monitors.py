@@ -7,7 +7,13 @@ from typing import Annotated, Literal
 
 from pydantic import AfterValidator, model_validator
 
-from blackstart.model.site.sections import FileReference, Hostname, Label, Part, Reference
+from blackstart.model.site.sections import (
+    FileReference,
+    Hostname,
+    InventorySection,
+    Label,
+    Reference,
+)
 
 MonitorKind = Literal["prometheus", "alertmanager", "uptime-kuma"]
 _URL = re.compile(r"https?://(?:[\w.-]+|\[[\da-fA-F:]+\])(?::(\d{1,5}))?(?:/[\w.~/-]*)?", re.ASCII)
@@ -23,7 +29,7 @@ def _validate_url(text: str) -> str:
     return text.rstrip("/")
 
 
-class MonitorServer(Part):
+class MonitorServer(InventorySection):
     """A monitoring server that needs a login, or that blackstart cannot find by itself."""
 
     kind: MonitorKind
@@ -49,7 +55,7 @@ class MonitorServer(Part):
         return self
 
 
-class Monitors(Part):
+class Monitors(InventorySection):
     """Your monitoring, which `verify` and drills use as evidence."""
 
     discover: bool = True

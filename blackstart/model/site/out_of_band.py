@@ -8,14 +8,14 @@ from urllib.parse import urlsplit
 
 from pydantic import Field
 
-from blackstart.model.site.sections import Address, FileReference, Part, Port, Reference
+from blackstart.model.site.sections import Address, FileReference, InventorySection, Port, Reference
 
 IPMI_PORT = 623
 OPERATOR = "OPERATOR"
 """The lowest IPMI privilege level that may switch power (IPMI 2.0, table G-1)."""
 
 
-class Redfish(Part):
+class Redfish(InventorySection):
     """A BMC that speaks Redfish (DMTF DSP0266)."""
 
     url: str
@@ -45,7 +45,7 @@ class Redfish(Part):
         return shlex.join(words)
 
 
-class Ipmi(Part):
+class Ipmi(InventorySection):
     """A BMC that speaks IPMI 2.0 (RMCP+).
 
     If the node also has ``out_of_band``, IPMI is used when Redfish does not respond or lacks a

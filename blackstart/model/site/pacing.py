@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TypeVar
 
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.site.sections import Part
+from blackstart.model.site.sections import InventorySection
 
 WAITED = ("budget", "boot_budget", "dead_man", "grace", "restore_budget", "settle", "timeout")
 """The inventory keys that are timeouts, in seconds."""
@@ -23,7 +23,7 @@ def scale_for_slow_hosts(inventory: Inventory, slowness: float) -> Inventory:
 def _scale_timeouts(value: T, slowness: float) -> T:
     if isinstance(value, dict):
         return type(value)((key, _scale_timeouts(item, slowness)) for key, item in value.items())
-    if not isinstance(value, Part):
+    if not isinstance(value, InventorySection):
         return value
     changed: dict[str, object] = {}
     for name in type(value).model_fields:

@@ -10,8 +10,8 @@ from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
 from blackstart.model.site.document import (
     Document,
+    InventoryProblem,
     Path,
-    Problem,
     Rule,
     did_you_mean,
     entries,
@@ -19,7 +19,7 @@ from blackstart.model.site.document import (
     string_items,
     text,
 )
-from blackstart.model.site.sections import Address, Part, Port, Reference, ShellLine
+from blackstart.model.site.sections import Address, InventorySection, Port, Reference, ShellLine
 from blackstart.model.values.ip_addresses import bracket_ipv6, canonical_address
 
 KINDS = ("shelly", "tasmota", "fence", "commands", "by_hand")
@@ -63,7 +63,7 @@ def _shell_word_for(reference: str) -> str:
     return f'"$(cat {path})"'
 
 
-class _Plug(Part):
+class _Plug(InventorySection):
     """The keys that all smart plugs share."""
 
     address: Address
@@ -121,7 +121,7 @@ class Tasmota(_Plug):
         return f"printf %s {_shell_word_for(self.password)} | {shlex.join(curl)}"
 
 
-class FenceAgent(Part):
+class FenceAgent(InventorySection):
     """A PDU, Intel AMT or another device that a program from ``fence-agents`` can switch."""
 
     agent: Annotated[str, AfterValidator(_check_agent)]
@@ -154,7 +154,7 @@ class FenceAgent(Part):
         return f"printf '%s\\n' {' '.join(['action=on', *lines])} | {run}"
 
 
-class PowerCommands(Part):
+class PowerCommands(InventorySection):
     """Your shell commands that switch the power. They run on the machine that runs blackstart."""
 
     off: ShellLine
@@ -178,7 +178,7 @@ class PowerCommands(Part):
         return " ".join([*variables, shlex.join(["sh", "-c", self.on])])
 
 
-class PowerSwitch(Part):
+class PowerSwitch(InventorySection):
     """What cuts a node's power in ``power-cut`` and ``cold-start``. Declare exactly one kind."""
 
     shelly: Shelly | None = None
@@ -244,12 +244,12 @@ def _outlet_key(switch: Document) -> object:
     return (text(commands, "off"), repr(dict(section(commands, "secrets")))) if commands else None
 
 
-def _shared_outlets(document: Document) -> Iterator[Problem]:
+def _shared_outlets(document: Document) -> Iterator[InventoryProblem]:
     first: dict[object, str] = {}
     for name, node in entries(document, "nodes"):
         key = _outlet_key(section(node, "power_switch"))
         if key is not None and (other := first.setdefault(key, name)) != name:
-            yield Problem(
+            yield InventoryProblem(
                 ("nodes", name, "power_switch"),
                 f"{name} and {other} have the same power switch, so a drill would cut both",
                 "give each node its own outlet",
@@ -257,14 +257,14 @@ def _shared_outlets(document: Document) -> Iterator[Problem]:
             )
 
 
-def _unknown_dependencies(document: Document) -> Iterator[Problem]:
+def _unknown_dependencies(document: Document) -> Iterator[InventoryProblem]:
     known = [*section(document, "nodes"), *section(document, "guests")]
     for name, node in entries(document, "nodes"):
         for index, other in string_items(section(node, "power_switch"), "reached_through"):
             if other not in known:
                 path: Path = ("nodes", name, "power_switch", "reached_through", index)
                 problem = f"'{other}' is not a node or guest of this inventory"
-                yield Problem(path, problem, did_you_mean(other, known))
+                yield InventoryProblem(path, problem, did_you_mean(other, known))
 
 
 RULES: tuple[Rule, ...] = (_shared_outlets, _unknown_dependencies)

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 
 from blackstart.model.outages.subjects import guest_hosting_subject, subject
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import Cluster, Health, Member
+from blackstart.model.snapshots.cluster import Cluster, ClusterMember, MemberHealth
 from blackstart.model.values.observed import Observed, Record
 
 GROUP = "group"
@@ -62,7 +62,7 @@ def _cluster_of_guests(name: str, guests: Iterable[str], needed: int = 1) -> Clu
         name=name,
         title=f"group {name}",
         noun="guest",
-        members=tuple(Member(host=guest, health=Health.UNKNOWN) for guest in guests),
+        members=tuple(ClusterMember(host=guest, health=MemberHealth.UNKNOWN) for guest in guests),
         needed=needed,
     )
 
@@ -89,7 +89,7 @@ def service_by_critical_guest(inventory: Inventory) -> dict[str, str]:
     return found
 
 
-class Group(Record):
+class RedundantGuestGroup(Record):
     """A cluster of guests in the form that custom checks of earlier versions use."""
 
     members: tuple[str, ...]
@@ -105,7 +105,12 @@ class Group(Record):
         return _cluster_of_guests("", self.members, self.needed).works_with(hosts)
 
 
-def groups(inventory: Inventory, etcd: Observed[tuple[str, ...]] | None = None) -> dict[str, Group]:
+def groups(
+    inventory: Inventory, etcd: Observed[tuple[str, ...]] | None = None
+) -> dict[str, RedundantGuestGroup]:
     """Return ``declared_guest_clusters`` in the form that custom checks of earlier versions use."""
     clusters = declared_guest_clusters(inventory, etcd).items()
-    return {name: Group(members=cluster.hosts, needed=cluster.needed) for name, cluster in clusters}
+    return {
+        name: RedundantGuestGroup(members=cluster.hosts, needed=cluster.needed)
+        for name, cluster in clusters
+    }

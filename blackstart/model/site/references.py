@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from blackstart.model.hypervisors.guest_tools import HYPERVISORS, Hypervisor, hypervisor
+from blackstart.model.hypervisors.guest_tools import HYPERVISORS, HypervisorKind, hypervisor
 from blackstart.model.site.document import (
     Document,
+    InventoryProblem,
     Path,
-    Problem,
     Rule,
     did_you_mean,
     entries,
@@ -25,7 +25,7 @@ from blackstart.model.site.out_of_band import IPMI_PORT
 from blackstart.model.values.ip_addresses import canonical_address, family, same_family_addresses
 
 
-def _check_guest_nodes_exist(document: Document) -> Iterator[Problem]:
+def _check_guest_nodes_exist(document: Document) -> Iterator[InventoryProblem]:
     nodes = section(document, "nodes")
     for name, guest in entries(document, "guests"):
         node = text(guest, "node")
@@ -33,15 +33,15 @@ def _check_guest_nodes_exist(document: Document) -> Iterator[Problem]:
             continue
         if node not in nodes:
             remedy = did_you_mean(node, nodes)
-            yield Problem(("guests", name, "node"), f"there is no node '{node}'", remedy)
+            yield InventoryProblem(("guests", name, "node"), f"there is no node '{node}'", remedy)
         elif section(nodes, node).get("role") in ("nas", "host"):
             what = (
                 f"node '{node}' has `role: {section(nodes, node)['role']}` and can have no guests"
             )
-            yield Problem(("guests", name, "node"), what, "name a hypervisor")
+            yield InventoryProblem(("guests", name, "node"), what, "name a hypervisor")
 
 
-def _check_service_hosts_exist(document: Document) -> Iterator[Problem]:
+def _check_service_hosts_exist(document: Document) -> Iterator[InventoryProblem]:
     """Report services whose host is not a declared node or guest."""
     hosts = [*{**section(document, "guests"), **section(document, "nodes")}]
     places: list[tuple[str, ...]] = [
@@ -60,21 +60,23 @@ def _check_service_hosts_exist(document: Document) -> Iterator[Problem]:
         host = text(body, key := host_key(body))
         if host is not None and host not in hosts:
             what = f"there is no guest or node '{host}'"
-            yield Problem((*place, key), what, did_you_mean(host, hosts))
+            yield InventoryProblem((*place, key), what, did_you_mean(host, hosts))
 
 
-def _check_certificate_guests_exist(document: Document) -> Iterator[Problem]:
+def _check_certificate_guests_exist(document: Document) -> Iterator[InventoryProblem]:
     guests = section(document, "guests")
     for name, body in entries(document, "certificates"):
         guest = text(body, "guest")
         if guest is not None and guest not in guests:
             what = f"there is no guest '{guest}'"
-            yield Problem(("certificates", name, "guest"), what, did_you_mean(guest, guests))
+            yield InventoryProblem(
+                ("certificates", name, "guest"), what, did_you_mean(guest, guests)
+            )
 
 
 def _report_duplicates(
     occurrences: Iterator[tuple[Path, str, object]], noun: str, *, quoted: bool = True
-) -> Iterator[Problem]:
+) -> Iterator[InventoryProblem]:
     """Report values that occur twice among (path, owner, value); ``quoted`` shows the value."""
     first: dict[object, tuple[Path, str]] = {}
     for path, owner, value in occurrences:
@@ -84,12 +86,12 @@ def _report_duplicates(
             other_path, other = first[value]
             named = f"{noun} {value}" if quoted else noun
             what = f"{owner} and {other} have the same {named}"
-            yield Problem(path, what, "make it unique", also=other_path)
+            yield InventoryProblem(path, what, "make it unique", also=other_path)
         else:
             first[value] = (path, owner)
 
 
-def _check_unique_vmids(document: Document) -> Iterator[Problem]:
+def _check_unique_vmids(document: Document) -> Iterator[InventoryProblem]:
     def occurrences() -> Iterator[tuple[Path, str, object]]:
         for name, guest in entries(document, "guests"):
             vmid = guest.get("vmid")
@@ -98,12 +100,12 @@ def _check_unique_vmids(document: Document) -> Iterator[Problem]:
     yield from _report_duplicates(occurrences(), "vmid")
 
 
-def _hypervisor_of_node(document: Document, node: str) -> Hypervisor:
+def _hypervisor_of_node(document: Document, node: str) -> HypervisorKind:
     declared = section(document, "nodes", node)
     return hypervisor(text(declared, "api"), text(declared, "libvirt_uri"))
 
 
-def _check_unique_guest_ids(document: Document) -> Iterator[Problem]:
+def _check_unique_guest_ids(document: Document) -> Iterator[InventoryProblem]:
     """Report libvirt domains and Incus instances that have the same name on one node."""
 
     def occurrences(id_key: str) -> Iterator[tuple[Path, str, object]]:
@@ -117,7 +119,7 @@ def _check_unique_guest_ids(document: Document) -> Iterator[Problem]:
             yield from _report_duplicates(occurrences(row.id_key), row.id_key)
 
 
-def _check_guest_ids_fit_hypervisor(document: Document) -> Iterator[Problem]:
+def _check_guest_ids_fit_hypervisor(document: Document) -> Iterator[InventoryProblem]:
     """Report guests that lack the id or kind that their hypervisor needs, or have another's."""
     for name, guest in entries(document, "guests"):
         node, path = text(guest, "node") or "", ("guests", name)
@@ -125,25 +127,27 @@ def _check_guest_ids_fit_hypervisor(document: Document) -> Iterator[Problem]:
         if row.numbered:
             for key in ("vmid", "kind"):
                 if key not in guest:
-                    yield Problem((*path, key), f"'{key}' is missing in guests.{name}", "add it")
+                    yield InventoryProblem(
+                        (*path, key), f"'{key}' is missing in guests.{name}", "add it"
+                    )
             if guest.get("vmid", 0) is None:
                 what, remedy = "'vmid' has no value", "give the key a value, or remove it"
-                yield Problem((*path, "vmid"), what, remedy)
+                yield InventoryProblem((*path, "vmid"), what, remedy)
         yield from _check_no_foreign_id_keys(path, guest, node, row)
         if row.numbered:
             continue
         kinds = [tool.kind for tool in row.tools]
         if "kind" in guest and guest["kind"] not in kinds:
             what = f"a node with `api: {row.api}` supports only guests of kind {', '.join(kinds)}"
-            yield Problem((*path, "kind"), what, "remove `kind`")
+            yield InventoryProblem((*path, "kind"), what, "remove `kind`")
         if row.numeric_name and name.isdigit() and row.id_key not in guest:
             why, remedy = row.numeric_name
-            yield Problem(path, f"'{name}' {why}", remedy)
+            yield InventoryProblem(path, f"'{name}' {why}", remedy)
 
 
 def _check_no_foreign_id_keys(
-    path: Path, guest: Document, node: str, row: Hypervisor
-) -> Iterator[Problem]:
+    path: Path, guest: Document, node: str, row: HypervisorKind
+) -> Iterator[InventoryProblem]:
     """Report id keys of a guest that belong to a different hypervisor than its node's."""
     for other in HYPERVISORS.values():
         if other.id_key == row.id_key or other.id_key not in guest:
@@ -154,12 +158,14 @@ def _check_no_foreign_id_keys(
         )
         if row.numbered:
             remedy = f"change the node's `api:` to match, or identify the guest by `{row.id_key}`"
-            yield Problem(place, f"{what} has no `api: {other.api}`", remedy)
+            yield InventoryProblem(place, f"{what} has no `api: {other.api}`", remedy)
         else:
-            yield Problem(place, f"{what} has `api: {row.api}`", f"remove `{other.id_key}`")
+            yield InventoryProblem(
+                place, f"{what} has `api: {row.api}`", f"remove `{other.id_key}`"
+            )
 
 
-def _check_unique_macs(document: Document) -> Iterator[Problem]:
+def _check_unique_macs(document: Document) -> Iterator[InventoryProblem]:
     def occurrences() -> Iterator[tuple[Path, str, object]]:
         for name, guest in entries(document, "guests"):
             mac = text(guest, "mac")
@@ -168,7 +174,7 @@ def _check_unique_macs(document: Document) -> Iterator[Problem]:
     yield from _report_duplicates(occurrences(), "MAC")
 
 
-def _check_unique_addresses(document: Document) -> Iterator[Problem]:
+def _check_unique_addresses(document: Document) -> Iterator[InventoryProblem]:
     def occurrences() -> Iterator[tuple[Path, str, object]]:
         for kind in ("nodes", "guests", "virtual_addresses"):
             for name, body in entries(document, kind):
@@ -178,16 +184,16 @@ def _check_unique_addresses(document: Document) -> Iterator[Problem]:
     yield from _report_duplicates(occurrences(), "address")
 
 
-def _check_guest_and_node_names_differ(document: Document) -> Iterator[Problem]:
+def _check_guest_and_node_names_differ(document: Document) -> Iterator[InventoryProblem]:
     """Report a guest with the same name as a node: faults and logins look targets up by name."""
     for name in section(document, "guests"):
         if name in section(document, "nodes"):
             what = f"guest '{name}' has the same name as a node"
             also: Path = ("nodes", name)
-            yield Problem(("guests", name), what, "rename one of them", also=also)
+            yield InventoryProblem(("guests", name), what, "rename one of them", also=also)
 
 
-def _check_unique_mount_points(document: Document) -> Iterator[Problem]:
+def _check_unique_mount_points(document: Document) -> Iterator[InventoryProblem]:
     def occurrences() -> Iterator[tuple[Path, str, object]]:
         for name, mount in entries(document, "mounts"):
             host, path = text(mount, "host"), text(mount, "path")
@@ -196,7 +202,7 @@ def _check_unique_mount_points(document: Document) -> Iterator[Problem]:
     yield from _report_duplicates(occurrences(), "mount point")
 
 
-def _check_unique_bmcs(document: Document) -> Iterator[Problem]:
+def _check_unique_bmcs(document: Document) -> Iterator[InventoryProblem]:
     """Report two nodes with the same BMC: a fault would cut the wrong machine's power."""
 
     def occurrences() -> Iterator[tuple[Path, str, object]]:
@@ -213,7 +219,7 @@ def _check_unique_bmcs(document: Document) -> Iterator[Problem]:
     yield from _report_duplicates(occurrences(), "BMC", quoted=False)
 
 
-def _check_unique_dns_names(document: Document) -> Iterator[Problem]:
+def _check_unique_dns_names(document: Document) -> Iterator[InventoryProblem]:
     def occurrences() -> Iterator[tuple[Path, str, object]]:
         for name in section(document, "dns", "names"):
             yield ("dns", "names", name), f"'{name}'", name.rstrip(".").lower()
@@ -221,7 +227,7 @@ def _check_unique_dns_names(document: Document) -> Iterator[Problem]:
     yield from _report_duplicates(occurrences(), "DNS name")
 
 
-def _check_guest_names_are_in_dns(document: Document) -> Iterator[Problem]:
+def _check_guest_names_are_in_dns(document: Document) -> Iterator[InventoryProblem]:
     """Report each guest's name that is missing from ``dns.names`` or has another address there.
 
     Such a name would never be tested.
@@ -238,7 +244,7 @@ def _check_guest_names_are_in_dns(document: Document) -> Iterator[Problem]:
             known = declared.get(name.rstrip(".").lower())
             if known is None:
                 remedy = "declare it there with its addresses"
-                yield Problem(path, f"name '{name}' is not in dns.names", remedy)
+                yield InventoryProblem(path, f"name '{name}' is not in dns.names", remedy)
                 continue
             addresses, own = known.get("addresses"), canonical_address(str(body.get("address")))
             given = (
@@ -253,10 +259,10 @@ def _check_guest_names_are_in_dns(document: Document) -> Iterator[Problem]:
                     f"the addresses of '{name}' in dns.names do not include that of guest {guest}"
                 )
                 also: Path = ("dns", "names", name)
-                yield Problem(path, what, "correct one of these two entries", also=also)
+                yield InventoryProblem(path, what, "correct one of these two entries", also=also)
 
 
-def _check_mount_hosts_exist(document: Document) -> Iterator[Problem]:
+def _check_mount_hosts_exist(document: Document) -> Iterator[InventoryProblem]:
     """Report mounts whose server is not a node, or whose host is not a node or a guest with ssh."""
     nodes, guests = set(section(document, "nodes")), set(section(document, "guests"))
     closed = {name for name, guest in entries(document, "guests") if guest.get("ssh") is not True}
@@ -265,16 +271,18 @@ def _check_mount_hosts_exist(document: Document) -> Iterator[Problem]:
             value = text(mount, key)
             if value is not None and value not in known:
                 what = f"mount {name} names {key} '{value}', which is not declared"
-                yield Problem(
+                yield InventoryProblem(
                     ("mounts", name, key), what, f"write one of {', '.join(sorted(known))}"
                 )
         host = text(mount, "host")
         if host in closed:
             what = f"mount {name} is on guest '{host}', which does not allow an ssh login"
-            yield Problem(("mounts", name, "host"), what, f"add ssh: true to guests.{host}")
+            yield InventoryProblem(
+                ("mounts", name, "host"), what, f"add ssh: true to guests.{host}"
+            )
 
 
-def _check_ssh_hosts_exist(document: Document) -> Iterator[Problem]:
+def _check_ssh_hosts_exist(document: Document) -> Iterator[InventoryProblem]:
     """Report backups, restores and a UPS whose host is not a node or a guest with ssh."""
     nodes = set(section(document, "nodes"))
     guests = {name for name, body in entries(document, "guests") if body.get("ssh") is True}
@@ -283,36 +291,42 @@ def _check_ssh_hosts_exist(document: Document) -> Iterator[Problem]:
         host = text(section(document, *place), "host")
         if host is not None and host not in nodes | guests:
             what = f"'{host}' is neither a node nor a guest with `ssh: true`"
-            yield Problem((*place, "host"), what, did_you_mean(host, sorted(nodes | guests)))
+            yield InventoryProblem(
+                (*place, "host"), what, did_you_mean(host, sorted(nodes | guests))
+            )
 
 
-def _check_k3s_servers_exist(document: Document) -> Iterator[Problem]:
+def _check_k3s_servers_exist(document: Document) -> Iterator[InventoryProblem]:
     """Report k3s servers that are given by name but are not declared guests."""
     guests, servers = section(document, "guests"), section(document, "k3s").get("servers")
     for index, server in enumerate(servers if isinstance(servers, list) else []):
         named = isinstance(server, str) and not {".", ":"} & set(server)
         if named and server not in guests:
             remedy = f"{did_you_mean(server, guests)}, or write its endpoint as 192.0.2.71:6443"
-            yield Problem(("k3s", "servers", index), f"there is no guest '{server}'", remedy)
+            yield InventoryProblem(
+                ("k3s", "servers", index), f"there is no guest '{server}'", remedy
+            )
 
 
-def _check_k3s_login(document: Document) -> Iterator[Problem]:
+def _check_k3s_login(document: Document) -> Iterator[InventoryProblem]:
     """Report a ``k3s`` section that does not have either a token with a CA, or a kubeconfig."""
     k3s = document.get("k3s")
     if not isinstance(k3s, Mapping):
         return
     for key in ("ca", "token"):
         if "kubeconfig" not in k3s and key not in k3s:
-            yield Problem(("k3s",), f"'{key}' is missing in k3s", "add it, or `kubeconfig:`")
+            yield InventoryProblem(
+                ("k3s",), f"'{key}' is missing in k3s", "add it, or `kubeconfig:`"
+            )
         elif "kubeconfig" in k3s and key in k3s:
             what = f"k3s has both `kubeconfig` and `{key}`"
-            yield Problem(("k3s", key), what, "remove one of them")
+            yield InventoryProblem(("k3s", key), what, "remove one of them")
     if "context" in k3s and "kubeconfig" not in k3s:
         what = "'context' selects an entry of a kubeconfig, but k3s has no `kubeconfig`"
-        yield Problem(("k3s", "context"), what, "add `kubeconfig:`")
+        yield InventoryProblem(("k3s", "context"), what, "add `kubeconfig:`")
 
 
-def _check_virtual_address_holders_exist(document: Document) -> Iterator[Problem]:
+def _check_virtual_address_holders_exist(document: Document) -> Iterator[InventoryProblem]:
     """Report holders of a virtual address that are not declared nodes or guests."""
     known = [*section(document, "nodes"), *section(document, "guests")]
     for name, body in entries(document, "virtual_addresses"):
@@ -321,10 +335,10 @@ def _check_virtual_address_holders_exist(document: Document) -> Iterator[Problem
             if isinstance(holder, str) and holder not in known:
                 what = f"there is no node or guest '{holder}'"
                 path: Path = ("virtual_addresses", name, "held_by", index)
-                yield Problem(path, what, did_you_mean(holder, known))
+                yield InventoryProblem(path, what, did_you_mean(holder, known))
 
 
-def _check_never_down_members_are_probed(document: Document) -> Iterator[Problem]:
+def _check_never_down_members_are_probed(document: Document) -> Iterator[InventoryProblem]:
     """Report members of a ``never_down`` group that nothing probes."""
     watched = {f"node/{name}" for name in section(document, "nodes")}
     watched |= {f"guest/{name}" for name in section(document, "guests")}
@@ -341,10 +355,10 @@ def _check_never_down_members_are_probed(document: Document) -> Iterator[Problem
                     "and so not probed"
                 )
                 remedy = "write it as KIND/NAME; kinds: node, guest, dns, dhcp, service, mount"
-                yield Problem(("never_down", name, "any_of", index), what, remedy)
+                yield InventoryProblem(("never_down", name, "any_of", index), what, remedy)
 
 
-def _check_ups_machines_exist(document: Document) -> Iterator[Problem]:
+def _check_ups_machines_exist(document: Document) -> Iterator[InventoryProblem]:
     """Report undeclared machines in a UPS's ``host``, ``feeds`` and ``secondaries``."""
     nodes, guests = [*section(document, "nodes")], [*section(document, "guests")]
     devices = [name for _, name in string_items(section(document, "power"), "network")]
@@ -353,18 +367,20 @@ def _check_ups_machines_exist(document: Document) -> Iterator[Problem]:
         host, known = text(supply, "host"), [*nodes, *guests, *devices]
         if host is not None and host not in known and not {".", ":"} & set(host):
             what = f"'{host}' is not a node, a guest, a device or the address of another machine"
-            yield Problem((*path, "host"), what, did_you_mean(host, known))
+            yield InventoryProblem((*path, "host"), what, did_you_mean(host, known))
         for index, name in string_items(supply, "feeds"):
             if name in guests:
                 what = f"guest '{name}' gets its power from its node"
-                yield Problem((*path, "feeds", index), what, "name the node instead")
+                yield InventoryProblem((*path, "feeds", index), what, "name the node instead")
             elif name not in (*nodes, *devices):
                 what = f"'{name}' is neither a node nor a device of power.network"
-                yield Problem((*path, "feeds", index), what, did_you_mean(name, nodes + devices))
+                yield InventoryProblem(
+                    (*path, "feeds", index), what, did_you_mean(name, nodes + devices)
+                )
         for index, name in string_items(supply, "secondaries"):
             if name not in (*nodes, *guests):
                 what, remedy = f"there is no node or guest '{name}'", did_you_mean(name, nodes)
-                yield Problem((*path, "secondaries", index), what, remedy)
+                yield InventoryProblem((*path, "secondaries", index), what, remedy)
 
 
 RULES: tuple[Rule, ...] = (

@@ -239,7 +239,7 @@ Zone = Annotated[str, AfterValidator(_validate_time_zone)]
 Port = Annotated[int, Field(ge=1, le=65535)]
 
 
-class Part(BaseModel):
+class InventorySection(BaseModel):
     """Base of every inventory section: strict and immutable."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)

@@ -9,7 +9,7 @@ from typing import Annotated
 
 from pydantic import AfterValidator
 
-from blackstart.model.site.sections import FileReference, Part, Port, Reference
+from blackstart.model.site.sections import FileReference, InventorySection, Port, Reference
 from blackstart.model.values.ip_addresses import bracket_ipv6, family
 
 _HOST_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,252}")
@@ -21,7 +21,7 @@ def _validate_host(text: str) -> str:
     return text
 
 
-class SshLogin(Part):
+class SshLogin(InventorySection):
     """The ssh settings that hosts and jump hosts have in common."""
 
     user: str = "root"

@@ -9,8 +9,8 @@ from collections.abc import Iterator, Mapping
 
 from blackstart.model.site.document import (
     Document,
+    InventoryProblem,
     Path,
-    Problem,
     Rule,
     did_you_mean,
     section,
@@ -47,7 +47,7 @@ def fact_sections() -> tuple[str, ...]:
     return tuple(key for key in keys if key not in omitted and not key.startswith("undeclared_"))
 
 
-def _check_tolerated_paths(document: Document) -> Iterator[Problem]:
+def _check_tolerated_paths(document: Document) -> Iterator[InventoryProblem]:
     entries = document.get("tolerate")
     sections = (*fact_sections(), "monitors") if entries else ()
     for index, entry in enumerate(entries if isinstance(entries, list) else []):
@@ -59,7 +59,7 @@ def _check_tolerated_paths(document: Document) -> Iterator[Problem]:
         if part not in sections:
             what = f"the tolerated path '{path}' does not begin with a known section"
             remedy = f"begin with one of {', '.join(sections)}, as in hosts/*/failed_units"
-            yield Problem(at, what, remedy)
+            yield InventoryProblem(at, what, remedy)
         elif (
             part in _NAMED_IN
             and below
@@ -68,7 +68,7 @@ def _check_tolerated_paths(document: Document) -> Iterator[Problem]:
             declared_in = "nodes or guests" if part == "hosts" else ".".join(_NAMED_IN[part])
             what = f"the tolerated path '{path}' matches no name in {declared_in}"
             name = below.partition("/")[0]
-            yield Problem(at, what, did_you_mean(name, _declared_names(document, part)))
+            yield InventoryProblem(at, what, did_you_mean(name, _declared_names(document, part)))
 
 
 def _declared_names(document: Document, part: str) -> Document:

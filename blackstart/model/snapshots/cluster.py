@@ -18,7 +18,7 @@ from blackstart.model.values.observed import Record
 _DOCKER_UNITS = frozenset({"docker.service", "snap.docker.dockerd.service"})
 
 
-class Health(StrEnum):
+class MemberHealth(StrEnum):
     """Whether a member does its part. The values are ordered from the least to the most severe."""
 
     UNKNOWN = "unknown"
@@ -28,7 +28,7 @@ class Health(StrEnum):
     UNHEALTHY = "unhealthy"
 
 
-class Member(Record):
+class ClusterMember(Record):
     """One member of a cluster, as one machine sees it or as all of them do.
 
     A machine that is cut off from its cluster reports only itself as unhealthy, and its peers as
@@ -68,7 +68,7 @@ class Member(Record):
     addresses: tuple[str, ...] = ()
     is_local: bool = False
     host: str = ""
-    health: Health
+    health: MemberHealth
     is_unconfirmed: bool = False
     problem: str = ""
     fix: str = ""
@@ -93,16 +93,21 @@ class Member(Record):
     @property
     def is_impaired(self) -> bool:
         """Whether it is known not to do its part now."""
-        return self.health in (Health.RECOVERING, Health.UNHEALTHY)
+        return self.health in (MemberHealth.RECOVERING, MemberHealth.UNHEALTHY)
 
     @property
     def is_unread(self) -> bool:
         """Whether neither its health nor its resources are known."""
-        return self.health is Health.UNKNOWN and not self.is_unconfirmed
+        return self.health is MemberHealth.UNKNOWN and not self.is_unconfirmed
 
-    def as_unconfirmed(self, problem: str, fix: str) -> Member:
+    def as_unconfirmed(self, problem: str, fix: str) -> ClusterMember:
         """Return a copy that does not count as healthy. The ``fix`` produces the evidence."""
-        update = {"health": Health.UNKNOWN, "is_unconfirmed": True, "problem": problem, "fix": fix}
+        update = {
+            "health": MemberHealth.UNKNOWN,
+            "is_unconfirmed": True,
+            "problem": problem,
+            "fix": fix,
+        }
         return self.model_copy(update=update)
 
     def runs_in(self, *engines: str) -> bool:
@@ -116,7 +121,7 @@ class Member(Record):
             return True
         return any(fnmatchcase(service, unit) for service in services for unit in self.units)
 
-    def is_same_as(self, other: Member) -> bool:
+    def is_same_as(self, other: ClusterMember) -> bool:
         """Return whether two reports about one cluster describe the same member."""
         is_same_instance = self.instance == other.instance
         if self.host and other.host:
@@ -127,7 +132,7 @@ class Member(Record):
         return not ({self.name, *self.addresses} - {""}).isdisjoint({other.name, *other.addresses})
 
 
-class Resource(Record):
+class FailoverResource(Record):
     """Something that moves between members, such as an address or the role of the primary.
 
     Attributes:
@@ -135,7 +140,7 @@ class Resource(Record):
         maximum: The most holders that it may have; more are a split brain.
         address: The IP address at which clients reach its holder, if it has one.
         takeover_s: How long a standby needs to take it over; ``None`` if none does so by itself.
-        host_items: Patterns of what moves with it; see ``Problem.matches``.
+        host_items: Patterns of what moves with it; see ``StateRegression.matches``.
         has_remote_holder: Whether a member has evidence that another machine holds it.
     """
 
@@ -150,7 +155,7 @@ class Resource(Record):
     has_remote_holder: bool = False
 
 
-class Defect(Record):
+class ClusterDefect(Record):
     """Damage that is not the health of one member, such as a link that is down.
 
     Attributes:
@@ -174,7 +179,7 @@ class Defect(Record):
     missing_copies: int = 0
 
 
-class StopAnswer(Record):
+class OkToStopResult(Record):
     """The vendor's own answer to whether a machine's members may stop, which replaces counting.
 
     ``is_safe`` is ``None`` if there was no answer. ``merge`` sets ``host`` to the machine that was
@@ -186,14 +191,14 @@ class StopAnswer(Record):
     host: str = ""
 
 
-class Blindspot(Record):
+class ClusterVisibilityGap(Record):
     """What could not be seen of a cluster, and how to change that. It never blocks by itself."""
 
     text: str
     fix: str = ""
 
 
-class Viewer(Record):
+class ReportingMachine(Record):
     """A node or guest that has reported on a cluster, and the boot in which it did."""
 
     name: str
@@ -228,14 +233,14 @@ class Cluster(Record):
     id: str = ""
     title: str
     noun: str
-    members: tuple[Member, ...]
+    members: tuple[ClusterMember, ...]
     needed: int = 1
     needs_quorum: bool = False
     counts_copies: bool = False
-    resources: tuple[Resource, ...] = ()
-    defects: tuple[Defect, ...] = ()
-    stop_answers: tuple[StopAnswer, ...] = ()
-    blindspots: tuple[Blindspot, ...] = ()
+    resources: tuple[FailoverResource, ...] = ()
+    defects: tuple[ClusterDefect, ...] = ()
+    stop_answers: tuple[OkToStopResult, ...] = ()
+    blindspots: tuple[ClusterVisibilityGap, ...] = ()
     is_within_host: bool = False
     is_dormant: bool = False
     is_estimate: bool = False
@@ -243,7 +248,7 @@ class Cluster(Record):
     consequences: tuple[str, ...] = ()
     failover_managers: tuple[str, ...] = ()
     error: str = ""
-    viewers: tuple[Viewer, ...] = ()
+    viewers: tuple[ReportingMachine, ...] = ()
 
     @property
     def key(self) -> str:
@@ -267,27 +272,27 @@ class Cluster(Record):
             return self.id == other.id
         return any(other.find(member) for member in self.members)
 
-    def find(self, member: Member) -> Member | None:
+    def find(self, member: ClusterMember) -> ClusterMember | None:
         """Return this cluster's record of a member from another report."""
         return next(filter(member.is_same_as, self.members), None)
 
-    def holders(self, resource: Resource) -> tuple[Member, ...]:
+    def holders(self, resource: FailoverResource) -> tuple[ClusterMember, ...]:
         """Return the members that have a resource now."""
         return tuple(member for member in self.members if resource.name in member.holds)
 
-    def label(self, member: Member) -> str:
+    def label(self, member: ClusterMember) -> str:
         """Return a member's short name, such as ``pve3`` or ``osd.2 on pve3``."""
         if self.is_within_host or not member.machine:
             return member.instance
         return f"{member.instance} on {member.machine}" if member.instance else member.machine
 
-    def describe(self, member: Member) -> str:
+    def describe(self, member: ClusterMember) -> str:
         """Return what is wrong with a member, as in "etcd member c does not answer"."""
         problem = member.problem or f"is {member.health}"
         return f"{member.noun or self.noun} {self.label(member)} {problem}"
 
 
-class View(Record):
+class MachineClusterReport(Record):
     """What one machine reports about the clusters to which it belongs.
 
     ``names`` are its host name and addresses. With an ``error``, the machine could not be read.
@@ -307,7 +312,7 @@ class ExclusiveRole(Record):
     The ``machines`` are those that can report whether that has happened.
     """
 
-    holder: Member
+    holder: ClusterMember
     cluster: Cluster
     managers: tuple[str, ...]
     machines: tuple[str, ...]

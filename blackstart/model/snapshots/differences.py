@@ -19,8 +19,8 @@ from blackstart.model.site.inventory import Inventory, Tolerance
 from blackstart.model.snapshots.facts import (
     AVAILABLE,
     CertificateFacts,
+    ComposeContainer,
     ComposeFacts,
-    Container,
     GuestFacts,
     HostFacts,
     Mount,
@@ -29,9 +29,9 @@ from blackstart.model.snapshots.facts import (
 )
 from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode
 from blackstart.model.snapshots.readings import (
+    ComparableFact,
     Klass,
     Members,
-    Reading,
     prefix_paths,
     presence_members,
     single_member,
@@ -53,9 +53,9 @@ _VOLATILE_CONFIG = frozenset({"digest"})
 HANGS = ", which does not answer"
 
 
-def flatten_facts(facts: SiteFacts) -> dict[str, Reading]:
+def flatten_facts(facts: SiteFacts) -> dict[str, ComparableFact]:
     """Flatten a snapshot into its facts by path, such as ``hosts/pve1/kernel``."""
-    found: dict[str, Reading] = {}
+    found: dict[str, ComparableFact] = {}
     for name, host in facts.hosts.items():
         found |= prefix_paths(f"hosts/{name}", _host_readings(host))
     for name, guest in facts.guests.items():
@@ -79,18 +79,23 @@ def flatten_facts(facts: SiteFacts) -> dict[str, Reading]:
     return found
 
 
-def _undeclared_readings(facts: SiteFacts) -> Iterator[tuple[str, Reading]]:
+def _undeclared_readings(facts: SiteFacts) -> Iterator[tuple[str, ComparableFact]]:
     """Yield the facts about undeclared guests, containers and mounts, for comparison.
 
     Only something that disappears counts as a difference, not something new.
     """
 
-    def existing_members_reading(seen: Observed[Any], members: Callable[[Any], Members]) -> Reading:
+    def existing_members_reading(
+        seen: Observed[Any], members: Callable[[Any], Members]
+    ) -> ComparableFact:
         return replace(to_reading(seen, "converging", members), only_old=True)
 
     for key, guest in facts.undeclared_guests.items():
         if guest.status.value == "running":
-            yield f"{key}/inside", Reading("converging", guest_boot_signs(guest), only_old=True)
+            yield (
+                f"{key}/inside",
+                ComparableFact("converging", guest_boot_signs(guest), only_old=True),
+            )
             yield f"{key}/config", to_reading(guest.config, "identity", _config_members)
     for host, names in facts.undeclared_containers.items():
         yield (
@@ -117,7 +122,7 @@ def _available_mount_members(states: Mapping[str, str]) -> Members:
     return {path: state for path, state in states.items() if state == AVAILABLE}
 
 
-def _host_readings(host: HostFacts) -> Iterator[tuple[str, Reading]]:
+def _host_readings(host: HostFacts) -> Iterator[tuple[str, ComparableFact]]:
     yield "boot_id", to_reading(host.boot_id, "identity", single_member)
     yield "uptime_s", to_reading(host.uptime_s, "volatile", single_member)
     yield "kernel", to_reading(host.kernel, "identity", single_member)
@@ -145,7 +150,7 @@ def _join_ipv4_addresses(addresses: Iterable[str]) -> str:
     return ", ".join(sorted(item for item in addresses if ":" not in item)) or "none"
 
 
-def _guest_readings(guest: GuestFacts) -> Iterator[tuple[str, Reading]]:
+def _guest_readings(guest: GuestFacts) -> Iterator[tuple[str, ComparableFact]]:
     yield "node", to_reading(guest.node, "volatile", single_member)
     yield "status", to_reading(guest.status, "converging", single_member)
     yield "onboot", to_reading(guest.onboot, "identity", single_member)
@@ -171,12 +176,12 @@ def _address_members_by_mac(interfaces: Mapping[str, Iterable[str]]) -> Members:
     }
 
 
-def _compose_readings(project: ComposeFacts) -> Iterator[tuple[str, Reading]]:
+def _compose_readings(project: ComposeFacts) -> Iterator[tuple[str, ComparableFact]]:
     yield "containers", to_reading(project.containers, "set", _container_members_by_service)
     yield "sentinel_sha256", to_reading(project.sentinel_sha256, "identity", single_member)
 
 
-def _container_members_by_service(containers: Iterable[Container]) -> Members:
+def _container_members_by_service(containers: Iterable[ComposeContainer]) -> Members:
     """Count containers by service, because their ids and names change with each deployment."""
     kinds = Counter(
         (item.service, f"{item.state}, {item.image}, restart {item.restart_policy or 'no'}")
@@ -188,7 +193,7 @@ def _container_members_by_service(containers: Iterable[Container]) -> Members:
     return {service: "; ".join(texts) for service, texts in found.items()}
 
 
-def _certificate_readings(certificate: CertificateFacts) -> Iterator[tuple[str, Reading]]:
+def _certificate_readings(certificate: CertificateFacts) -> Iterator[tuple[str, ComparableFact]]:
     yield (
         "fingerprint_sha256",
         to_reading(certificate.fingerprint_sha256, "identity", single_member),
@@ -197,14 +202,14 @@ def _certificate_readings(certificate: CertificateFacts) -> Iterator[tuple[str, 
     yield "verified", to_reading(certificate.verified, "identity", single_member)
 
 
-def _cluster_readings(cluster: ProxmoxClusterFacts) -> Iterator[tuple[str, Reading]]:
+def _cluster_readings(cluster: ProxmoxClusterFacts) -> Iterator[tuple[str, ComparableFact]]:
     yield "quorate", to_reading(cluster.quorate, "converging", single_member)
     yield "online", to_reading(cluster.online, "converging", sorted_single_member)
     yield "votes", to_reading(cluster.votes, "converging", single_member)
     yield "quorum", to_reading(cluster.quorum, "identity", single_member)
 
 
-def _k3s_readings(k3s: K3sFacts) -> Iterator[tuple[str, Reading]]:
+def _k3s_readings(k3s: K3sFacts) -> Iterator[tuple[str, ComparableFact]]:
     yield "version", to_reading(k3s.version, "identity", single_member)
     yield "nodes", to_reading(k3s.nodes, "converging", _k3s_node_members)
     for name, server in k3s.servers.items():
@@ -238,7 +243,7 @@ _RECOVERIES = (
 """Changes that are recoveries, not differences: a path, its unhealthy values, its healthy one."""
 
 
-class Difference(BaseModel):
+class FactDifference(BaseModel):
     """A fact that differs between two snapshots; ``unread`` is set if only one of them has it.
 
     ``tolerated`` is the user's reason, if a tolerance in the inventory covers the difference.
@@ -263,7 +268,7 @@ def compare(
     *,
     rebooted: Set[str] = frozenset(),
     filled: Set[str] = frozenset(),
-) -> tuple[Difference, ...]:
+) -> tuple[FactDifference, ...]:
     """Return all differences between two snapshots, sorted by path, including volatile ones.
 
     - A change from unhealthy to healthy is not a difference.
@@ -274,7 +279,7 @@ def compare(
     """
     was, now = flatten_facts(before), flatten_facts(after)
     inner = tuple(f"undeclared/{key}/" for key in before.undeclared_guests)
-    found: list[Difference] = []
+    found: list[FactDifference] = []
     for path in sorted({*was, *now}):
         # An undeclared guest that is off has no internal state to compare; being off is already a
         # difference.
@@ -292,7 +297,9 @@ def compare(
     )
 
 
-def _without_addresses_of_unbooted_guests(differences: list[Difference]) -> list[Difference]:
+def _without_addresses_of_unbooted_guests(
+    differences: list[FactDifference],
+) -> list[FactDifference]:
     """Omit the addresses that an undeclared guest lacks only because it has not booted."""
     unbooted = {item.path for item in differences if item.path.endswith("/inside/booted")}
     return [
@@ -302,7 +309,9 @@ def _without_addresses_of_unbooted_guests(differences: list[Difference]) -> list
     ]
 
 
-def _compare_readings(path: str, was: Reading | None, now: Reading | None) -> Iterator[Difference]:
+def _compare_readings(
+    path: str, was: ComparableFact | None, now: ComparableFact | None
+) -> Iterator[FactDifference]:
     known = was or now
     if known is None or (_is_unread(was) and _is_unread(now)):
         return
@@ -310,7 +319,7 @@ def _compare_readings(path: str, was: Reading | None, now: Reading | None) -> It
     if old is None or new is None:
         klass: Klass = "volatile" if known.klass == "volatile" else "converging"
         before, after = (UNREAD if old is None else "read"), (UNREAD if new is None else "read")
-        yield Difference(path=path, before=before, after=after, klass=klass, unread=True)
+        yield FactDifference(path=path, before=before, after=after, klass=klass, unread=True)
         return
     for member in sorted({*old, *new}):
         one, other = old.get(member, NOTHING), new.get(member, NOTHING)
@@ -320,7 +329,7 @@ def _compare_readings(path: str, was: Reading | None, now: Reading | None) -> It
             continue
         whole = f"{path}/{member}" if member else path
         if not _is_harmless(whole, one, other):
-            yield Difference(path=whole, before=one, after=other, klass=known.klass)
+            yield FactDifference(path=whole, before=one, after=other, klass=known.klass)
 
 
 def _is_harmless(path: str, before: str, after: str) -> bool:
@@ -332,13 +341,13 @@ def _is_harmless(path: str, before: str, after: str) -> bool:
     )
 
 
-def _is_unread(reading: Reading | None) -> bool:
+def _is_unread(reading: ComparableFact | None) -> bool:
     return reading is None or reading.members is None
 
 
 def apply_tolerances(
-    found: Iterable[Difference], tolerate: Iterable[Tolerance], today: date
-) -> tuple[Difference, ...]:
+    found: Iterable[FactDifference], tolerate: Iterable[Tolerance], today: date
+) -> tuple[FactDifference, ...]:
     """Return the differences, adding the user's reason to each that a tolerance covers today.
 
     A tolerance covers its path (an ``fnmatch`` glob) and everything below it, until its date. A
@@ -348,7 +357,7 @@ def apply_tolerances(
     in_force = [item for item in tolerate if today <= item.until]
     found = tuple(found)
 
-    def tolerance_reason(difference: Difference) -> str | None:
+    def tolerance_reason(difference: FactDifference) -> str | None:
         for item in in_force:
             if not difference.unread and tolerance_covers(item, difference.path):
                 return item.reason
@@ -358,7 +367,9 @@ def apply_tolerances(
     return tuple(item.model_copy(update={"tolerated": tolerance_reason(item)}) for item in found)
 
 
-def _changed_host_entries(address: Difference, found: Iterable[Difference]) -> Iterator[Difference]:
+def _changed_host_entries(
+    address: FactDifference, found: Iterable[FactDifference]
+) -> Iterator[FactDifference]:
     """Yield the changes of the host entries behind a change at ``dhcp/HOST/addresses/CLIENT``."""
     server, _, client = address.path.partition("/addresses/")
     if not (client and server.startswith("dhcp/")):
@@ -401,8 +412,8 @@ def tolerates(inventory: Inventory, wall: float, path: str) -> bool:
 
 
 def unexpected_differences(
-    found: Iterable[Difference], tolerate: Iterable[Tolerance], today: date
-) -> tuple[Difference, ...]:
+    found: Iterable[FactDifference], tolerate: Iterable[Tolerance], today: date
+) -> tuple[FactDifference, ...]:
     """Return the differences that are not volatile, expected, unreadable or tolerated."""
     return tuple(
         item

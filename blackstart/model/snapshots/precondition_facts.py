@@ -33,7 +33,7 @@ class RunningTask(Record):
     target: str = ""
 
 
-class WorkKind(StrEnum):
+class JobInterruptionEffect(StrEnum):
     """What a reboot does to a piece of work."""
 
     RESUMABLE = "resumable"
@@ -44,25 +44,25 @@ class WorkKind(StrEnum):
     """A reboot of its host, or of the other end, aborts it, as with a backup."""
 
 
-class Work(Record):
+class RunningJob(Record):
     """Work that is running on a host. ``peers`` are the addresses that it is connected to."""
 
     name: str
     text: str
-    kind: WorkKind
+    kind: JobInterruptionEffect
     peers: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Activity:
+class SiteActivity:
     """The cluster's tasks, the work on each host, and the status of each declared UPS."""
 
     tasks: Observed[tuple[RunningTask, ...]]
-    work: Mapping[str, Observed[tuple[Work, ...]]]
+    work: Mapping[str, Observed[tuple[RunningJob, ...]]]
     ups: Mapping[str, Observed[str]]
 
 
-class Store(Record):
+class NodeStorage(Record):
     """A storage that is enabled on a node, and whether the node can use it now."""
 
     node: str
@@ -70,7 +70,7 @@ class Store(Record):
     active: bool
 
 
-class Managed(Record):
+class HaManagedGuest(Record):
     """A guest that Proxmox VE's high availability manages; ``sid`` is like ``vm:100``.
 
     ``requested`` is the configured state and ``state`` the current one (ha-manager(1)).
@@ -111,7 +111,7 @@ MOVES_NO_GUEST = ("conditional", "freeze", "failover")
 """HA shutdown policies that move no guest while the node that shuts down still votes."""
 
 
-class HighAvailability(Record):
+class HaManagerState(Record):
     """The state of ``ha-manager``; ``maintenance`` lists the nodes in maintenance mode.
 
     ``idle`` are the nodes whose local resource manager has no watchdog open. ``shutdown_policy`` is
@@ -119,7 +119,7 @@ class HighAvailability(Record):
     guest, by VMID; it is ``None`` if the replication jobs could not be read.
     """
 
-    managed: tuple[Managed, ...]
+    managed: tuple[HaManagedGuest, ...]
     maintenance: tuple[str, ...]
     disarmed: bool
     idle: tuple[str, ...] = ()
@@ -136,7 +136,7 @@ class HighAvailability(Record):
         return {*nodes} <= {*self.idle} - {item.node for item in self.managed}
 
 
-class Capacity(Record):
+class MemoryCapacity(Record):
     """Memory of a node in bytes."""
 
     total: int
@@ -148,14 +148,14 @@ class Capacity(Record):
         return max(self.total - self.used, 0)
 
 
-class Memory(Record):
+class ClusterMemory(Record):
     """The memory of each online node, and each guest's maximum memory in bytes by its HA id."""
 
-    nodes: dict[str, Capacity]
+    nodes: dict[str, MemoryCapacity]
     guests: dict[str, int]
 
 
-class Vitals(Record):
+class GuestRuntimeStatus(Record):
     """A guest's state according to its hypervisor: running or not, uptime, and memory in bytes."""
 
     running: bool
@@ -177,7 +177,7 @@ class StorageHealth(Record):
     seen: tuple[str, ...]
 
 
-class Route(Record):
+class LocalRoute(Record):
     """A route of the local machine; ``gateway`` is ``None`` for a directly connected network."""
 
     network: IPv4Network | IPv6Network
@@ -192,12 +192,12 @@ class LocalMount(Record):
     server: str | None
 
 
-class Here(Record):
+class LocalMachine(Record):
     """The machine that runs blackstart: its kernel's boot id, network settings and mounts."""
 
     boot_id: str
     addresses: tuple[Ip, ...]
-    routes: tuple[Route, ...]
+    routes: tuple[LocalRoute, ...]
     resolvers: tuple[str, ...]
     mounts: tuple[LocalMount, ...]
 

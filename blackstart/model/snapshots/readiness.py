@@ -86,7 +86,7 @@ class LibvirtDomain(Record):
     persistent: bool
 
 
-class Disk(Record):
+class DomainDisk(Record):
     """A disk of the libvirt domain with the UUID ``domain``; links in ``path`` are resolved.
 
     ``kind`` is ``file``, ``block`` or ``dir`` for a path on the host, otherwise ``network`` or
@@ -119,7 +119,7 @@ class LibvirtResource(Record):
     domains: tuple[str, ...]
 
 
-class Hook(Record):
+class LibvirtHook(Record):
     """A hook script that libvirt runs, or tries to run, at each start of a guest (hooks(5)).
 
     ``state`` is ``runs``; ``skipped`` if it is not executable; ``missing`` for a dangling link; or
@@ -180,9 +180,9 @@ class LibvirtFacts(Record):
     model_config = stored_keys(nics="cards")
 
     domains: Observed[tuple[LibvirtDomain, ...]]
-    disks: Observed[tuple[Disk, ...]]
+    disks: Observed[tuple[DomainDisk, ...]]
     needed: Observed[tuple[LibvirtResource, ...]]
-    hooks: Observed[tuple[Hook, ...]]
+    hooks: Observed[tuple[LibvirtHook, ...]]
     # Facts saved by earlier versions have none.
     nics: Observed[tuple[DomainNic, ...]] = Observed(source="virsh dumpxml", error="not recorded")
     vlan_scripts: Observed[tuple[str, ...]] = Observed(source="grep vlan", error="not recorded")

@@ -18,7 +18,7 @@ Members = Mapping[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class ComparableFact:
     """A fact in the form in which two snapshots are compared: a mapping of text to text.
 
     A list or table has one entry in ``members`` for each item, and a plain value has the single key
@@ -41,30 +41,30 @@ def to_reading(
     members: Callable[[Any], Members],
     *,
     only_new: bool = False,
-) -> Reading:
-    """Convert an observed fact to a ``Reading``; ``members`` is called only if it has a value."""
+) -> ComparableFact:
+    """Convert a fact to a ``ComparableFact``; ``members`` is called only if it has a value."""
     if not observed.known:
-        return Reading(klass, None, f"{observed.error or 'no value'} ({observed.source})")
-    return Reading(klass, members(observed.value), only_new=only_new)
+        return ComparableFact(klass, None, f"{observed.error or 'no value'} ({observed.source})")
+    return ComparableFact(klass, members(observed.value), only_new=only_new)
 
 
 def single_member(value: object) -> Members:
-    """Convert a value to the ``members`` of a ``Reading`` that is compared as a whole."""
+    """Convert a value to the ``members`` of a ``ComparableFact`` that is compared as a whole."""
     return {"": str(value)}
 
 
 def sorted_single_member(values: Iterable[str]) -> Members:
-    """Convert values to the ``members`` of a ``Reading`` that ignores their order."""
+    """Convert values to the ``members`` of a ``ComparableFact`` that ignores their order."""
     return {"": ", ".join(sorted(values)) or "none"}
 
 
 def presence_members(values: Iterable[str]) -> Members:
-    """Convert values to the ``members`` of a ``Reading`` that reports each added or lost one."""
+    """Convert values to ``ComparableFact.members`` that report each added or lost one."""
     return dict.fromkeys(values, "present")
 
 
 def prefix_paths(
-    prefix: str, readings: Iterable[tuple[str, Reading]]
-) -> Iterator[tuple[str, Reading]]:
+    prefix: str, readings: Iterable[tuple[str, ComparableFact]]
+) -> Iterator[tuple[str, ComparableFact]]:
     """Put a prefix before the path of each reading."""
     return ((f"{prefix}/{name}", reading) for name, reading in readings)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from blackstart.model.network.dhcp_assignments import Assignments, fixed_addresses
-from blackstart.model.network.dhcp_facts import AddressRange, DhcpFacts, HostEntry
+from blackstart.model.network.dhcp_facts import AddressRange, DhcpFacts, DhcpHostEntry
 from blackstart.model.network.maas_facts import (
     BootImage,
     DnsRecord,
@@ -19,8 +19,8 @@ from blackstart.model.network.maas_facts import (
 )
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.readings import (
+    ComparableFact,
     Members,
-    Reading,
     prefix_paths,
     presence_members,
     single_member,
@@ -29,7 +29,7 @@ from blackstart.model.snapshots.readings import (
 )
 
 
-def maas_readings(maas: MaasFacts) -> Iterator[tuple[str, Reading]]:
+def maas_readings(maas: MaasFacts) -> Iterator[tuple[str, ComparableFact]]:
     """Yield each MAAS fact with its name, in the form in which snapshots are compared.
 
     MAAS reports DNS names and services with a delay, so these are ``converging``: they get time to
@@ -94,7 +94,7 @@ def _range_members(ranges: Iterable[DynamicRange]) -> Members:
     return presence_members(f"{found.first}-{found.last}" for found in ranges)
 
 
-def _dns_records_reading(maas: MaasFacts) -> Reading:
+def _dns_records_reading(maas: MaasFacts) -> ComparableFact:
     """Return MAAS's DNS records for comparison, omitting those of leases and dynamic ranges."""
     pools = maas.dynamic_ranges
     if maas.dns_records.known and not pools.known:
@@ -138,9 +138,9 @@ def _join_values_by_name(pairs: Iterable[tuple[str, str]]) -> Members:
     return {name: ", ".join(sorted(values)) for name, values in found.items()}
 
 
-def dns_and_dhcp_readings(facts: SiteFacts) -> dict[str, Reading]:
+def dns_and_dhcp_readings(facts: SiteFacts) -> dict[str, ComparableFact]:
     """Return the DNS answers, the DHCP offers and the DHCP servers' state by path."""
-    found: dict[str, Reading] = {}
+    found: dict[str, ComparableFact] = {}
     told = {
         "names": facts.dns_answers,
         "reverse": facts.reverse_dns_answers,
@@ -154,7 +154,7 @@ def dns_and_dhcp_readings(facts: SiteFacts) -> dict[str, Reading]:
     return found
 
 
-def _dhcp_readings(server: DhcpFacts) -> Iterator[tuple[str, Reading]]:
+def _dhcp_readings(server: DhcpFacts) -> Iterator[tuple[str, ComparableFact]]:
     yield "addresses", to_reading(fixed_addresses(server), "set", _assignment_members)
     yield "declared", to_reading(server.configured_host_entries, "volatile", _host_entry_members)
     yield "recorded", to_reading(server.lease_file_host_entries, "volatile", _host_entry_members)
@@ -171,7 +171,7 @@ def _assignment_members(assignments: Assignments) -> Members:
     return {client: ", ".join(addresses) for client, addresses in assignments.items()}
 
 
-def _host_entry_members(hosts: Iterable[HostEntry]) -> Members:
+def _host_entry_members(hosts: Iterable[DhcpHostEntry]) -> Members:
     """List the DHCP host entries by name, omitting deleted ones."""
     return {
         host.name: f"{host.mac} has {', '.join(host.addresses) or 'no address'}"

@@ -17,7 +17,7 @@ class FileLocation(Record):
         return f"{self.file}:{self.line}"
 
 
-class Line(FileLocation):
+class FileLine(FileLocation):
     """The text of a line in a host's file, or the relevant part of it."""
 
     text: str

@@ -9,16 +9,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Address, IPv4Network
 
-from blackstart.model.snapshots.cluster import Health, Member
+from blackstart.model.snapshots.cluster import ClusterMember, MemberHealth
 from blackstart.model.values.ip_addresses import address_or_none
-from blackstart.observe.clusters.replication import Server
+from blackstart.observe.clusters.replication import ReplicationMember
 
 _LOOPBACK = frozenset({"localhost", "127.0.0.1", "::1"})
-_Link = tuple[Member, list[Server]]
+_Link = tuple[ClusterMember, list[ReplicationMember]]
 """A peer, and the servers on this machine that it may be."""
 
 
-def link_servers(servers: Sequence[Server]) -> None:
+def link_servers(servers: Sequence[ReplicationMember]) -> None:
     """Give each server of a machine a unique ``instance``, and use it in its peers' reports."""
     for name in {server.name for server in servers}:
         group = [server for server in servers if server.name == name]
@@ -30,13 +30,17 @@ def link_servers(servers: Sequence[Server]) -> None:
             server.replicas = [*_as_members(server, replicas[server])]
 
 
-def _find_replicas(server: Server, group: Sequence[Server]) -> Iterator[_Link]:
+def _find_replicas(
+    server: ReplicationMember, group: Sequence[ReplicationMember]
+) -> Iterator[_Link]:
     followers = [other for other in group if other is not server and other.sources]
     for peer in server.replicas:
         yield peer, [other for other in followers if _reaches(server, peer, other)]
 
 
-def _find_sources(server: Server, replicas: dict[Server, list[_Link]]) -> Iterator[_Link]:
+def _find_sources(
+    server: ReplicationMember, replicas: dict[ReplicationMember, list[_Link]]
+) -> Iterator[_Link]:
     leaders = [
         other for other, links in replicas.items() if any(server in found for _, found in links)
     ]
@@ -48,7 +52,7 @@ def _find_sources(server: Server, replicas: dict[Server, list[_Link]]) -> Iterat
         yield peer, matches or (leaders if len(server.sources) == 1 else [])
 
 
-def _reaches(server: Server, peer: Member, other: Server) -> bool:
+def _reaches(server: ReplicationMember, peer: ClusterMember, other: ReplicationMember) -> bool:
     """Return whether the address and port that a server has for a peer are those of ``other``."""
     own, target = server.output, other.output
     names = {*target.all("address")} - _LOOPBACK
@@ -63,7 +67,7 @@ def _reaches(server: Server, peer: Member, other: Server) -> bool:
     return peer.instance in other.published and not of_host.isdisjoint(peer.addresses)
 
 
-def _is_on_container_network(server: Server, peer: Member) -> bool:
+def _is_on_container_network(server: ReplicationMember, peer: ClusterMember) -> bool:
     """Return whether a peer is a neighbour of the server's container, and so not a machine."""
     networks = [*map(_parse_network, server.output.all("network"))]
     addresses = filter(None, map(address_or_none, peer.addresses))
@@ -76,10 +80,10 @@ def _parse_network(route: str) -> IPv4Network:
     return IPv4Network(f"{address}/{mask}", strict=False)
 
 
-def _rename(links: dict[Server, list[_Link]]) -> None:
+def _rename(links: dict[ReplicationMember, list[_Link]]) -> None:
     """Leave each port to the server that other machines mean, and name the rest by service."""
 
-    def rank(server: Server) -> tuple[bool, bool, bool]:
+    def rank(server: ReplicationMember) -> tuple[bool, bool, bool]:
         unmatched = (peer for peer, found in links[server] if not found)
         has_remote_peer = any(not _is_on_container_network(server, peer) for peer in unmatched)
         is_native = "container" not in server.output
@@ -93,13 +97,13 @@ def _rename(links: dict[Server, list[_Link]]) -> None:
             server.instance = next(iter(server.output.services), instance)
 
 
-def _as_members(server: Server, links: Sequence[_Link]) -> Iterator[Member]:
+def _as_members(server: ReplicationMember, links: Sequence[_Link]) -> Iterator[ClusterMember]:
     for peer, found in links:
         if not found and (peer.is_impaired or not _is_on_container_network(server, peer)):
             yield peer
         # A container's name identifies it while it is stopped, whereas its address is reused.
         names = [name for name in peer.addresses if address_or_none(name) is None]
-        report = peer if len(found) == 1 else Member(health=Health.UNKNOWN)
+        report = peer if len(found) == 1 else ClusterMember(health=MemberHealth.UNKNOWN)
         for other in found:
             identity = {"instance": other.instance, "units": other.output.services}
             yield report.model_copy(update=identity | {"addresses": ("localhost", *names)})

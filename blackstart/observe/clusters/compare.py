@@ -5,9 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from blackstart.model.snapshots.cluster import Cluster, Health, Member, Resource
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterMember,
+    FailoverResource,
+    MemberHealth,
+)
 from blackstart.observe.clusters.rules import (
-    Damage,
+    ClusterProblem,
     MemberLossOutcome,
     can_lose,
     find_cluster_problems,
@@ -23,12 +28,12 @@ _MIN_ENTRIES = 100
 
 
 @dataclass(frozen=True, slots=True)
-class Move:
+class ResourceMove:
     """A resource that has other holders than before. A move is not a loss."""
 
-    resource: Resource
-    sources: tuple[Member, ...]
-    targets: tuple[Member, ...]
+    resource: FailoverResource
+    sources: tuple[ClusterMember, ...]
+    targets: tuple[ClusterMember, ...]
 
     @property
     def text(self) -> str:
@@ -57,21 +62,21 @@ class ClusterChanges:
         gaps: What was not compared, each with the reason.
     """
 
-    damage: tuple[Damage, ...] = ()
-    moves: tuple[Move, ...] = ()
-    unread: tuple[Damage, ...] = ()
+    damage: tuple[ClusterProblem, ...] = ()
+    moves: tuple[ResourceMove, ...] = ()
+    unread: tuple[ClusterProblem, ...] = ()
     gaps: tuple[str, ...] = ()
 
 
 def compare_cluster(before: Cluster, present: Sequence[Cluster]) -> ClusterChanges:
     """Compare a cluster with its match among the ``present`` ones, if it still has one."""
-    if before.error and all(member.health is Health.UNKNOWN for member in before.members):
+    if before.error and all(member.health is MemberHealth.UNKNOWN for member in before.members):
         return ClusterChanges(gaps=(f"{before.title}: it could not be read: {before.error}",))
     after = next((it for it in present if it.is_same_as(before)), None)
     errors = [it.error for it in present if it.error and _may_hide(it, before)]
     if after is None and before.is_within_host and not errors:
         fix = next((member.fix for member in before.members), "")
-        return ClusterChanges((Damage("missing", f"{before.title} is missing", fix),))
+        return ClusterChanges((ClusterProblem("missing", f"{before.title} is missing", fix),))
     after = after or before.model_copy(update={"members": (), "resources": (), "defects": ()})
     old = {damage.key: damage for damage in find_cluster_problems(before)}
     damage = [
@@ -92,11 +97,13 @@ def compare_cluster(before: Cluster, present: Sequence[Cluster]) -> ClusterChang
         reasons = errors or [spot.text for spot in after.blindspots if now]
         name, key = f"{before.noun} {before.label(member)}", member_key(before, member)
         if reasons:
-            unread.append(Damage(key, f"{name} could not be read: {reasons[0]}", host=member.host))
+            unread.append(
+                ClusterProblem(key, f"{name} could not be read: {reasons[0]}", host=member.host)
+            )
         else:
             text = f"{name} is no longer part of {before.title}"
             fix = label_fix_with_machine(member.machine, member.fix)
-            missing.append(Damage(key, text, fix, member.host, member=member))
+            missing.append(ClusterProblem(key, text, fix, member.host, member=member))
     gaps = [f"{before.title}: {spot.text}" for spot in before.blindspots if _has_gap(before)]
     unconfirmed = (member for member in after.members if member.is_unconfirmed)
     gaps += (f"{before.title}: {after.describe(member)}" for member in unconfirmed)
@@ -120,30 +127,30 @@ def describe_redundancy(cluster: Cluster, nodes: Mapping[str, str]) -> str:
     return f"{cluster.title} was only partly read"
 
 
-def _is_worse(now: Damage, before: Damage) -> bool:
+def _is_worse(now: ClusterProblem, before: ClusterProblem) -> bool:
     has_stalled = before.is_recovering and not now.is_recovering
     return has_stalled or now.missing_copies > before.missing_copies
 
 
-def _lost_data(before: Cluster, after: Cluster) -> Iterator[Damage]:
+def _lost_data(before: Cluster, after: Cluster) -> Iterator[ClusterProblem]:
     """Yield the loss if no member has even a tenth of the entries that the cluster had."""
     old, new = (
         [member.entries for member in cluster.members if member.entries is not None]
         for cluster in (before, after)
     )
     if old and new and max(old) >= _MIN_ENTRIES and 10 * max(new) < max(old):
-        yield Damage(
+        yield ClusterProblem(
             "data",
             f"{before.title} has lost its data: {max(new)} of {max(old)} entries are left",
             "restore the data from a backup, and let the primary save it to disk",
         )
 
 
-def _is_cut_off(cluster: Cluster, damage: Sequence[Damage]) -> bool:
+def _is_cut_off(cluster: Cluster, damage: Sequence[ClusterProblem]) -> bool:
     """Return whether only members that have dropped out report, which cannot see their peers."""
     dropped = {item.host for item in damage if item.member and not item.is_recovering}
     viewers = {viewer.name for viewer in cluster.viewers}
-    has_unseen = any(member.health is Health.UNKNOWN for member in cluster.members)
+    has_unseen = any(member.health is MemberHealth.UNKNOWN for member in cluster.members)
     return cluster.needs_quorum and has_unseen and bool(viewers) and viewers <= dropped
 
 
@@ -157,7 +164,7 @@ def _has_gap(cluster: Cluster) -> bool:
     return is_alone or any(member.is_unread for member in cluster.members)
 
 
-def _moves(before: Cluster, after: Cluster) -> Iterator[Move]:
+def _moves(before: Cluster, after: Cluster) -> Iterator[ResourceMove]:
     for resource in after.resources:
         old, new = before.holders(resource), after.holders(resource)
         sources = [member for member in old if not any(map(member.is_same_as, new))]
@@ -169,4 +176,4 @@ def _moves(before: Cluster, after: Cluster) -> Iterator[Move]:
             earlier = before.find(member)
             started = (unit for unit in member.running if earlier and unit not in earlier.running)
             targets.append(member.model_copy(update={"running": tuple(started)}))
-        yield Move(resource, tuple(sources), tuple(targets))
+        yield ResourceMove(resource, tuple(sources), tuple(targets))

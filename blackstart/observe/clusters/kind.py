@@ -5,9 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
-from blackstart.drivers.sections import Section
+from blackstart.drivers.sections import ScriptSection
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import Blindspot, Cluster, Health, Member, View
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterMember,
+    ClusterVisibilityGap,
+    MachineClusterReport,
+    MemberHealth,
+)
 from blackstart.model.snapshots.facts import SiteFacts
 
 Lines = tuple[str, ...]
@@ -30,19 +36,20 @@ class ClusterKind:
         from_view: Builds reports from what the inventory declares about a machine that was read.
         from_facts: Builds reports from the inventory and from what the site's APIs have answered.
         varying_items: Patterns of a host's items that depend on a role, and so are never a loss;
-            see ``Problem.matches``.
+            see ``StateRegression.matches``.
         ports: The usual ports of the servers to which its sections send requests. The inventory's
             ``compare:`` can forbid those.
         guard: The guard that refuses a drill while such a cluster is degraded.
-        failover_managers: The ``View.software`` that can promote a standby of such a cluster.
+        failover_managers: The ``MachineClusterReport.software`` that can promote a standby of such
+            a cluster.
     """
 
     name: str
     title: str
     detect: str = ""
-    sections: tuple[Section, ...] = ()
+    sections: tuple[ScriptSection, ...] = ()
     parse: Callable[[Mapping[str, Lines]], Iterable[Cluster]] = lambda _: ()
-    from_view: Callable[[Inventory, str, View], Iterable[Cluster]] = lambda *_: ()
+    from_view: Callable[[Inventory, str, MachineClusterReport], Iterable[Cluster]] = lambda *_: ()
     from_facts: Callable[[Inventory, SiteFacts], Iterable[Cluster]] = lambda *_: ()
     varying_items: tuple[str, ...] = ()
     ports: tuple[int, ...] = ()
@@ -50,7 +57,9 @@ class ClusterKind:
     failover_managers: tuple[str, ...] = ()
 
 
-def unjudged_cluster(kind: str, name: str, title: str, gap: Blindspot, units: Lines) -> Cluster:
+def unjudged_cluster(
+    kind: str, name: str, title: str, gap: ClusterVisibilityGap, units: Lines
+) -> Cluster:
     """Return the report of a member that runs on this machine, and whose status is unavailable."""
     return Cluster(
         kind=kind,
@@ -58,7 +67,7 @@ def unjudged_cluster(kind: str, name: str, title: str, gap: Blindspot, units: Li
         id=name,
         title=title,
         noun=f"{title} on",
-        members=(Member(is_local=True, health=Health.UNKNOWN, units=units),),
+        members=(ClusterMember(is_local=True, health=MemberHealth.UNKNOWN, units=units),),
         lists_all_members=False,
         blindspots=(gap,),
     )

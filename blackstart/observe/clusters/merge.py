@@ -10,24 +10,24 @@ from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import (
     Cluster,
-    Defect,
-    Health,
-    Member,
-    Resource,
-    View,
-    Viewer,
+    ClusterDefect,
+    ClusterMember,
+    FailoverResource,
+    MachineClusterReport,
+    MemberHealth,
+    ReportingMachine,
 )
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kinds import all_kinds
 
 T = TypeVar("T")
-_SEVERITY = [*Health]
+_SEVERITY = [*MemberHealth]
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")
 
 
 def merge(
     inventory: Inventory,
-    views: Mapping[str, View],
+    views: Mapping[str, MachineClusterReport],
     known: Sequence[Cluster] = (),
     facts: SiteFacts | None = None,
 ) -> tuple[Cluster, ...]:
@@ -36,7 +36,7 @@ def merge(
     ``known`` are clusters of an earlier time. They connect members that no longer see each other,
     and supply those whose host cannot be read now. ``facts`` add what the site's APIs report.
     """
-    hosts = _Hosts(inventory, views)
+    hosts = _MachineLookup(inventory, views)
     reports = [
         hosts.locate(report, name)
         for name, view in views.items()
@@ -55,18 +55,20 @@ def merge(
 
 def locate(inventory: Inventory, report: Cluster) -> Cluster:
     """Return an API's report with the inventory's names for its members."""
-    return _Hosts(inventory, {}).locate(report, "")
+    return _MachineLookup(inventory, {}).locate(report, "")
 
 
-def _declared_reports(inventory: Inventory, machine: str, view: View) -> Iterator[Cluster]:
+def _declared_reports(
+    inventory: Inventory, machine: str, view: MachineClusterReport
+) -> Iterator[Cluster]:
     for kind in all_kinds().values() if view.names else ():
         yield from kind.from_view(inventory, machine, view)
 
 
-class _Hosts:
+class _MachineLookup:
     """Finds the node or guest that a name or address belongs to."""
 
-    def __init__(self, inventory: Inventory, views: Mapping[str, View]) -> None:
+    def __init__(self, inventory: Inventory, views: Mapping[str, MachineClusterReport]) -> None:
         self._views = views
         logins = hosts_with_login(inventory)
         # A guest that cannot be entered may well be running.
@@ -88,7 +90,9 @@ class _Hosts:
             for defect in report.defects
         )
         answers = (answer.model_copy(update={"host": viewer}) for answer in report.stop_answers)
-        viewers = [Viewer(name=viewer, boot_id=self._views[viewer].boot_id)] if viewer else []
+        viewers = (
+            [ReportingMachine(name=viewer, boot_id=self._views[viewer].boot_id)] if viewer else []
+        )
         return report.model_copy(
             update={
                 "members": tuple(members),
@@ -99,7 +103,7 @@ class _Hosts:
             }
         )
 
-    def _host_of_member(self, member: Member, viewer: str) -> str:
+    def _host_of_member(self, member: ClusterMember, viewer: str) -> str:
         if member.is_local:
             return viewer
         return member.host or self._find([*member.addresses, member.name], viewer)
@@ -122,7 +126,7 @@ def _skeleton(known: Cluster) -> Cluster:
     """Return an earlier cluster as a report that claims nothing about the present."""
     members = (
         member.model_copy(
-            update={"health": Health.UNKNOWN, "problem": "", "is_local": False}
+            update={"health": MemberHealth.UNKNOWN, "problem": "", "is_local": False}
             | {"holds": (), "running": (), "settings": {}, "entries": None, "hazard": ""}
             | {"copies": {}, "is_unconfirmed": False}
         )
@@ -152,7 +156,7 @@ def _combine(reports: Sequence[Cluster], silent: set[str]) -> Cluster:
         reports = [report for report in reports if not report.is_estimate]
     # A member that is down knows less about its cluster than one that works.
     first = max(reports, key=lambda it: (not it.error, len(it.members)))
-    groups = _group((member for it in reports for member in it.members), Member.is_same_as)
+    groups = _group((member for it in reports for member in it.members), ClusterMember.is_same_as)
     members = sorted(
         (_combine_member(group, silent) for group in groups),
         key=lambda member: (member.machine, member.instance),
@@ -177,11 +181,11 @@ def _combine(reports: Sequence[Cluster], silent: set[str]) -> Cluster:
     )
 
 
-def _has_same_name(first: Resource, second: Resource) -> bool:
+def _has_same_name(first: FailoverResource, second: FailoverResource) -> bool:
     return first.name == second.name
 
 
-def _combine_resource(reports: Sequence[Resource]) -> Resource:
+def _combine_resource(reports: Sequence[FailoverResource]) -> FailoverResource:
     items = dict.fromkeys(item for report in reports for item in report.host_items)
     has_remote_holder = any(report.has_remote_holder for report in reports)
     takeover_s = max((it.takeover_s for it in reports if it.takeover_s is not None), default=None)
@@ -191,7 +195,7 @@ def _combine_resource(reports: Sequence[Resource]) -> Resource:
     )
 
 
-def _combine_member(reports: Sequence[Member], silent: set[str]) -> Member:
+def _combine_member(reports: Sequence[ClusterMember], silent: set[str]) -> ClusterMember:
     """Keep the most severe report. Only about its resources is a member's own report decisive."""
     worst = max(
         reports,
@@ -201,7 +205,7 @@ def _combine_member(reports: Sequence[Member], silent: set[str]) -> Member:
     informed = [report for report in own if not report.is_unread] or reports
     host = next((report.host for report in reports if report.host), "")
     # A member may not know that it has no vote, as with an asynchronous standby.
-    has_no_vote = any(not it.votes and it.health is not Health.UNKNOWN for it in reports)
+    has_no_vote = any(not it.votes and it.health is not MemberHealth.UNKNOWN for it in reports)
     update = {
         "host": host,
         "name": next((report.name for report in reports if report.name), ""),
@@ -215,8 +219,8 @@ def _combine_member(reports: Sequence[Member], silent: set[str]) -> Member:
     }
     for report in own:
         update |= report.model_dump(include={"entries", "hazard", "hazard_fix"})
-    if worst.health is Health.UNKNOWN and host in silent:
-        update |= {"health": Health.UNHEALTHY, "problem": "does not answer", "holds": ()}
+    if worst.health is MemberHealth.UNKNOWN and host in silent:
+        update |= {"health": MemberHealth.UNHEALTHY, "problem": "does not answer", "holds": ()}
         update["is_unconfirmed"] = False
     return worst.model_copy(update=update)
 
@@ -225,14 +229,14 @@ def _union(groups: Iterable[Iterable[str]]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(item for group in groups for item in group))
 
 
-def _disagreements(cluster: Cluster, members: Sequence[Member]) -> Iterator[Defect]:
+def _disagreements(cluster: Cluster, members: Sequence[ClusterMember]) -> Iterator[ClusterDefect]:
     for setting in _union(member.settings for member in members):
         values = {
             cluster.label(it): it.settings[setting] for it in members if setting in it.settings
         }
         if len({*values.values()}) > 1:
             listed = ", ".join(f"{value} on {label}" for label, value in values.items())
-            yield Defect(
+            yield ClusterDefect(
                 key=f"settings/{setting}",
                 text=f"the members of {cluster.title} disagree about {setting}: {listed}",
                 fix=f"give {setting} the same value on every member",

@@ -6,15 +6,15 @@ import shlex
 from dataclasses import dataclass, field
 
 from blackstart.drivers.sections import ShellFile
-from blackstart.linux.cgroups import Location, locate
+from blackstart.linux.cgroups import CgroupOwner, locate
 from blackstart.model.faults.service_target import service_key
 
 FUNCTIONS = ShellFile(__file__)("functions")
-"""Defines the shell functions whose lines ``Output`` reads."""
+"""Defines the shell functions whose lines ``ServerScriptOutput`` reads."""
 
 
 @dataclass
-class Output:
+class ServerScriptOutput:
     """A script's lines about one server, by their first word."""
 
     lines: dict[str, list[str]] = field(default_factory=dict)
@@ -41,7 +41,7 @@ class Output:
         return self.last("server") == "running"
 
     @property
-    def location(self) -> Location:
+    def location(self) -> CgroupOwner:
         """Where the server's process runs."""
         return locate(self.last("cgroup"))
 

@@ -7,14 +7,23 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from blackstart.model.snapshots.cluster import Cluster, ExclusiveRole, Health, Member, View
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterMember,
+    ExclusiveRole,
+    MachineClusterReport,
+    MemberHealth,
+)
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.replication import FAILOVER
 from blackstart.observe.clusters.rules import members_on_machines
 
 
 def exclusive_roles(
-    clusters: Iterable[Cluster], views: Mapping[str, View], host: str, services: Collection[str]
+    clusters: Iterable[Cluster],
+    views: Mapping[str, MachineClusterReport],
+    host: str,
+    services: Collection[str],
 ) -> list[ExclusiveRole]:
     """Return the roles of a host's services to which a standby can be promoted automatically.
 
@@ -46,7 +55,7 @@ def exclusive_roles(
     return roles
 
 
-def _software_of(view: View) -> Iterator[str]:
+def _software_of(view: MachineClusterReport) -> Iterator[str]:
     """Yield a machine's cluster software, including managers that form a cluster of their own."""
     yield from view.software
     for report in view.clusters:
@@ -54,12 +63,14 @@ def _software_of(view: View) -> Iterator[str]:
             yield from report.failover_managers
 
 
-def _may_be_primary(cluster: Cluster, member: Member) -> bool:
+def _may_be_primary(cluster: Cluster, member: ClusterMember) -> bool:
     holders = [cluster.holders(resource) for resource in cluster.resources]
     return (member,) in holders or (member.is_unread and not any(holders))
 
 
-def reason_not_to_start(role: ExclusiveRole, views: Mapping[str, View]) -> str | None:
+def reason_not_to_start(
+    role: ExclusiveRole, views: Mapping[str, MachineClusterReport]
+) -> str | None:
     """Return why the former holder of a role must stay stopped, or ``None`` if it may start.
 
     ``views`` are the present result of ``reader.read(role.machines, [role.cluster])``.
@@ -67,7 +78,7 @@ def reason_not_to_start(role: ExclusiveRole, views: Mapping[str, View]) -> str |
     return next(_objections(role, views), None)
 
 
-def _objections(role: ExclusiveRole, views: Mapping[str, View]) -> Iterator[str]:
+def _objections(role: ExclusiveRole, views: Mapping[str, MachineClusterReport]) -> Iterator[str]:
     cluster = role.cluster
     others = (member for member in cluster.members if member != role.holder)
     unread = []
@@ -85,7 +96,9 @@ def _objections(role: ExclusiveRole, views: Mapping[str, View]) -> Iterator[str]
     yield from unread
 
 
-def _present_state(cluster: Cluster, member: Member, view: View | None) -> Member | None:
+def _present_state(
+    cluster: Cluster, member: ClusterMember, view: MachineClusterReport | None
+) -> ClusterMember | None:
     """Return a member's own report, or ``None`` if its machine gave none that can be trusted."""
     if view is None or view.error:
         return None
@@ -100,4 +113,4 @@ def _present_state(cluster: Cluster, member: Member, view: View | None) -> Membe
         return max(matches, key=lambda own: (bool(own.holds), own.is_unread))
     if not member.units or any(own.is_unread and not own.units for _, own in local):
         return None
-    return Member(health=Health.UNHEALTHY)  # a stopped container does not report
+    return ClusterMember(health=MemberHealth.UNHEALTHY)  # a stopped container does not report

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from blackstart.model.snapshots.cluster import Cluster, Health, Member
+from blackstart.model.snapshots.cluster import Cluster, ClusterMember, MemberHealth
 from blackstart.model.values.text import join_with_and
 
 
@@ -14,8 +14,8 @@ class QuorumWait:
     """The members whose guests wait, the ``absent`` nodes, and the ``votes`` that are present."""
 
     cluster: Cluster
-    waiting: tuple[Member, ...]
-    absent: tuple[Member, ...]
+    waiting: tuple[ClusterMember, ...]
+    absent: tuple[ClusterMember, ...]
     votes: int
 
     def describe(self, *, with_dns: bool = False) -> str:
@@ -66,7 +66,7 @@ def find_quorum_wait(cluster: Cluster, unreachable: Collection[str] = ()) -> Quo
     votes_elsewhere = sum(
         peer.votes
         for peer in missing
-        if peer.health is not Health.UNHEALTHY
+        if peer.health is not MemberHealth.UNHEALTHY
         and {peer.machine, *peer.addresses}.isdisjoint(unreachable)
     )
     if absent and votes_elsewhere < cluster.needed <= votes + sum(peer.votes for peer in absent):

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 
 from blackstart.drivers import sections
-from blackstart.drivers.base import ClusterViews, CommandRunner
-from blackstart.drivers.guest_shell import HypervisorRunner
+from blackstart.drivers.base import ClusterReportSource, CommandRunner
+from blackstart.drivers.guest_shell import GuestRunnerViaHypervisor
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import Cluster, View
+from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
 from blackstart.model.values.printable import printable
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import is_damaged
@@ -27,15 +27,15 @@ def longest_read_s() -> float:
 
 
 @dataclass
-class ViewReader:
+class ClusterReportReader:
     """Reads cluster views. ``inventory`` includes the undeclared guests. No method raises."""
 
     inventory: Inventory
     runner: CommandRunner
 
     @cached_property
-    def _guest_runner(self) -> HypervisorRunner:
-        return HypervisorRunner(self.inventory, self.runner)
+    def _guest_runner(self) -> GuestRunnerViaHypervisor:
+        return GuestRunnerViaHypervisor(self.inventory, self.runner)
 
     @cached_property
     def _logins(self) -> tuple[str, ...]:
@@ -47,7 +47,9 @@ class ViewReader:
         guests = (name for name, guest in self.inventory.guests.items() if guest.running)
         return tuple(dict.fromkeys((*self._logins, *guests)))
 
-    def read(self, machines: Collection[str], known: Sequence[Cluster] = ()) -> dict[str, View]:
+    def read(
+        self, machines: Collection[str], known: Sequence[Cluster] = ()
+    ) -> dict[str, MachineClusterReport]:
         """Read some machines now. Those that run a member of a ``known`` cluster report on it."""
         reads = {
             name: partial(self._read, name, {it.kind for it in known if name in _machines_of(it)})
@@ -57,19 +59,21 @@ class ViewReader:
         batches = max(-(-len(reads) // AT_ONCE), 1)
         results = gather(reads, workers=AT_ONCE, timeout_s=longest_read_s() * batches)
         return {
-            name: View(error=printable(str(result).removeprefix(f"{name}: ")))
+            name: MachineClusterReport(error=printable(str(result).removeprefix(f"{name}: ")))
             if isinstance(result, DriverError)
             else result
             for name, result in results.items()
         }
 
-    def read_members(self, known: Sequence[Cluster]) -> dict[str, View]:
+    def read_members(self, known: Sequence[Cluster]) -> dict[str, MachineClusterReport]:
         """Read the machines that have reported on these clusters."""
         return self.read({viewer.name for it in known for viewer in it.viewers}, known)
 
     def survey(
-        self, views: Mapping[str, View] | None = None, earlier: Sequence[Cluster] = ()
-    ) -> tuple[dict[str, View], list[Cluster]]:
+        self,
+        views: Mapping[str, MachineClusterReport] | None = None,
+        earlier: Sequence[Cluster] = (),
+    ) -> tuple[dict[str, MachineClusterReport], list[Cluster]]:
         """Return the views of the whole site, and the ``earlier`` clusters that still matter.
 
         ``views`` are those that the caller has, by default none. The members of a cluster that
@@ -87,7 +91,7 @@ class ViewReader:
         again = {name for cluster in doubtful for name in _machines_of(cluster)} - silent
         return {**views, **self.read(again, doubtful)}, known
 
-    def _read(self, name: str, known_kinds: Collection[str]) -> View:
+    def _read(self, name: str, known_kinds: Collection[str]) -> MachineClusterReport:
         runner = self.runner if name in self._logins else self._guest_runner
         script = (NAMES, *cluster_sections(known_kinds, self.inventory.compare, within_host=False))
         try:
@@ -99,8 +103,8 @@ class ViewReader:
 
 
 def read_with_peers(
-    reader: ClusterViews,
-    views: dict[str, View],
+    reader: ClusterReportSource,
+    views: dict[str, MachineClusterReport],
     machines: Collection[str],
     services: Collection[str] = (),
 ) -> None:

@@ -10,10 +10,17 @@ import glob
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from blackstart.drivers.sections import Section, ShellFile, shell_section
-from blackstart.model.snapshots.cluster import Blindspot, Cluster, Defect, Health, Member, Resource
+from blackstart.drivers.sections import ScriptSection, ShellFile, shell_section
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterDefect,
+    ClusterMember,
+    ClusterVisibilityGap,
+    FailoverResource,
+    MemberHealth,
+)
 from blackstart.model.values.ip_addresses import address_or_none
-from blackstart.observe.clusters.owners import FUNCTIONS, Output
+from blackstart.observe.clusters.owners import FUNCTIONS, ServerScriptOutput
 
 PRIMARY = "primary"
 FAILOVER = "failover"
@@ -23,25 +30,27 @@ MAX_LAG_S = 60
 _SH = ShellFile(__file__)
 
 
-def replication_section(name: str, script: str) -> Section:
+def replication_section(name: str, script: str) -> ScriptSection:
     """Build a kind's section, which may call the functions in ``replication.sh``."""
     return shell_section(name, 20, FUNCTIONS + _SH("functions") + script)
 
 
-def split_servers(lines: Iterable[str]) -> list[Output]:
+def split_servers(lines: Iterable[str]) -> list[ServerScriptOutput]:
     """Split a section's output at each ``server`` line."""
-    servers: list[Output] = []
+    servers: list[ServerScriptOutput] = []
     for line in filter(None, lines):
         if line.startswith("server "):
-            servers.append(Output())
+            servers.append(ServerScriptOutput())
         servers[-1].add(line)
     return [server for server in servers if not server.location.is_foreign]
 
 
-def peer(address: str, health: Health, problem: str = "", instance: str = "") -> Member:
+def peer(
+    address: str, health: MemberHealth, problem: str = "", instance: str = ""
+) -> ClusterMember:
     """Return another server, as this one sees it."""
     address = address.removeprefix("::ffff:")
-    return Member(addresses=(address,), instance=instance, health=health, problem=problem)
+    return ClusterMember(addresses=(address,), instance=instance, health=health, problem=problem)
 
 
 def instance_at(port: str, default: str) -> str:
@@ -50,7 +59,7 @@ def instance_at(port: str, default: str) -> str:
 
 
 @dataclass(eq=False)
-class Server:
+class ReplicationMember:
     """One server's part in a replication.
 
     Attributes:
@@ -62,30 +71,30 @@ class Server:
         is_followed: Whether it counts as a member even if none of its replicas can be identified.
         is_read_only: Whether it refuses writes.
         needed: How many servers a write needs, including the primary.
-        details: Further fields of its ``Member``.
+        details: Further fields of its ``ClusterMember``.
     """
 
-    output: Output
+    output: ServerScriptOutput
     engine: str
     name: str = ""
     instance: str = ""
     default_port: str = ""
-    health: Health = Health.UNKNOWN
+    health: MemberHealth = MemberHealth.UNKNOWN
     problem: str = ""
     is_primary: bool = False
     is_followed: bool = False
     is_read_only: bool = False
-    sources: list[Member] = field(default_factory=list)
-    replicas: list[Member] = field(default_factory=list)
+    sources: list[ClusterMember] = field(default_factory=list)
+    replicas: list[ClusterMember] = field(default_factory=list)
     needed: int = 1
     retry_s: float = 0.0
-    defects: list[Defect] = field(default_factory=list)
-    blindspot: Blindspot | None = None
+    defects: list[ClusterDefect] = field(default_factory=list)
+    blindspot: ClusterVisibilityGap | None = None
     details: dict[str, object] = field(default_factory=dict)
 
-    def report(self, health: Health, problem: str) -> None:
+    def report(self, health: MemberHealth, problem: str) -> None:
         """Record a problem, unless a more severe one is known. ``UNKNOWN`` means unconfirmed."""
-        if self.health is not Health.UNHEALTHY:
+        if self.health is not MemberHealth.UNHEALTHY:
             self.health, self.problem = health, problem
 
     @property
@@ -95,13 +104,13 @@ class Server:
         return {self.default_port and instance_at(port, self.default_port) for port in ports}
 
     @property
-    def member(self) -> Member:
+    def member(self) -> ClusterMember:
         """The server as a member of its cluster."""
-        return Member(
+        return ClusterMember(
             is_local=True,
             instance=self.instance,
             health=self.health,
-            is_unconfirmed=self.health is Health.UNKNOWN and bool(self.problem),
+            is_unconfirmed=self.health is MemberHealth.UNKNOWN and bool(self.problem),
             problem=self.problem,
             fix=self.output.log_command,
             retry_s=self.retry_s,
@@ -124,15 +133,15 @@ class Server:
     def as_cluster(self, kind: str) -> Cluster:
         """Return the server's report on its cluster."""
         peers = (*self.sources, *self.replicas)
-        role = Resource(
+        role = FailoverResource(
             name=PRIMARY,
             title=f"the primary role of {self.engine}",
             host_items=self.role_items,
             fix="choose one server as the primary, and back up any other that has accepted writes "
             "before you make it a replica again",
-            has_remote_holder=any(source.health is Health.HEALTHY for source in self.sources),
+            has_remote_holder=any(source.health is MemberHealth.HEALTHY for source in self.sources),
         )
-        read_only = Defect(
+        read_only = ClusterDefect(
             key="read-only",
             text=f"the primary of {self.engine} refuses writes",
             fix=self.output.log_command,

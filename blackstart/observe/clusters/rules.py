@@ -6,7 +6,13 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from blackstart.model.snapshots.cluster import Cluster, Health, Member, Resource, StopAnswer
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterMember,
+    FailoverResource,
+    MemberHealth,
+    OkToStopResult,
+)
 from blackstart.model.values.text import join_with_and
 from blackstart.observe.clusters.quorum import find_quorum_wait
 
@@ -31,7 +37,7 @@ class MemberLossOutcome(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Ruling:
+class MemberLossVerdict:
     """The outcome for one cluster, with a sentence that explains it and the remedy.
 
     ``is_unconfirmed`` marks an ``UNSEEN`` one that depends on a member without evidence of health.
@@ -45,7 +51,7 @@ class Ruling:
 
 
 @dataclass(frozen=True, slots=True)
-class Damage:
+class ClusterProblem:
     """One thing that is wrong with a cluster.
 
     Attributes:
@@ -59,7 +65,7 @@ class Damage:
     fix: str = ""
     host: str = ""
     is_recovering: bool = False
-    member: Member | None = None
+    member: ClusterMember | None = None
     is_deliberate: bool = False
     missing_copies: int = 0
 
@@ -74,28 +80,28 @@ def label_fix_with_machine(machine: str, fix: str) -> str:
     return f"on {machine}: {fix}" if machine and fix else fix
 
 
-def find_cluster_problems(cluster: Cluster) -> Iterator[Damage]:
+def find_cluster_problems(cluster: Cluster) -> Iterator[ClusterProblem]:
     """Yield what is wrong with a cluster: its members first, as they usually explain the rest."""
     wait = find_quorum_wait(cluster)
     for member in cluster.members:
         if wait and member in wait.waiting:
             key = member_key(cluster, member)
-            yield Damage(key, wait.describe(), wait.fix, member.host, member=member)
+            yield ClusterProblem(key, wait.describe(), wait.fix, member.host, member=member)
         elif member.is_impaired:
-            yield Damage(
+            yield ClusterProblem(
                 member_key(cluster, member),
                 cluster.describe(member),
                 label_fix_with_machine(member.machine, member.fix),
                 member.host,
-                member.health is Health.RECOVERING,
+                member.health is MemberHealth.RECOVERING,
                 member,
             )
     for resource in cluster.resources:
         if problem := _holder_problem(cluster, resource):
-            yield Damage(f"holders/{resource.name}", problem, resource.fix)
+            yield ClusterProblem(f"holders/{resource.name}", problem, resource.fix)
     for defect in cluster.defects:
         fix = label_fix_with_machine(defect.machine, defect.fix)
-        yield Damage(
+        yield ClusterProblem(
             defect.key,
             defect.text,
             fix,
@@ -106,7 +112,7 @@ def find_cluster_problems(cluster: Cluster) -> Iterator[Damage]:
         )
 
 
-def member_key(cluster: Cluster, member: Member) -> str:
+def member_key(cluster: Cluster, member: ClusterMember) -> str:
     """Return the key of the damage that an impaired member is."""
     machine = "" if cluster.is_within_host else member.machine
     return "/".join(filter(None, ("members", machine, member.instance)))
@@ -117,18 +123,18 @@ def is_damaged(cluster: Cluster) -> bool:
     return any(find_cluster_problems(cluster))
 
 
-def lost_redundancy(cluster: Cluster) -> Ruling | None:
+def lost_redundancy(cluster: Cluster) -> MemberLossVerdict | None:
     """Return a ruling if a cluster has less redundancy than it should, whichever member stops."""
     harmless = {defect.key for defect in cluster.defects if not defect.reduces_redundancy}
     if damage := [item for item in find_cluster_problems(cluster) if item.key not in harmless]:
         return _degraded(cluster, damage, f"{cluster.title} is degraded")
     if cluster.error:
         text = f"could not determine the health of {cluster.title}: {cluster.error}"
-        return Ruling(cluster, MemberLossOutcome.UNKNOWN, text)
+        return MemberLossVerdict(cluster, MemberLossOutcome.UNKNOWN, text)
     return None
 
 
-def _holder_problem(cluster: Cluster, resource: Resource) -> str:
+def _holder_problem(cluster: Cluster, resource: FailoverResource) -> str:
     holders = cluster.holders(resource)
     if len(holders) > resource.maximum:
         both = "both " if len(holders) == 2 else ""
@@ -141,7 +147,7 @@ def _holder_problem(cluster: Cluster, resource: Resource) -> str:
     return ""
 
 
-def may_be_held_unseen(cluster: Cluster, resource: Resource) -> bool:
+def may_be_held_unseen(cluster: Cluster, resource: FailoverResource) -> bool:
     """Return whether a resource may be with a member that could not be read."""
     is_alone = not cluster.lists_all_members and len(cluster.members) == 1
     has_unseen_peer = is_alone and not cluster.members[0].is_impaired
@@ -150,7 +156,7 @@ def may_be_held_unseen(cluster: Cluster, resource: Resource) -> bool:
 
 def members_on_machines(
     cluster: Cluster, machines: Collection[str], units: Collection[str] = ()
-) -> list[Member]:
+) -> list[ClusterMember]:
     """Return the members on these machines; with ``units``, only those of these services."""
     return [
         member
@@ -161,7 +167,7 @@ def members_on_machines(
 
 def rulings_for(
     clusters: Iterable[Cluster], machines: Collection[str], units: Collection[str] = ()
-) -> list[Ruling]:
+) -> list[MemberLossVerdict]:
     """Return a ruling for each cluster of several machines that would lose a member."""
     return [
         can_lose(cluster, lost)
@@ -170,7 +176,7 @@ def rulings_for(
     ]
 
 
-def can_lose(cluster: Cluster, lost: Sequence[Member]) -> Ruling:
+def can_lose(cluster: Cluster, lost: Sequence[ClusterMember]) -> MemberLossVerdict:
     """Decide whether a cluster keeps working without some of its members."""
     remaining = {member.machine for member in cluster.members if member not in lost}
     names = join_names(
@@ -181,32 +187,32 @@ def can_lose(cluster: Cluster, lost: Sequence[Member]) -> Ruling:
     if unanswered or (cluster.error and _has_unseen_member(cluster)):
         reason = "; ".join(unanswered) or cluster.error
         text = f"could not determine whether {cluster.title} can lose {names}: {reason}"
-        return Ruling(cluster, MemberLossOutcome.UNKNOWN, text)
+        return MemberLossVerdict(cluster, MemberLossOutcome.UNKNOWN, text)
     for text, fix in _hazards(cluster, lost):
-        return Ruling(cluster, MemberLossOutcome.DEGRADED, text, fix)
+        return MemberLossVerdict(cluster, MemberLossOutcome.DEGRADED, text, fix)
     if cluster.counts_copies:
         return _count_copies(cluster, lost, names)
     return _ask_or_count_members(cluster, lost, names, answers)
 
 
 def _ask_or_count_members(
-    cluster: Cluster, lost: Sequence[Member], names: str, answers: Sequence[StopAnswer]
-) -> Ruling:
+    cluster: Cluster, lost: Sequence[ClusterMember], names: str, answers: Sequence[OkToStopResult]
+) -> MemberLossVerdict:
     """Decide by the vendor's answers if there are any, and otherwise by votes."""
-    if all(member.health is Health.UNHEALTHY and not member.holds for member in lost):
+    if all(member.health is MemberHealth.UNHEALTHY and not member.holds for member in lost):
         text = f"{cluster.title} loses nothing with {names}: {cluster.describe(lost[0])}"
-        return Ruling(cluster, MemberLossOutcome.SAFE, text)
+        return MemberLossVerdict(cluster, MemberLossOutcome.SAFE, text)
     if refusals := [answer.reason for answer in answers if not answer.is_safe]:
         return _refused(cluster, lost, f"{cluster.title} cannot lose {names} ({refusals[0]})")
     # The vendor has answered for one machine at a time.
     if len({member.host for member in lost}) == 1 and answers:
-        return Ruling(
+        return MemberLossVerdict(
             cluster, MemberLossOutcome.SAFE, f"{cluster.title} can lose {names}, by its own check"
         )
     return _count_votes(cluster, lost, names)
 
 
-def _hazards(cluster: Cluster, lost: Sequence[Member]) -> Iterator[tuple[str, str]]:
+def _hazards(cluster: Cluster, lost: Sequence[ClusterMember]) -> Iterator[tuple[str, str]]:
     """Yield what makes a restart unsafe however many members remain, each with its fix."""
     for resource in cluster.resources:
         if len(cluster.holders(resource)) > resource.maximum:
@@ -217,25 +223,25 @@ def _hazards(cluster: Cluster, lost: Sequence[Member]) -> Iterator[tuple[str, st
             yield text, label_fix_with_machine(member.machine, member.hazard_fix)
 
 
-def _refused(cluster: Cluster, lost: Sequence[Member], text: str) -> Ruling:
+def _refused(cluster: Cluster, lost: Sequence[ClusterMember], text: str) -> MemberLossVerdict:
     """Explain a vendor's refusal. If nothing is damaged, the cluster never had the redundancy."""
     if damage := _damage_elsewhere(cluster, lost) or [*find_cluster_problems(cluster)]:
         return _degraded(cluster, damage, text)
-    return Ruling(cluster, MemberLossOutcome.NOT_REDUNDANT, text, _ADD_MEMBER)
+    return MemberLossVerdict(cluster, MemberLossOutcome.NOT_REDUNDANT, text, _ADD_MEMBER)
 
 
 def _has_unseen_member(cluster: Cluster) -> bool:
     return any(member.is_unread for member in cluster.members)
 
 
-def _damage_elsewhere(cluster: Cluster, lost: Sequence[Member]) -> list[Damage]:
+def _damage_elsewhere(cluster: Cluster, lost: Sequence[ClusterMember]) -> list[ClusterProblem]:
     return [damage for damage in find_cluster_problems(cluster) if damage.member not in lost]
 
 
-def _count_votes(cluster: Cluster, lost: Sequence[Member], names: str) -> Ruling:
+def _count_votes(cluster: Cluster, lost: Sequence[ClusterMember], names: str) -> MemberLossVerdict:
     others = [member for member in cluster.members if member not in lost]
-    healthy = sum(member.votes for member in others if member.health is Health.HEALTHY)
-    unseen = [member for member in others if member.health is Health.UNKNOWN]
+    healthy = sum(member.votes for member in others if member.health is MemberHealth.HEALTHY)
+    unseen = [member for member in others if member.health is MemberHealth.UNKNOWN]
     total = sum(member.votes for member in cluster.members)
     unit = "members" if total == len(cluster.members) else "votes"
     text = (
@@ -249,25 +255,27 @@ def _count_votes(cluster: Cluster, lost: Sequence[Member], names: str) -> Ruling
             return _depends_on(cluster, unseen, names)
         if unseen:
             text += f" (the health of {join_names(map(cluster.label, unseen))} is unknown)"
-        return Ruling(cluster, MemberLossOutcome.SAFE, text)
+        return MemberLossVerdict(cluster, MemberLossOutcome.SAFE, text)
     if sum(member.votes for member in others) >= cluster.needed:
         impaired = [it for it in _damage_elsewhere(cluster, lost) if it.member]
         return _degraded(cluster, impaired, text)
     if not (cluster.lists_all_members or others):
         return _unseen(cluster, f"no other member of {cluster.title} was seen")
-    return Ruling(cluster, MemberLossOutcome.NOT_REDUNDANT, text, _ADD_MEMBER)
+    return MemberLossVerdict(cluster, MemberLossOutcome.NOT_REDUNDANT, text, _ADD_MEMBER)
 
 
-def _count_copies(cluster: Cluster, lost: Sequence[Member], names: str) -> Ruling:
+def _count_copies(cluster: Cluster, lost: Sequence[ClusterMember], names: str) -> MemberLossVerdict:
     """Decide whether every volume keeps a healthy replica on a healthy member."""
-    if any(member.health is Health.UNKNOWN for member in lost):
+    if any(member.health is MemberHealth.UNKNOWN for member in lost):
         return _unseen(cluster, f"the replicas of {cluster.title} on {names} were not seen")
     others = (member for member in cluster.members if member not in lost)
-    kept = {key for member in others if member.health is Health.HEALTHY for key in member.copies}
+    kept = {
+        key for member in others if member.health is MemberHealth.HEALTHY for key in member.copies
+    }
     last = {key: title for own in lost for key, title in own.copies.items() if key not in kept}
     if not last:
         text = f"no volume of {cluster.title} loses its last healthy replica with {names}"
-        return Ruling(cluster, MemberLossOutcome.SAFE, text)
+        return MemberLossVerdict(cluster, MemberLossOutcome.SAFE, text)
     damage = [
         item
         for item in _damage_elsewhere(cluster, lost)
@@ -279,33 +287,37 @@ def _count_copies(cluster: Cluster, lost: Sequence[Member], names: str) -> Rulin
     if len(titles) > _NAMED_VOLUMES + 1:
         titles[_NAMED_VOLUMES:] = [f"{len(titles) - _NAMED_VOLUMES} more volumes"]
     text = f"without {names}, {cluster.title} has no replica of {join_names(titles)}"
-    return Ruling(cluster, MemberLossOutcome.NOT_REDUNDANT, text, _ADD_REPLICA)
+    return MemberLossVerdict(cluster, MemberLossOutcome.NOT_REDUNDANT, text, _ADD_REPLICA)
 
 
-def _depends_on(cluster: Cluster, unseen: Sequence[Member], names: str) -> Ruling:
+def _depends_on(cluster: Cluster, unseen: Sequence[ClusterMember], names: str) -> MemberLossVerdict:
     whom = f"{join_names(map(cluster.label, unseen))} {'is' if len(unseen) == 1 else 'are'}"
     text = f"{cluster.title} can lose {names} only if {whom} healthy"
     if not (unconfirmed := [member for member in unseen if member.is_unconfirmed]):
         return _unseen(cluster, text)
     text += f": {'; '.join(map(cluster.describe, unconfirmed))}"
     fix = "; ".join(label_fix_with_machine(member.machine, member.fix) for member in unconfirmed)
-    return Ruling(cluster, MemberLossOutcome.UNSEEN, text, fix, is_unconfirmed=True)
+    return MemberLossVerdict(cluster, MemberLossOutcome.UNSEEN, text, fix, is_unconfirmed=True)
 
 
-def _unseen(cluster: Cluster, text: str) -> Ruling:
+def _unseen(cluster: Cluster, text: str) -> MemberLossVerdict:
     spots = cluster.blindspots
     fixes = dict.fromkeys(spot.fix for spot in spots if spot.fix)
     fix = "; ".join(fixes) or "add the cluster's other hosts to the inventory"
-    return Ruling(
+    return MemberLossVerdict(
         cluster, MemberLossOutcome.UNSEEN, ": ".join([text, *(it.text for it in spots[:1])]), fix
     )
 
 
-def _degraded(cluster: Cluster, damage: Sequence[Damage], consequence: str) -> Ruling:
+def _degraded(
+    cluster: Cluster, damage: Sequence[ClusterProblem], consequence: str
+) -> MemberLossVerdict:
     first = min(damage, key=lambda item: item.is_recovering)
     more = f" (and {len(damage) - 1} more)" if len(damage) > 1 else ""
     subject = (first.member.machine or first.member.instance) if first.member else cluster.title
     fix = "; ".join(filter(None, (f"repair {subject} first", first.fix)))
     if first.is_recovering:
         fix = f"wait until {subject} has caught up"
-    return Ruling(cluster, MemberLossOutcome.DEGRADED, f"{first.text}{more}, so {consequence}", fix)
+    return MemberLossVerdict(
+        cluster, MemberLossOutcome.DEGRADED, f"{first.text}{more}, so {consequence}", fix
+    )

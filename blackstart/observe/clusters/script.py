@@ -9,21 +9,27 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from blackstart.drivers.sections import (
-    Section,
+    ScriptSection,
     SectionOutput,
     ShellFile,
     builtin_section,
     shell_section,
 )
 from blackstart.model.site.compare_options import Comparing
-from blackstart.model.snapshots.cluster import Blindspot, Cluster, Health, Member, View
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterMember,
+    ClusterVisibilityGap,
+    MachineClusterReport,
+    MemberHealth,
+)
 from blackstart.observe.clusters.kind import ClusterKind
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.software import PROGRAMS, parse_software
 
 ABSENT = "no such cluster"
 _FORBIDDEN = "requests are forbidden"
-_NO_REQUESTS = Blindspot(
+_NO_REQUESTS = ClusterVisibilityGap(
     text="its status needs requests, which are turned off",
     fix="allow them in the inventory's `compare:`, and leave out --no-state",
 )
@@ -39,7 +45,7 @@ NAMES = shell_section("cluster_names", 10, _SH("names"))
 
 def cluster_sections(
     known_kinds: Collection[str] = (), options: Comparing | None = None, *, within_host: bool = True
-) -> tuple[Section, ...]:
+) -> tuple[ScriptSection, ...]:
     """Return the sections of all kinds. The ``known_kinds`` are read even if not detected.
 
     A kind whose requests the ``options`` forbid is only detected. The kinds ``within_host`` have no
@@ -59,17 +65,17 @@ def cluster_sections(
     return tuple(sections)
 
 
-def _only_if(condition: str, section: Section) -> Section:
+def _only_if(condition: str, section: ScriptSection) -> ScriptSection:
     line = f"if {condition}; then {section.line}\nelse echo {ABSENT}; fi"
     return replace(section, line=line)
 
 
-def parse_view(answers: Mapping[str, SectionOutput]) -> View:
+def parse_view(answers: Mapping[str, SectionOutput]) -> MachineClusterReport:
     """Return a machine's view. A kind whose commands failed has a cluster with an ``error``."""
     clusters = [it for kind in all_kinds().values() for it in _parse_kind(kind, answers)]
     lines = answers.get(NAMES.name, SectionOutput()).lines
     software = parse_software(answers.get(_DETECTION.name, SectionOutput()).lines)
-    return View(
+    return MachineClusterReport(
         clusters=tuple(clusters), software=software, boot_id="".join(lines[:1]), names=lines[1:]
     )
 
@@ -98,7 +104,7 @@ def _unreadable(kind: ClusterKind, error: str) -> Cluster:
         kind=kind.name,
         title=kind.title,
         noun=f"{kind.title} on",
-        members=(Member(is_local=True, health=Health.UNKNOWN),),
+        members=(ClusterMember(is_local=True, health=MemberHealth.UNKNOWN),),
         is_within_host=not kind.detect,
         error=error,
     )

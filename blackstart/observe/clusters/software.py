@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 
 from blackstart.linux.cgroups import GUEST, locate
-from blackstart.model.snapshots.cluster import View
+from blackstart.model.snapshots.cluster import MachineClusterReport
 
 SENTINEL = "Sentinel"
 """It is detected too, although it is judged, because it promotes the standbys on other hosts."""
@@ -48,12 +48,14 @@ def parse_software(lines: Iterable[str]) -> tuple[str, ...]:
     return tuple(sorted(found))
 
 
-def unjudged_software(view: View) -> list[str]:
+def unjudged_software(view: MachineClusterReport) -> list[str]:
     """Return the cluster software of a machine whose status blackstart does not read."""
     return [name for name in view.software if name != SENTINEL]
 
 
-def describe_unjudged(views: Mapping[str, View], machines: Collection[str]) -> list[str]:
+def describe_unjudged(
+    views: Mapping[str, MachineClusterReport], machines: Collection[str]
+) -> list[str]:
     """Return a sentence for each such software on these machines."""
     return [
         f"{machine} runs {name}, whose redundancy is not judged"

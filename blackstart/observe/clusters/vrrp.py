@@ -25,7 +25,7 @@ _Block = list[tuple[str, list[str]]]
 
 
 @dataclass
-class Instance:
+class VrrpInstance:
     """A ``vrrp_instance``. ``checks`` has the weight of each, by a name such as "script dns"."""
 
     addresses: list[str] = field(default_factory=list)
@@ -37,7 +37,7 @@ class Instance:
 
 
 @dataclass
-class Log:
+class KeepalivedLogState:
     """The latest state and effective priority of each instance, and the result of each check."""
 
     states: dict[str, str] = field(default_factory=dict)
@@ -45,9 +45,9 @@ class Log:
     passes: dict[str, bool] = field(default_factory=dict)
 
 
-def parse_log(lines: Iterable[str]) -> Log:
+def parse_log(lines: Iterable[str]) -> KeepalivedLogState:
     """Parse the messages of one run of the daemon."""
-    log = Log()
+    log = KeepalivedLogState()
     for line in lines:
         if match := _STATE.search(line):
             log.states[match[1]] = match[2].upper()
@@ -60,7 +60,7 @@ def parse_log(lines: Iterable[str]) -> Log:
     return log
 
 
-def parse_instances(config: Iterable[str], hostname: str) -> dict[str, Instance]:
+def parse_instances(config: Iterable[str], hostname: str) -> dict[str, VrrpInstance]:
     """Return the instances of a configuration, by name."""
     blocks = _parse_blocks(_statements(config, hostname))
     instances = {}
@@ -104,8 +104,8 @@ def _parse_blocks(statements: Iterable[list[str]]) -> dict[tuple[str, str], _Blo
     return blocks
 
 
-def _parse_instance(block: _Block) -> Instance:
-    instance = Instance()
+def _parse_instance(block: _Block) -> VrrpInstance:
+    instance = VrrpInstance()
     for part, words in block:
         if part in _ADDRESS_BLOCKS:
             with suppress(ValueError):

@@ -6,11 +6,11 @@ from collections.abc import Callable, Collection
 from functools import partial
 from typing import Any
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import gather_with_fallbacks
 from blackstart.model.hosts.ups_status import ups_queries
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count
-from blackstart.model.snapshots.precondition_facts import Activity
+from blackstart.model.snapshots.precondition_facts import SiteActivity
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.collect.maintenance import TIMEOUT_S
 
@@ -18,7 +18,7 @@ BATCH_TIMEOUT_S = 2 * TIMEOUT_S
 _NOT_READ: Observed[Any] = Observed(source="api", value=())
 
 
-def read_activity(site: Site, hosts: Collection[str], *, with_tasks: bool) -> Activity:
+def read_activity(site: SiteDrivers, hosts: Collection[str], *, with_tasks: bool) -> SiteActivity:
     """Read the work on these hosts, each declared UPS, and optionally the cluster's tasks."""
     calls: dict[tuple[str, str], Callable[[], Observed[Any]]] = {}
     if with_tasks:
@@ -32,7 +32,7 @@ def read_activity(site: Site, hosts: Collection[str], *, with_tasks: bool) -> Ac
         workers=AT_ONCE,
         timeout_s=BATCH_TIMEOUT_S * host_batch_count(site.inventory),
     )
-    return Activity(
+    return SiteActivity(
         tasks=results.get(("api", ""), _NOT_READ),
         work={name: result for (kind, name), result in results.items() if kind == "ssh"},
         ups={name: result for (kind, name), result in results.items() if kind == "ups"},

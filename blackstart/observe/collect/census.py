@@ -7,25 +7,30 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from blackstart.drivers.hypervisor import Wires
+from blackstart.drivers.hypervisor import DriverContext
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.proxmox.census import find_undeclared
 from blackstart.drivers.proxmox.driver import create_client
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hosts.survey import Domains
-from blackstart.model.hypervisors.guest_address import Known, Shown, address_of
+from blackstart.model.hypervisors.guest_address import KnownGuestAddress, ReportedGuest, address_of
 from blackstart.model.hypervisors.guest_ids import hypervisor_of, proxmox_cluster_members
-from blackstart.model.hypervisors.guest_tools import Hypervisor, hypervisor
+from blackstart.model.hypervisors.guest_tools import HypervisorKind, hypervisor
 from blackstart.model.hypervisors.libvirt_guests import CONNECTIONS
 from blackstart.model.network.address_map import guest_nics
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_login
 from blackstart.model.results.cause import Cause
-from blackstart.model.site.census import Census, FoundGuest, HostCensus, with_hypervisors
+from blackstart.model.site.census import (
+    ActiveUndeclaredGuest,
+    UndeclaredByHost,
+    UndeclaredOnHost,
+    with_hypervisors,
+)
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.placement import with_placement
 from blackstart.model.values.observed import Observed, unknown_fact
-from blackstart.observe.collect.host.census import HostContents, read_contents
+from blackstart.observe.collect.host.census import HostWorkloads, read_contents
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 
@@ -33,7 +38,7 @@ HOST_S = paced(40.0)
 GUESTS_S = paced(90.0)
 
 
-def take_census(wires: Wires, *, containers: bool) -> Census:
+def take_census(wires: DriverContext, *, containers: bool) -> UndeclaredByHost:
     """List what the inventory omits. A failed listing is recorded as a gap, not raised."""
     inventory = wires.inventory
     hosts = gather(
@@ -44,9 +49,9 @@ def take_census(wires: Wires, *, containers: bool) -> Census:
         workers=AT_ONCE,
         timeout_s=(HOST_S + GUESTS_S) * host_batch_count(inventory),
     )
-    census = Census(
+    census = UndeclaredByHost(
         hosts={
-            host: HostCensus(
+            host: UndeclaredOnHost(
                 gaps=(
                     _listing_failure_cause("guests and mounts", host, unknown_fact("ssh", found)),
                 )
@@ -63,11 +68,11 @@ def take_census(wires: Wires, *, containers: bool) -> Census:
     return census.model_copy(update={"nodes_of": nodes_of})
 
 
-def _take_host_census(wires: Wires, host: str, containers: bool) -> HostCensus:
+def _take_host_census(wires: DriverContext, host: str, containers: bool) -> UndeclaredOnHost:
     inventory = wires.inventory
     seen = read_contents(wires.runner, inventory, host, containers=containers, timeout_s=HOST_S)
     is_node = host in inventory.nodes
-    found = _detect_hypervisor(wires, host, seen) if is_node else HostCensus()
+    found = _detect_hypervisor(wires, host, seen) if is_node else UndeclaredOnHost()
     parts: dict[str, Observed[Any] | None] = {
         "hypervisors": seen.kinds if is_node else None,
         "mounts": seen.mounts,
@@ -88,7 +93,7 @@ def _take_host_census(wires: Wires, host: str, containers: bool) -> HostCensus:
     )
 
 
-def _detect_hypervisor(wires: Wires, node: str, seen: HostContents) -> HostCensus:
+def _detect_hypervisor(wires: DriverContext, node: str, seen: HostWorkloads) -> UndeclaredOnHost:
     """Detect a node's hypervisor, and list the guests on it that the inventory omits.
 
     Proxmox VE guests are not listed here. A node can declare only one ``api:``, so guests of a
@@ -96,9 +101,9 @@ def _detect_hypervisor(wires: Wires, node: str, seen: HostContents) -> HostCensu
     """
     inventory, kinds = wires.inventory, seen.kinds.value or ()
     declared = inventory.nodes[node]
-    found = HostCensus(api=declared.api, libvirt_uri=declared.libvirt_uri)
+    found = UndeclaredOnHost(api=declared.api, libvirt_uri=declared.libvirt_uri)
     if found.api is None and "proxmox" in kinds:
-        found = HostCensus(api="proxmox")
+        found = UndeclaredOnHost(api="proxmox")
     gaps: list[Cause] = []
     for row, candidate in dict(_candidate_hypervisors(found, kinds)).items():
         is_own = found.api is not None and row == hypervisor(found.api, found.libvirt_uri)
@@ -118,19 +123,21 @@ def _detect_hypervisor(wires: Wires, node: str, seen: HostContents) -> HostCensu
 
 
 def _candidate_hypervisors(
-    own: HostCensus, kinds: tuple[str, ...]
-) -> Iterator[tuple[Hypervisor, HostCensus]]:
+    own: UndeclaredOnHost, kinds: tuple[str, ...]
+) -> Iterator[tuple[HypervisorKind, UndeclaredOnHost]]:
     """Yield the hypervisors to query over ssh, the declared one first."""
     if own.api in OVER_SSH:
         yield hypervisor(own.api, own.libvirt_uri), own
     for uri in filter(kinds.__contains__, CONNECTIONS):
-        yield hypervisor("libvirt", uri), HostCensus(api="libvirt", libvirt_uri=uri)
+        yield hypervisor("libvirt", uri), UndeclaredOnHost(api="libvirt", libvirt_uri=uri)
     for api in OVER_SSH:
         if api in kinds and api != "libvirt":
-            yield hypervisor(api), HostCensus(api=api)
+            yield hypervisor(api), UndeclaredOnHost(api=api)
 
 
-def _undeclared_domains(wires: Wires, node: str, tried: HostCensus, *, is_own: bool) -> Domains:
+def _undeclared_domains(
+    wires: DriverContext, node: str, tried: UndeclaredOnHost, *, is_own: bool
+) -> Domains:
     inventory: Inventory = wires.inventory
     if not is_own:
         changes = {"api": tried.api, "libvirt_uri": tried.libvirt_uri}
@@ -141,17 +148,17 @@ def _undeclared_domains(wires: Wires, node: str, tried: HostCensus, *, is_own: b
     )
 
 
-def _with_proxmox_guests(wires: Wires, census: Census) -> Census:
+def _with_proxmox_guests(wires: DriverContext, census: UndeclaredByHost) -> UndeclaredByHost:
     inventory = wires.inventory
     members = proxmox_cluster_members(inventory)
     if inventory.proxmox is None or not members:
         return census
-    hosts = {**dict.fromkeys(members, HostCensus()), **census.hosts}
+    hosts = {**dict.fromkeys(members, UndeclaredOnHost()), **census.hosts}
     try:
         cluster = find_undeclared(create_client(wires, inventory.proxmox), inventory)
     except DriverError as error:
         gap = _listing_failure_cause("guests", ", ".join(members), unknown_fact("api", error))
-        return Census(hosts=_with_gap(hosts, members, gap))
+        return UndeclaredByHost(hosts=_with_gap(hosts, members, gap))
     if cluster.members:
         problem = f"the cluster also has {', '.join(cluster.members)}, which the inventory omits"
         fix = "declare every node below `nodes:`, with its `address:` and `api: proxmox`"
@@ -172,32 +179,34 @@ def _with_proxmox_guests(wires: Wires, census: Census) -> Census:
     moved = {
         name: node for name, node in cluster.nodes.items() if node != inventory.guests[name].node
     }
-    return Census(hosts=_with_field_values(hosts, "guests", guests), moved=moved)
+    return UndeclaredByHost(hosts=_with_field_values(hosts, "guests", guests), moved=moved)
 
 
 def _with_gap(
-    hosts: Mapping[str, HostCensus], nodes: tuple[str, ...], gap: Cause
-) -> dict[str, HostCensus]:
+    hosts: Mapping[str, UndeclaredOnHost], nodes: tuple[str, ...], gap: Cause
+) -> dict[str, UndeclaredOnHost]:
     return _with_field_values(hosts, "gaps", {node: (*hosts[node].gaps, gap) for node in nodes})
 
 
 def _with_field_values(
-    hosts: Mapping[str, HostCensus], field: str, values: Mapping[str, object]
-) -> dict[str, HostCensus]:
+    hosts: Mapping[str, UndeclaredOnHost], field: str, values: Mapping[str, object]
+) -> dict[str, UndeclaredOnHost]:
     return {**hosts, **{it: hosts[it].model_copy(update={field: values[it]}) for it in values}}
 
 
-def _is_expected_to_run(guest: Shown) -> bool:
+def _is_expected_to_run(guest: ReportedGuest) -> bool:
     """Return whether a guest should be running: true unless it is stopped and has no autostart."""
     return guest.facts.status.value != "stopped" or guest.facts.onboot.value is not False
 
 
-def _to_found_guest(own_id: int | str, name: str, guest: Shown) -> FoundGuest:
+def _to_found_guest(own_id: int | str, name: str, guest: ReportedGuest) -> ActiveUndeclaredGuest:
     known, nics = address_of(guest, {}), guest_nics(guest.kind, guest.facts)
     address, mac = None, next(iter(nics.macs), None)
-    if isinstance(known, Known):
+    if isinstance(known, KnownGuestAddress):
         address, mac = known.address, known.mac
-    return FoundGuest(id=own_id, name=name, kind=guest.kind, address=address, mac=mac, nics=nics)
+    return ActiveUndeclaredGuest(
+        id=own_id, name=name, kind=guest.kind, address=address, mac=mac, nics=nics
+    )
 
 
 def _listing_failure_cause(what: str, host: str, seen: Observed[Any]) -> Cause:
@@ -205,7 +214,9 @@ def _listing_failure_cause(what: str, host: str, seen: Observed[Any]) -> Cause:
     return seen.because or Cause(f"{what} of {host}", problem, blackstart_command("doctor"))
 
 
-def _second_hypervisor_cause(node: str, row: Hypervisor, guests: tuple[FoundGuest, ...]) -> Cause:
+def _second_hypervisor_cause(
+    node: str, row: HypervisorKind, guests: tuple[ActiveUndeclaredGuest, ...]
+) -> Cause:
     names = ", ".join(guest.name for guest in guests)
     return Cause(
         f"{row.title} on {node}",

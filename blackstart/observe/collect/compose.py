@@ -14,7 +14,7 @@ from blackstart.drivers.timeouts import observe
 from blackstart.errors import DriverError
 from blackstart.model.hosts.docker import compose_inspect_script
 from blackstart.model.site.inventory import ComposeProject
-from blackstart.model.snapshots.facts import ABSENT, ComposeFacts, Container, unknown_record
+from blackstart.model.snapshots.facts import ABSENT, ComposeContainer, ComposeFacts, unknown_record
 
 ENGINE_S = 25
 
@@ -61,7 +61,7 @@ def collect_compose_project(
     )
 
 
-def _parse_containers(lines: Lines, directory: str) -> tuple[Container, ...]:
+def _parse_containers(lines: Lines, directory: str) -> tuple[ComposeContainer, ...]:
     """Parse a project's containers, omitting those left behind by ``docker compose run``."""
     real, *records = lines
     wanted = {directory.rstrip("/"), real}
@@ -70,7 +70,9 @@ def _parse_containers(lines: Lines, directory: str) -> tuple[Container, ...]:
         home, oneoff, service, state, image, policy = json.loads(line)
         if home in wanted and oneoff != "True":
             found.append(
-                Container(service=service, state=state, image=image, restart_policy=policy or "no")
+                ComposeContainer(
+                    service=service, state=state, image=image, restart_policy=policy or "no"
+                )
             )
     return tuple(sorted(found, key=lambda item: (item.service, item.state)))
 

@@ -12,7 +12,7 @@ import shlex
 from collections.abc import Sequence
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import Section, ShellFile, run_section, shell_section
+from blackstart.drivers.sections import ScriptSection, ShellFile, run_section, shell_section
 from blackstart.drivers.timeouts import observe
 from blackstart.model.site.inventory import Backup
 from blackstart.model.snapshots.readiness import PveConfigBackup
@@ -28,7 +28,7 @@ _SECTION = re.compile(r"^[a-z]+:\s*(\S+)\s*$")
 _ENTRY = re.compile(r"^([a-z][a-z0-9_-]*):")
 
 
-def config_backup_section(path: str) -> Section:
+def config_backup_section(path: str) -> ScriptSection:
     """Build the script section that reads the newest archive below a directory."""
     return shell_section("copy", SECONDS, _SH("copy", DIRECTORY=shlex.quote(path), PUBLIC=_PUBLIC))
 

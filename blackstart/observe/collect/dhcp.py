@@ -14,11 +14,11 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.dhcpd.conf import Configuration, read_configuration
-from blackstart.drivers.dhcpd.files import File, Files
+from blackstart.drivers.dhcpd.conf import DhcpServerConfig, read_configuration
+from blackstart.drivers.dhcpd.files import DhcpConfigFiles, File
 from blackstart.drivers.dhcpd.leases import LeaseFile, read_leases
 from blackstart.drivers.sections import (
-    Section,
+    ScriptSection,
     SectionOutput,
     ShellFile,
     run,
@@ -46,7 +46,7 @@ T = TypeVar("T")
 def parse_with_includes(
     runner: CommandRunner,
     host: str,
-    parse: Callable[[Files], T],
+    parse: Callable[[DhcpConfigFiles], T],
     *,
     root: str = "",
     timeout_s: float,
@@ -58,7 +58,7 @@ def parse_with_includes(
     end = time.monotonic() + timeout_s
     known: dict[str, tuple[File, ...]] = {}
     for _ in range(ROUNDS):
-        files = Files(known)
+        files = DhcpConfigFiles(known)
         try:
             found = parse(files)
         except Malformed:
@@ -74,7 +74,7 @@ def parse_with_includes(
     )
 
 
-def files_section(paths: Iterable[str], root: str = "") -> Section:
+def files_section(paths: Iterable[str], root: str = "") -> ScriptSection:
     """Build the section that prints these files; for a directory, all files in sorted order."""
     words = " ".join(map(shlex.quote, paths))
     text = _SH("files", ROOT=shlex.quote(root), PLACES=words, MAX_BYTES=MAX_BYTES)
@@ -134,7 +134,7 @@ def _print_file_script(places: Places, root: str, which: int, command: str, most
     return _SH("first_server", ROOT=shlex.quote(root), PLACES=words, MAX_BYTES=most, PRINT=command)
 
 
-def _build_sections(places: Places, root: str) -> tuple[Section, ...]:
+def _build_sections(places: Places, root: str) -> tuple[ScriptSection, ...]:
     return (
         shell_section(
             "configuration",
@@ -163,10 +163,10 @@ def collect_isc_dhcpd(
     except DriverError as error:
         return unknown_record(DhcpFacts, f"ssh {guest}", error)
 
-    def configuration_of(lines: Sequence[str]) -> Configuration:
+    def configuration_of(lines: Sequence[str]) -> DhcpServerConfig:
         text = "\n".join([*lines, ""])
 
-        def parse_configuration(files: Files) -> Configuration:
+        def parse_configuration(files: DhcpConfigFiles) -> DhcpServerConfig:
             return read_configuration(text, files)
 
         return parse_with_includes(

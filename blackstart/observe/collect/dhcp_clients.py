@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TypeVar
 
-from blackstart.drivers.base import CommandRunner, Site
+from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.drivers.sections import ShellFile
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
@@ -43,13 +43,13 @@ READ_MAAS_BACKENDS = shlex.join(["sh", "-c", ShellFile(__file__)("maas_backends"
 _LOG_LINE = re.compile(r"(?P<time>\d+\.\d+) (?P<program>[\w-]+)(\[\d+\])?: (?P<text>.*)")
 
 
-def read_addresses(site: Site) -> dict[str, HostAddresses]:
+def read_addresses(site: SiteDrivers) -> dict[str, HostAddresses]:
     """Read the addresses of every host that has a login and answers."""
     hosts = [host for host in running_hosts(site.inventory) if site.inventory.ssh_of(host)]
     return _read_each(site, hosts, READ_ADDRESSES, parse_addresses)
 
 
-def read_lease_losses(site: Site, hosts: Iterable[str]) -> dict[str, tuple[LeaseLoss, ...]]:
+def read_lease_losses(site: SiteDrivers, hosts: Iterable[str]) -> dict[str, tuple[LeaseLoss, ...]]:
     """Read from each host's journal when its DHCP client had no lease."""
     return _read_each(site, hosts, READ_CLIENT_LOG, parse_lease_losses)
 
@@ -90,7 +90,7 @@ def parse_lease_losses(output: str, read_at: float) -> tuple[LeaseLoss, ...]:
 
 
 def _read_each(
-    site: Site, hosts: Iterable[str], command: str, parse: Callable[[str, float], T]
+    site: SiteDrivers, hosts: Iterable[str], command: str, parse: Callable[[str, float], T]
 ) -> dict[str, T]:
     def read(host: str) -> T:
         sent_at = site.clock.monotonic()

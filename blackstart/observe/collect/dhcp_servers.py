@@ -17,14 +17,14 @@ from typing import TypeVar
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.dhcpd import adguard, kea
-from blackstart.drivers.dhcpd.conf import Configuration
+from blackstart.drivers.dhcpd.conf import DhcpServerConfig
 from blackstart.drivers.dhcpd.dnsmasq import arguments_as_config, read_dnsmasq, read_dnsmasq_leases
-from blackstart.drivers.dhcpd.files import Files
+from blackstart.drivers.dhcpd.files import DhcpConfigFiles
 from blackstart.drivers.dhcpd.kea import read_kea, read_kea_leases
-from blackstart.drivers.sections import Section, ShellFile, run_section, shell_section
+from blackstart.drivers.sections import ScriptSection, ShellFile, run_section, shell_section
 from blackstart.drivers.timeouts import observe
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.network.dhcp_facts import DhcpFacts, Lease
+from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpLease
 from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Observed, unknown_fact, unknown_record
 from blackstart.observe.collect.dhcp import collect_isc_dhcpd, parse_with_includes
@@ -46,7 +46,7 @@ _SH = ShellFile(__file__)
 
 
 @dataclass(frozen=True, slots=True)
-class _Server:
+class _DhcpServerProcess:
     """A DHCP server process: its program, its root directory on the host, and its arguments."""
 
     program: str
@@ -164,7 +164,7 @@ def _concatenate_facts(facts: Sequence[Observed[tuple[T, ...]]]) -> Observed[tup
     )
 
 
-def servers_section(processes: str) -> Section:
+def servers_section(processes: str) -> ScriptSection:
     """Build the section that lists running DHCP servers: program, root directory, arguments."""
     return shell_section(
         "servers", READ_S, _SH("servers", PROC=shlex.quote(processes), KEA_DATA=_KEA_DATA)
@@ -173,16 +173,16 @@ def servers_section(processes: str) -> Section:
 
 def _list_running_servers(
     runner: CommandRunner, host: str, processes: str, timeout_s: float
-) -> Iterator[_Server]:
+) -> Iterator[_DhcpServerProcess]:
     lines = run_section(runner, host, servers_section(processes), timeout_s=timeout_s)
     for line in dict.fromkeys(lines):  # a server may have two processes
         program, root, *words = line.rstrip("\t").split("\t")
         if program != ISC or "-6" not in words:  # DHCPv6 has a process of its own
-            yield _Server(program, root, tuple(words))
+            yield _DhcpServerProcess(program, root, tuple(words))
 
 
 def _read_server_facts(
-    runner: CommandRunner, host: str, server: _Server, timeout_s: float
+    runner: CommandRunner, host: str, server: _DhcpServerProcess, timeout_s: float
 ) -> DhcpFacts | None:
     if server.program == ISC:
         conf = server.option("-cf", "/etc/dhcp/dhcpd.conf")
@@ -190,7 +190,7 @@ def _read_server_facts(
         return collect_isc_dhcpd(runner, host, timeout_s=timeout_s, places=places, root=server.root)
     kea_file = server.option("-c", "/etc/kea/kea-dhcp4.conf")
 
-    def parse_files(files: Files) -> Configuration | None:
+    def parse_files(files: DhcpConfigFiles) -> DhcpServerConfig | None:
         if server.program == ADGUARD:
             return _read_adguard_config(server, files)
         if server.program == KEA:
@@ -222,7 +222,7 @@ def _read_server_facts(
     )
 
 
-def _kea_data_directory(server: _Server) -> str:
+def _kea_data_directory(server: _DhcpServerProcess) -> str:
     """Return Kea's data directory, from its environment or else from its install location."""
     program, *words = server.words or ("",)
     if words and words[-1].startswith(_KEA_DATA):
@@ -230,7 +230,9 @@ def _kea_data_directory(server: _Server) -> str:
     return f"/usr/local{kea.DATA}" if program.startswith("/usr/local/") else kea.DATA
 
 
-def _read_adguard_config(server: _Server, files: Files) -> Configuration | None:
+def _read_adguard_config(
+    server: _DhcpServerProcess, files: DhcpConfigFiles
+) -> DhcpServerConfig | None:
     """Read AdGuard Home's files, which are beside its program unless an option moves them."""
     beside = posixpath.dirname(server.words[0]) if server.words else ""
     usual = beside if beside.startswith("/") else adguard.USUAL
@@ -242,13 +244,17 @@ def _read_adguard_config(server: _Server, files: Files) -> Configuration | None:
 
 
 def _fetch_leases(
-    runner: CommandRunner, host: str, server: _Server, conf: Configuration, timeout_s: float
-) -> Observed[tuple[Lease, ...]]:
+    runner: CommandRunner,
+    host: str,
+    server: _DhcpServerProcess,
+    conf: DhcpServerConfig,
+    timeout_s: float,
+) -> Observed[tuple[DhcpLease, ...]]:
     paths = conf.lease_files
     if not paths:
         return unknown_fact(f"ssh {host}", conf.without_lease_file)
 
-    def parse_files(files: Files) -> tuple[Lease, ...]:
+    def parse_files(files: DhcpConfigFiles) -> tuple[DhcpLease, ...]:
         texts = [text for path in paths for _, text in files.files_at_path(path)]
         if not texts and not files.wanted and conf.without_lease_file:
             raise Rejected(conf.without_lease_file)

@@ -22,7 +22,7 @@ Answer = Observed[tuple[str, ...]]
 
 
 @dataclass(frozen=True, slots=True)
-class Round:
+class DnsServerResponses:
     """The answers of one DNS server, keyed by ``SERVER/NAME`` and by ``SERVER/ADDRESS``."""
 
     names: dict[str, Answer] = field(default_factory=dict)
@@ -30,7 +30,7 @@ class Round:
 
 
 @dataclass(frozen=True, slots=True)
-class _Query:
+class _DnsQuery:
     """A DNS query for a name's addresses of one IP version, or for the names of an address."""
 
     server: str
@@ -48,7 +48,7 @@ class _Query:
         """Build the result to record for a query that was not sent."""
         return Observed(source=f"dns @{self.at}: {self.subject} {self.kind}", error=error)
 
-    def record_answer(self, found: Round, answer: Answer) -> None:
+    def record_answer(self, found: DnsServerResponses, answer: Answer) -> None:
         """Add the answer to ``found``, merged with the name's answer for the other IP version."""
         part = found.reverse if self.kind == "PTR" else found.names
         key = f"{self.server}/{self.subject}"
@@ -71,9 +71,9 @@ def query_declared_names(
     clock: Clock,
     *,
     pause_s: float = PAUSE_S,
-) -> Round:
+) -> DnsServerResponses:
     """Send all queries to one DNS server, pausing ``pause_s`` seconds between them."""
-    found = Round()
+    found = DnsServerResponses()
     silent = 0
     for number, question in enumerate(_queries_for(inventory, server)):
         if silent >= SILENT_AFTER:
@@ -88,14 +88,14 @@ def query_declared_names(
     return _blame_silent_server(server, found)
 
 
-def _blame_silent_server(server: str, found: Round) -> Round:
+def _blame_silent_server(server: str, found: DnsServerResponses) -> DnsServerResponses:
     """If a DNS server answered no query, mark it as the common cause of all their errors."""
     answers = [*found.names.values(), *found.reverse.values()]
     if not answers or any(answer.known for answer in answers):
         return found
     message = f"{answers[0].source}: {answers[0].error}"
     cause = Cause(server, f"name server {server} does not answer ({message})", SEE)
-    return Round(
+    return DnsServerResponses(
         *(
             {key: answer.model_copy(update={"because": cause}) for key, answer in part.items()}
             for part in (found.names, found.reverse)
@@ -103,15 +103,17 @@ def _blame_silent_server(server: str, found: Round) -> Round:
     )
 
 
-def skipped_queries(inventory: Inventory, server: str, error: str | DriverError) -> Round:
+def skipped_queries(
+    inventory: Inventory, server: str, error: str | DriverError
+) -> DnsServerResponses:
     """Build the results for a server that could not be queried in time."""
-    found = Round()
+    found = DnsServerResponses()
     for question in _queries_for(inventory, server):
         question.record_answer(found, question.skipped_result(str(error)))
     return found
 
 
-def _queries_for(inventory: Inventory, server: str) -> Iterator[_Query]:
+def _queries_for(inventory: Inventory, server: str) -> Iterator[_DnsQuery]:
     """Yield a query for every declared name, and for the address of every guest with names."""
     dns = inventory.dns
     if dns is None:
@@ -120,8 +122,8 @@ def _queries_for(inventory: Inventory, server: str) -> Iterator[_Query]:
     for name, declared in dns.names.items():
         versions = {address.version for address in declared.addresses}
         if 4 in versions:
-            yield _Query(server, at, name, "A")
+            yield _DnsQuery(server, at, name, "A")
         if 6 in versions:
-            yield _Query(server, at, name, "AAAA")
+            yield _DnsQuery(server, at, name, "AAAA")
     addresses = {str(item.address) for item in inventory.guests.values() if item.names}
-    yield from (_Query(server, at, item, "PTR") for item in sorted(addresses))
+    yield from (_DnsQuery(server, at, item, "PTR") for item in sorted(addresses))

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.base import LeaseAttempt
-from blackstart.model.network.dhcp_facts import LeaseTrial
+from blackstart.drivers.base import LeaseTester
+from blackstart.model.network.dhcp_facts import LeaseTestResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed
 
 
-def try_leases(inventory: Inventory, client: LeaseAttempt) -> dict[str, Observed[LeaseTrial]]:
+def try_leases(inventory: Inventory, client: LeaseTester) -> dict[str, Observed[LeaseTestResult]]:
     """Test one lease at each server with ``lease: true``, and return the results by name.
 
     The tests run one after another: the client has a single MAC address, so two servers on one

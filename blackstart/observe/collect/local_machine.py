@@ -9,7 +9,7 @@ from pathlib import Path
 
 from blackstart.linux.resolvers import upstream_servers
 from blackstart.model.snapshots.facts import Observed
-from blackstart.model.snapshots.precondition_facts import Here, LocalMount, Route
+from blackstart.model.snapshots.precondition_facts import LocalMachine, LocalMount, LocalRoute
 from blackstart.observe.collect.host.mounts import read_mounted
 
 SOURCE = "/proc/net, /proc/self/mounts, /etc/resolv.conf of this machine"
@@ -20,12 +20,12 @@ _ADDRESS = re.compile(r"(?:^|,)addr=([^,]+)")
 _SERVER = re.compile(r"^(?://([^/]+)/|([^/:]+|\[[^]]+\]):/)")
 
 
-def describe_local_machine(root: Path = ROOT) -> Observed[Here]:
+def describe_local_machine(root: Path = ROOT) -> Observed[LocalMachine]:
     """Read this machine's boot id, addresses, routes, resolvers and mounts."""
     try:
         return Observed(
             source=SOURCE,
-            value=Here(
+            value=LocalMachine(
                 boot_id=(root / "proc/sys/kernel/random/boot_id").read_text().strip(),
                 addresses=(
                     *_local_ipv4_addresses(root / "proc/net/fib_trie"),
@@ -70,7 +70,7 @@ def _local_ipv4_addresses(path: Path) -> Iterator[IPv4Address]:
             yield IPv4Address(leaf)
 
 
-def _read_ipv4_routes(path: Path) -> Iterator[Route]:
+def _read_ipv4_routes(path: Path) -> Iterator[LocalRoute]:
     """Parse ``/proc/net/route``, whose hexadecimal fields are assumed to be little-endian."""
     for line in path.read_text().splitlines()[1:]:
         fields = line.split()
@@ -79,7 +79,7 @@ def _read_ipv4_routes(path: Path) -> Iterator[Route]:
             continue
         gateway = _parse_hex_ipv4(fields[2]) if flags & _GATEWAY else None
         network = IPv4Network(f"{_parse_hex_ipv4(fields[1])}/{_parse_hex_ipv4(fields[7])}")
-        yield Route(network=network, gateway=gateway, metric=int(fields[6]))
+        yield LocalRoute(network=network, gateway=gateway, metric=int(fields[6]))
 
 
 def _local_ipv6_addresses(path: Path) -> Iterator[IPv6Address]:
@@ -90,7 +90,7 @@ def _local_ipv6_addresses(path: Path) -> Iterator[IPv6Address]:
             yield address
 
 
-def _read_ipv6_routes(path: Path) -> Iterator[Route]:
+def _read_ipv6_routes(path: Path) -> Iterator[LocalRoute]:
     """Parse ``/proc/net/ipv6_route``.
 
     Its hexadecimal fields are ``NETWORK PREFIX SOURCE PREFIX GATEWAY METRIC REFS USE FLAGS NAME``.
@@ -102,7 +102,7 @@ def _read_ipv6_routes(path: Path) -> Iterator[Route]:
             continue
         network = IPv6Network((bytes.fromhex(fields[0]), int(fields[1], 16)))
         gateway = IPv6Address(bytes.fromhex(fields[4])) if flags & _GATEWAY else None
-        yield Route(network=network, gateway=gateway, metric=int(fields[5], 16))
+        yield LocalRoute(network=network, gateway=gateway, metric=int(fields[5], 16))
 
 
 def _parse_hex_ipv4(text: str) -> IPv4Address:

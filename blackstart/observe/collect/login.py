@@ -17,17 +17,17 @@ SECTIONS = (
 
 
 @dataclass(frozen=True, slots=True)
-class Login:
+class LoginPrivileges:
     """The login user's rights: whether it is root, and whether it can read the kernel's journal."""
 
     root: bool
     journal: bool
 
 
-def inspect_login(runner: CommandRunner, host: str, *, timeout_s: float) -> Login:
+def inspect_login(runner: CommandRunner, host: str, *, timeout_s: float) -> LoginPrivileges:
     """Log in and read the user's rights within ``timeout_s`` seconds. Raises ``DriverError``."""
     answers = run(runner, host, SECTIONS, timeout_s=timeout_s)
     user, journal = answers["user"], answers["journal"]
     if user.error is not None or not user.lines:
         raise Rejected(f"{host}: the login succeeded, but `id -u` printed nothing: {user.error}")
-    return Login(root=user.lines[0] == "0", journal=bool(journal.lines))
+    return LoginPrivileges(root=user.lines[0] == "0", journal=bool(journal.lines))

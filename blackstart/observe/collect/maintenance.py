@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 
 from blackstart.drivers.base import Clock, CommandRunner
 from blackstart.drivers.sections import (
-    Section,
+    ScriptSection,
     ShellFile,
     builtin_section,
     only_if_installed,
@@ -22,9 +22,13 @@ from blackstart.drivers.sections import (
 )
 from blackstart.drivers.timeouts import observe
 from blackstart.model.hosts.raid_status import read_arrays, read_pool
-from blackstart.model.hosts.storage import Array
+from blackstart.model.hosts.storage import RaidArray
 from blackstart.model.snapshots.facts import Observed
-from blackstart.model.snapshots.precondition_facts import StorageHealth, Work, WorkKind
+from blackstart.model.snapshots.precondition_facts import (
+    JobInterruptionEffect,
+    RunningJob,
+    StorageHealth,
+)
 from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.observe.clusters.kinds.md_array import ARRAYS
 from blackstart.observe.collect.host.storage import POOLS
@@ -77,7 +81,9 @@ _BTRFS_ERRORS = re.compile(r"^\[(.+)\]\.(\w+)\s+(\d+)$")
 Lines = tuple[str, ...]
 
 
-def collect_running_maintenance(runner: CommandRunner, host: str) -> Observed[tuple[Work, ...]]:
+def collect_running_maintenance(
+    runner: CommandRunner, host: str
+) -> Observed[tuple[RunningJob, ...]]:
     """Read the backups, scrubs, resyncs and upgrades that are running on a host."""
     return observe(
         f"ssh {host}",
@@ -89,21 +95,21 @@ def collect_running_maintenance(runner: CommandRunner, host: str) -> Observed[tu
 
 def collect_lasting_work(
     runner: CommandRunner, host: str, clock: Clock
-) -> Observed[tuple[Work, ...]]:
+) -> Observed[tuple[RunningJob, ...]]:
     """Read a host's work for a planned reboot, which does not need root.
 
     Work that a reboot harms is read twice, because monitoring runs the same programs for a moment.
     Sections that show only resumable work may fail.
     """
 
-    def read_once(*more: Section) -> tuple[Work, ...]:
+    def read_once(*more: ScriptSection) -> tuple[RunningJob, ...]:
         answers = run(runner, host, (*WORK, *more), timeout_s=TIMEOUT_S)
         require_outputs({name: answers[name] for name in answers.keys() - _OPTIONAL})
         return parse_running_maintenance({name: answer.lines for name, answer in answers.items()})
 
-    def read() -> tuple[Work, ...]:
+    def read() -> tuple[RunningJob, ...]:
         first = read_once()
-        if all(work.kind is WorkKind.RESUMABLE for work in first):
+        if all(work.kind is JobInterruptionEffect.RESUMABLE for work in first):
             return first
         clock.sleep(CONFIRM_AFTER_S)
         # A job may have gone on to its next program.
@@ -122,7 +128,7 @@ def collect_storage_health(runner: CommandRunner, host: str) -> Observed[Storage
     )
 
 
-def parse_running_maintenance(lines: Mapping[str, Lines]) -> tuple[Work, ...]:
+def parse_running_maintenance(lines: Mapping[str, Lines]) -> tuple[RunningJob, ...]:
     """Parse the running maintenance from the script's output."""
     # A reshape may need its backup file to be assembled again (mdadm(8)).
     found = [
@@ -133,7 +139,9 @@ def parse_running_maintenance(lines: Mapping[str, Lines]) -> tuple[Work, ...]:
     found += (_program_work(name, lines) for name in sorted(set(lines["programs"])))
     found += (_lock_work(path, lines) for path in lines["packages"])
     found += [
-        Work(name="snapd", text=f"snapd is busy: {change[1]}", kind=WorkKind.LOCAL)
+        RunningJob(
+            name="snapd", text=f"snapd is busy: {change[1]}", kind=JobInterruptionEffect.LOCAL
+        )
         for change in filter(None, map(_SNAP_CHANGE.match, lines["snaps"]))
     ]
     found += [
@@ -152,41 +160,45 @@ def parse_running_maintenance(lines: Mapping[str, Lines]) -> tuple[Work, ...]:
     return tuple(found)
 
 
-def _storage_work(action: str, subject: str, *, is_resumable: bool = True) -> Work:
-    kind = WorkKind.RESUMABLE if is_resumable else WorkKind.LOCAL
-    return Work(name=subject.removeprefix("pool "), text=f"{action} of {subject}", kind=kind)
+def _storage_work(action: str, subject: str, *, is_resumable: bool = True) -> RunningJob:
+    kind = JobInterruptionEffect.RESUMABLE if is_resumable else JobInterruptionEffect.LOCAL
+    return RunningJob(name=subject.removeprefix("pool "), text=f"{action} of {subject}", kind=kind)
 
 
 def _is_btrfs_scrubbing(lines: Mapping[str, Lines]) -> bool:
     return any(re.match(r"\s*Status:\s+running", line) for line in lines["btrfs"])
 
 
-def _lock_work(path: str, lines: Mapping[str, Lines]) -> Work:
+def _lock_work(path: str, lines: Mapping[str, Lines]) -> RunningJob:
     if path.endswith("/.rpm.lock"):
-        return Work(name="rpm", text=f"{path} is locked", kind=WorkKind.LOCAL)
+        return RunningJob(name="rpm", text=f"{path} is locked", kind=JobInterruptionEffect.LOCAL)
     return _package_work(f"{path} is locked", lines)
 
 
-def _package_work(text: str, lines: Mapping[str, Lines]) -> Work:
+def _package_work(text: str, lines: Mapping[str, Lines]) -> RunningJob:
     """Return a sign of APT at work. Without dpkg, it only downloads or simulates."""
     if "dpkg" in lines["programs"] or any("/dpkg/" in path for path in lines["packages"]):
-        return Work(name="dpkg", text=text, kind=WorkKind.LOCAL)
-    return Work(name="apt", text=text, kind=WorkKind.RESUMABLE)
+        return RunningJob(name="dpkg", text=text, kind=JobInterruptionEffect.LOCAL)
+    return RunningJob(name="apt", text=text, kind=JobInterruptionEffect.RESUMABLE)
 
 
-def _program_work(name: str, lines: Mapping[str, Lines]) -> Work:
+def _program_work(name: str, lines: Mapping[str, Lines]) -> RunningJob:
     if name in _APT_PROGRAMS:
         return _package_work(f"{name} is running", lines)
-    kind = WorkKind.LOCAL if name in _LOCAL_PROGRAMS else WorkKind.TRANSFER
+    kind = (
+        JobInterruptionEffect.LOCAL if name in _LOCAL_PROGRAMS else JobInterruptionEffect.TRANSFER
+    )
     if name == "btrfs" and _is_btrfs_scrubbing(lines):
-        kind = WorkKind.RESUMABLE
+        kind = JobInterruptionEffect.RESUMABLE
     connections = (line.partition(" ") for line in lines.get("peers", ()))
     peers = (
         canonical_address(address.strip("[]").removeprefix("::ffff:"))
         for address, _, program in connections
         if program == name[:_MAX_PROGRAM_NAME]
     )
-    return Work(name=name, text=f"{name} is running", kind=kind, peers=tuple(dict.fromkeys(peers)))
+    return RunningJob(
+        name=name, text=f"{name} is running", kind=kind, peers=tuple(dict.fromkeys(peers))
+    )
 
 
 def parse_storage_health(lines: Mapping[str, Lines]) -> StorageHealth:
@@ -209,7 +221,7 @@ def parse_storage_health(lines: Mapping[str, Lines]) -> StorageHealth:
     )
 
 
-def _array_damage(array: Array) -> Iterator[str]:
+def _array_damage(array: RaidArray) -> Iterator[str]:
     if array.state != "active":
         yield f"{array.name} is {array.state}"
     if array.failed:

@@ -14,7 +14,12 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.model.hosts.open_writes import HostWrites, ServerQuery
 from blackstart.model.hosts.ups_status import without_false_discharge
 from blackstart.model.snapshots.facts import Mount, Observed, unknown_fact
-from blackstart.model.snapshots.precondition_facts import Here, NewestFile, StorageHealth, Work
+from blackstart.model.snapshots.precondition_facts import (
+    LocalMachine,
+    NewestFile,
+    RunningJob,
+    StorageHealth,
+)
 from blackstart.observe.collect import jump_hosts, rescue
 from blackstart.observe.collect.host.state import collect_mounts
 from blackstart.observe.collect.local_machine import describe_local_machine
@@ -41,22 +46,27 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
-class HostCircumstances:
-    """The ``Circumstances`` implementation. A failed or timed-out command is the fact's error."""
+class GuardFactsCollector:
+    """The ``GuardFactsSource`` implementation.
+
+    A failed or timed-out command is the fact's error.
+    """
 
     runner: CommandRunner
 
-    def describe_local_machine(self) -> Observed[Here]:
+    def describe_local_machine(self) -> Observed[LocalMachine]:
         """Describe the machine that the harness runs on."""
         return describe_local_machine()
 
-    def running_maintenance(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[Work, ...]]]:
+    def running_maintenance(
+        self, hosts: Iterable[str]
+    ) -> Mapping[str, Observed[tuple[RunningJob, ...]]]:
         """Return the backups, scrubs, resyncs and upgrades that are running on each host."""
         return _run_in_parallel(
             {host: partial(collect_running_maintenance, self.runner, host) for host in hosts}
         )
 
-    def lasting_work(self, host: str, clock: Clock) -> Observed[tuple[Work, ...]]:
+    def lasting_work(self, host: str, clock: Clock) -> Observed[tuple[RunningJob, ...]]:
         """Return a host's work for a planned reboot, without programs that run for a moment."""
         return collect_lasting_work(self.runner, host, clock)
 

@@ -9,8 +9,8 @@ from typing import Any
 
 from blackstart.drivers.base import CommandRunner, PowerControl
 from blackstart.drivers.hypervisors import OVER_SSH
-from blackstart.drivers.reachability import Reachability
-from blackstart.drivers.switches.base import Switch
+from blackstart.drivers.reachability import UnreachableEndpoints
+from blackstart.drivers.switches.base import OutletSwitch
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hypervisors.guest_ids import nodes_with_api, proxmox_cluster_members
@@ -40,14 +40,14 @@ FILES_S = paced(15.0)
 
 
 @dataclass(frozen=True, slots=True)
-class ReadinessCollector:
+class HypervisorAndBmcCollector:
     """A callable that reads ``HypervisorAndBmcFacts`` from hypervisors, BMCs and hosts."""
 
     inventory: Inventory
     runner: CommandRunner
     power: PowerControl
     proxmox: Callable[[], ProxmoxFacts] | None = None
-    reachability: Reachability = field(default_factory=Reachability)
+    reachability: UnreachableEndpoints = field(default_factory=UnreachableEndpoints)
 
     def __call__(self) -> HypervisorAndBmcFacts:
         """Read all facts now; an endpoint that does not answer gets errors in its facts."""
@@ -122,7 +122,7 @@ class ReadinessCollector:
         """Return the power-on setting of a host's power switch, if it is a kind that has one."""
         for kind, driver in self.power.by_protocol(host).items():
             try:
-                if isinstance(driver, Switch) and (setting := driver.power_on_setting()):
+                if isinstance(driver, OutletSwitch) and (setting := driver.power_on_setting()):
                     return Observed(source=f"{kind} {host}", value=setting)
             except DriverError as error:
                 return unknown_fact(f"{kind} {host}", error)

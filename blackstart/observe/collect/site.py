@@ -11,16 +11,16 @@ from typing import Any
 
 from blackstart.drivers.base import (
     AddressSource,
-    CertificateLook,
+    CertificateReader,
     Clock,
     ClusterView,
     CommandRunner,
+    DhcpDiscovery,
     GuestControl,
     K3sApi,
     NameLookup,
-    OfferLook,
 )
-from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.timeouts import Part, gather, gather_with_fallbacks
 from blackstart.errors import DriverError
 from blackstart.model.hosts.mount_probe import AUTOMOUNT_RETRY_S
@@ -28,7 +28,7 @@ from blackstart.model.network.address_rows import non_maas_dhcp_servers
 from blackstart.model.network.dhcp_facts import DhcpFacts
 from blackstart.model.network.maas_facts import MaasFacts
 from blackstart.model.outages.subjects import mounts_to_probe
-from blackstart.model.site.census import Census
+from blackstart.model.site.census import UndeclaredByHost
 from blackstart.model.site.inventory import Certificate, Inventory, NfsMount
 from blackstart.model.snapshots.facts import (
     CertificateFacts,
@@ -47,13 +47,13 @@ from blackstart.observe.collect.dhcp import collect_isc_dhcpd
 from blackstart.observe.collect.dhcp_servers import collect_dhcp_servers
 from blackstart.observe.collect.dns_queries import (
     PAUSE_S,
-    Round,
+    DnsServerResponses,
     query_declared_names,
     skipped_queries,
 )
 from blackstart.observe.collect.host.automounts import collect_after_automount
 from blackstart.observe.collect.host.state import (
-    HostReading,
+    HostFactsWithVotes,
     collect_host_state,
     collect_mounts,
     unreadable_host,
@@ -82,14 +82,14 @@ class SiteCollector:
     guests: GuestControl
     cluster: ClusterView | None
     names: NameLookup
-    certificates: CertificateLook
+    certificates: CertificateReader
     authorities: Mapping[str, Path]
-    offers: OfferLook
+    offers: DhcpDiscovery
     k3s: K3sApi | None = None
     maas: AddressSource | None = None
     deadline_s: float = DEADLINE_S
-    reachability: Reachability = field(default_factory=Reachability)
-    census: Census | None = None
+    reachability: UnreachableEndpoints = field(default_factory=UnreachableEndpoints)
+    census: UndeclaredByHost | None = None
     _next_trigger_at: dict[str, float] = field(default_factory=dict, init=False)
 
     def __call__(self) -> SiteFacts:
@@ -103,8 +103,8 @@ class SiteCollector:
         for (kind, name), result in results.items():
             if result is not None:
                 by_kind[kind][name] = result
-        hosts: dict[str, HostReading] = by_kind["host"]
-        rounds: Collection[Round] = by_kind["dns"].values()
+        hosts: dict[str, HostFactsWithVotes] = by_kind["host"]
+        rounds: Collection[DnsServerResponses] = by_kind["dns"].values()
         mounts = {name: host.facts.mounts for name, host in hosts.items()} | by_kind["mounts"]
         mounts |= self._read_idle_automounts(mounts)
         api = by_kind["api"]
@@ -228,7 +228,7 @@ class SiteCollector:
         """Return a function that calls ``read`` over ssh, using the remaining time as timeout."""
         return lambda: read(self.runner, what, timeout_s=self._seconds_left(), **more)
 
-    def _query_dns_server(self, server: str) -> Round:
+    def _query_dns_server(self, server: str) -> DnsServerResponses:
         # The rack's servers have no other clients.
         pause_s = 0.0 if self.inventory.rack else PAUSE_S
         return query_declared_names(self.inventory, server, self.names, self.clock, pause_s=pause_s)
@@ -255,7 +255,7 @@ class SiteCollector:
 
     def _cluster_facts(
         self,
-        hosts: Mapping[str, HostReading],
+        hosts: Mapping[str, HostFactsWithVotes],
         quorate: Observed[bool],
         online: Observed[tuple[str, ...]],
         standalone: Observed[bool],

@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Any
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable
 from blackstart.model.outages.subjects import host_batch_count
@@ -45,7 +45,7 @@ LOOK_S = paced(100.0)
 Look = Callable[[], Any]
 
 
-def take_snapshots(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
+def take_snapshots(site: SiteDrivers, only: Collection[str] = ALL) -> Mapping[str, Any]:
     """Read the site's three snapshots, keyed ``FACTS``, ``HOSTS`` and ``READINESS``.
 
     A snapshot that failed has a ``DriverError`` as its value. The call returns after ``WHOLE_S``
@@ -76,7 +76,7 @@ def take_snapshots(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]
         )
 
 
-def require_snapshots(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
+def require_snapshots(site: SiteDrivers, only: Collection[str] = ALL) -> Mapping[str, Any]:
     """Take the requested snapshots of a site. Raises ``Unproven`` if a whole one fails."""
     found = take_snapshots(site, only)
     for answer in found.values():
@@ -120,7 +120,7 @@ def _with_endpoint_cause(name: str, error: DriverError) -> DriverError:
 class _TimeBudget:
     """Divides the time until a deadline among snapshots, so that early ones cannot use it all."""
 
-    def __init__(self, site: Site, end: float, at_once: int, waiting: int) -> None:
+    def __init__(self, site: SiteDrivers, end: float, at_once: int, waiting: int) -> None:
         self._site = site
         self._end = end
         self._at_once = at_once

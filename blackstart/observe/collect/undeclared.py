@@ -11,7 +11,12 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE
-from blackstart.model.site.census import Census, FoundMount, undeclared_keys, with_census_additions
+from blackstart.model.site.census import (
+    UndeclaredByHost,
+    UndeclaredMount,
+    undeclared_keys,
+    with_census_additions,
+)
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import AVAILABLE, Mount, SiteFacts
 from blackstart.model.values.observed import Observed, unknown_fact
@@ -24,7 +29,7 @@ HOST_S = paced(40.0)
 
 
 @dataclass(frozen=True, slots=True)
-class WithUndeclared:
+class UndeclaredFactsSource:
     """A ``FactsSource`` wrapper that also reports what the inventory omits.
 
     ``source`` must read all guests, declared or not.
@@ -33,7 +38,7 @@ class WithUndeclared:
     source: Callable[[], SiteFacts]
     inventory: Inventory
     runner: CommandRunner
-    census: Census
+    census: UndeclaredByHost
 
     def __call__(self) -> SiteFacts:
         """Take a snapshot with separate fields for undeclared guests, containers and mounts."""
@@ -76,7 +81,7 @@ class WithUndeclared:
         }
 
 
-def _mount_states(found: Iterable[FoundMount], table: Iterable[Mount]) -> dict[str, str]:
+def _mount_states(found: Iterable[UndeclaredMount], table: Iterable[Mount]) -> dict[str, str]:
     """Describe the state of each mount. An on-demand mount counts as available while idle."""
     answers = {it.target: it.answers for it in table if it.fstype != "autofs"}
     states = {True: AVAILABLE, False: "not answering", None: "not mounted"}

@@ -10,7 +10,7 @@ from blackstart.model.site.hosting import dhcp_hosts, dns_hosts, docker_hosts, m
 from blackstart.model.site.inventory import Guest, Inventory, Node
 from blackstart.model.site.sections import format_fingerprint
 from blackstart.model.values.ip_addresses import bracket_ipv6
-from blackstart.observe.discover.hosts import Hosts, ssh_section
+from blackstart.observe.discover.hosts import DiscoveredHosts, ssh_section
 from blackstart.observe.discover.listeners import describe_closed_services, undeclared_ports
 from blackstart.observe.discover.naming import dump_yaml, one_line
 from blackstart.observe.discover.services import describe_podman_projects, suggest_service
@@ -19,7 +19,11 @@ Entries = Mapping[str, Any]
 
 
 def render_comparison(
-    found: Inventory, declared: Inventory, file: str, hosts: Hosts | None = None, source: str = ""
+    found: Inventory,
+    declared: Inventory,
+    file: str,
+    hosts: DiscoveredHosts | None = None,
+    source: str = "",
 ) -> Iterator[str]:
     """Yield the output of ``discover --compare``: what the inventory lacks, and what differs.
 
@@ -27,7 +31,7 @@ def render_comparison(
     settings that only the user knows are not compared. ``hosts`` are those that were read over ssh,
     and ``source`` is the text of the inventory.
     """
-    same, hosts = _NameTranslator(found, declared), hosts or Hosts()
+    same, hosts = _NameTranslator(found, declared), hosts or DiscoveredHosts()
     lacking = [
         line
         for kind, new in find_missing_entries(found, declared).items()
@@ -214,7 +218,7 @@ def _describe_undiscovered_entries(
 
 
 def _describe_unmentioned(
-    hosts: Hosts, found: Inventory, declared: Inventory, source: str
+    hosts: DiscoveredHosts, found: Inventory, declared: Inventory, source: str
 ) -> Iterator[str]:
     """Yield the ports and Podman projects that the inventory lacks, even as a comment."""
     same, machines = _NameTranslator(found, declared), _nodes_and_guests(found)

@@ -15,17 +15,22 @@ from pydantic import TypeAdapter, ValidationError
 
 from blackstart.errors import Unproven
 from blackstart.model.hypervisors.guest_address import Reserved
-from blackstart.model.hypervisors.proxmox_survey import BackupJob, Survey
+from blackstart.model.hypervisors.proxmox_survey import DiscoveredBackupJob, DiscoveredCluster
 from blackstart.model.network.maas_facts import MaasNode
 from blackstart.model.site.sections import Domain, format_fingerprint
 from blackstart.model.values.observed import Observed
 from blackstart.observe.discover import domains, guests, machines, power
 from blackstart.observe.discover import members as nodes
 from blackstart.observe.discover import services as served
-from blackstart.observe.discover.endpoints import PROXMOX_PORT, Entrance
-from blackstart.observe.discover.hosts import HostPlacement, Hosts, ssh_hypervisors, ssh_section
+from blackstart.observe.discover.endpoints import PROXMOX_PORT, ApiEndpoint
+from blackstart.observe.discover.hosts import (
+    DiscoveredHosts,
+    HostInventoryEntries,
+    ssh_hypervisors,
+    ssh_section,
+)
 from blackstart.observe.discover.maas_services import NO_SERVICES, MaasServices, render_dhcp_section
-from blackstart.observe.discover.members import Access
+from blackstart.observe.discover.members import ProxmoxApiSettings
 from blackstart.observe.discover.naming import dump_yaml, one_line, to_host_label
 from blackstart.observe.discover.unread_guests import render_unread_comments
 from blackstart.runtime.shipped import example_inventory_path
@@ -45,7 +50,7 @@ def manual_additions_comment() -> tuple[str, ...]:
 
 
 def render_closing_comments(
-    survey: Survey, names: Mapping[int, str], nodes: Mapping[str, str] = NO_NODES
+    survey: DiscoveredCluster, names: Mapping[int, str], nodes: Mapping[str, str] = NO_NODES
 ) -> Iterator[str]:
     """Yield the final comments: storages, backups, high availability, and what to add by hand.
 
@@ -56,7 +61,7 @@ def render_closing_comments(
 
 
 def _closing_comment_lines(
-    survey: Survey, names: Mapping[int, str], nodes: Mapping[str, str]
+    survey: DiscoveredCluster, names: Mapping[int, str], nodes: Mapping[str, str]
 ) -> Iterator[str]:
     yield from _storage_comments(survey, nodes)
     yield from _backup_job_comments(survey, names)
@@ -64,7 +69,7 @@ def _closing_comment_lines(
     yield from manual_additions_comment()
 
 
-def _storage_comments(survey: Survey, nodes: Mapping[str, str]) -> Iterator[str]:
+def _storage_comments(survey: DiscoveredCluster, nodes: Mapping[str, str]) -> Iterator[str]:
     yield "Storages that the API lists. decide: declare a NAS as a node (role: nas), and its shares"
     yield "in `mounts:`; both need `ssh:`."
     if survey.stores.value is None:
@@ -86,7 +91,7 @@ def _storage_comments(survey: Survey, nodes: Mapping[str, str]) -> Iterator[str]
         yield f"  {name}: {{address: {address}, role: nas}}"
 
 
-def _external_storage_servers(survey: Survey) -> dict[str, str]:
+def _external_storage_servers(survey: DiscoveredCluster) -> dict[str, str]:
     """Map the address of each storage server outside the cluster to a generated node name."""
     inside = {node.address for node in survey.nodes}
     for guest in survey.guests:
@@ -94,13 +99,13 @@ def _external_storage_servers(survey: Survey) -> dict[str, str]:
         inside |= {address.partition("/")[0] for cards in shown for address in cards}
     found: dict[str, str] = {}
     for store in survey.stores.value or ():
-        server = Entrance(store.place.partition(":")[0], 0).stable_ip
+        server = ApiEndpoint(store.place.partition(":")[0], 0).stable_ip
         if store.enabled and server is not None and server not in inside:
             found.setdefault(server, f"nas{len(found) + 1}")
     return found
 
 
-def _backup_job_comments(survey: Survey, names: Mapping[int, str]) -> Iterator[str]:
+def _backup_job_comments(survey: DiscoveredCluster, names: Mapping[int, str]) -> Iterator[str]:
     yield "Backup jobs. decide: add `backups: etc_pve` to have your copies of /etc/pve checked."
     jobs, uncovered = survey.backup_jobs, survey.uncovered
     if jobs.value is None:
@@ -121,7 +126,9 @@ def _backup_job_comments(survey: Survey, names: Mapping[int, str]) -> Iterator[s
         yield from _wrap_comment(f"{only}, would cover {_format_guests(vmids, names)}")
 
 
-def _guests_with_only_disabled_jobs(jobs: Iterable[BackupJob]) -> dict[tuple[str, ...], list[int]]:
+def _guests_with_only_disabled_jobs(
+    jobs: Iterable[DiscoveredBackupJob],
+) -> dict[tuple[str, ...], list[int]]:
     """Return the guests that only disabled backup jobs cover, grouped by those jobs."""
     safe = {vmid for job in jobs if job.enabled for vmid in job.guests}
     waiting: dict[int, tuple[str, ...]] = {}
@@ -134,7 +141,9 @@ def _guests_with_only_disabled_jobs(jobs: Iterable[BackupJob]) -> dict[tuple[str
     return found
 
 
-def _high_availability_comments(survey: Survey, names: Mapping[int, str]) -> Iterator[str]:
+def _high_availability_comments(
+    survey: DiscoveredCluster, names: Mapping[int, str]
+) -> Iterator[str]:
     managed = survey.managed
     if managed.value is None:
         yield "High availability:"
@@ -168,13 +177,13 @@ def _format_read_error(seen: Observed[Any]) -> str:
 
 HOME_DOMAIN = "home.arpa"
 """The domain for a site without a search domain; reserved for home networks (RFC 8375)."""
-NO_HOSTS = Hosts()
-NO_GUESTS, NO_DOMAINS = guests.Placement((), ()), domains.DomainPlacement()
+NO_HOSTS = DiscoveredHosts()
+NO_GUESTS, NO_DOMAINS = guests.GuestInventoryEntries((), ()), domains.SshGuestEntries()
 _DOMAIN: TypeAdapter[str] = TypeAdapter(Domain)
 
 
 @dataclass(frozen=True, slots=True)
-class MaasFound:
+class DiscoveredMaas:
     """What was discovered from MAAS: its inventory section, address, reservations and remarks.
 
     ``machines`` are its machines and devices, for a site where no other API lists nodes and guests.
@@ -190,11 +199,11 @@ class MaasFound:
 
 
 def render_proxmox_inventory(
-    survey: Survey,
-    access: Access,
-    maas: MaasFound | None,
+    survey: DiscoveredCluster,
+    access: ProxmoxApiSettings,
+    maas: DiscoveredMaas | None,
     taken_at: str,
-    hosts: Hosts = NO_HOSTS,
+    hosts: DiscoveredHosts = NO_HOSTS,
 ) -> str:
     """Render the inventory of a Proxmox VE cluster. Raises ``Unproven`` if no node is usable."""
     found = nodes.choose_node_addresses(survey.nodes, access)
@@ -239,7 +248,9 @@ def render_proxmox_inventory(
     return "\n".join(lines) + "\n"
 
 
-def render_maas_inventory(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOSTS) -> str:
+def render_maas_inventory(
+    maas: DiscoveredMaas, taken_at: str, hosts: DiscoveredHosts = NO_HOSTS
+) -> str:
     """Render an inventory from MAAS's machines. Raises ``Unproven`` if none is usable."""
     found = machines.classify_maas_machines(maas.machines)
     if not found.nodes and not hosts:
@@ -268,16 +279,20 @@ def render_maas_inventory(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOST
     return "\n".join(lines) + "\n"
 
 
-def render_cluster_inventory(hosts: Hosts, maas: MaasFound | None, taken_at: str) -> str | None:
+def render_cluster_inventory(
+    hosts: DiscoveredHosts, maas: DiscoveredMaas | None, taken_at: str
+) -> str | None:
     """Render the inventory of the cluster that pvesh found on these hosts; ``None`` if none."""
     if hosts.cluster is None:
         return None
     reached = {host.name: host.address for host in hosts.found if host.runs_any_of("proxmox")}
-    access = Access(Entrance(next(iter(reached.values())), PROXMOX_PORT), None, reached=reached)
+    access = ProxmoxApiSettings(
+        ApiEndpoint(next(iter(reached.values())), PROXMOX_PORT), None, reached=reached
+    )
     return render_proxmox_inventory(hosts.cluster, access, maas, taken_at, hosts)
 
 
-def render_hosts_inventory(hosts: Hosts, taken_at: str) -> str:
+def render_hosts_inventory(hosts: DiscoveredHosts, taken_at: str) -> str:
     """Render an inventory from one or more hosts that were read over ssh, with their guests."""
     if text := render_cluster_inventory(hosts, None, taken_at):
         return text
@@ -303,16 +318,16 @@ def render_hosts_inventory(hosts: Hosts, taken_at: str) -> str:
 class _SshDiscovery:
     """The hosts that were read over ssh, with their guests and mounts, named for the inventory."""
 
-    placement: HostPlacement
-    domains: domains.DomainPlacement
-    mounts: served.Mounts
+    placement: HostInventoryEntries
+    domains: domains.SshGuestEntries
+    mounts: served.DiscoveredMounts
     known: Mapping[str, str]
     """Every node with its address."""
 
     @classmethod
     def match_to_api_listing(
         cls,
-        hosts: Hosts,
+        hosts: DiscoveredHosts,
         nodes: Mapping[str, str],
         guests: Mapping[str, str],
         reserved: Reserved,
@@ -381,7 +396,7 @@ class _SshDiscovery:
         yield from power.render_power_section(self.placement, self.known)
 
 
-def _format_host_count(hosts: Hosts) -> str:
+def _format_host_count(hosts: DiscoveredHosts) -> str:
     return f"{len(hosts.found)} host{'s' if len(hosts.found) > 1 else ''}"
 
 
@@ -390,9 +405,9 @@ def _render_header(  # noqa: PLR0913
     taken_at: str,
     name: str,
     searched: Observed[str],
-    hosts: Hosts,
+    hosts: DiscoveredHosts,
     *,
-    cluster: Survey | None = None,
+    cluster: DiscoveredCluster | None = None,
 ) -> Iterator[str]:
     yield f"# Discovered from {one_line(source)} on {taken_at}."
     yield "# This file permits no faults. Comments that begin with `decide:` need your attention."
@@ -416,7 +431,7 @@ def _render_header(  # noqa: PLR0913
     yield dump_yaml({"ssh": "none"})
 
 
-def _render_proxmox_section(access: Access) -> Iterator[str]:
+def _render_proxmox_section(access: ProxmoxApiSettings) -> Iterator[str]:
     section: dict[str, Any] = {"token": access.token}
     if access.ca is not None:
         section["ca"] = access.ca
@@ -430,7 +445,7 @@ def _render_proxmox_section(access: Access) -> Iterator[str]:
 
 
 def _render_maas_section(
-    maas: MaasFound, read: _SshDiscovery, guests: Mapping[str, str]
+    maas: DiscoveredMaas, read: _SshDiscovery, guests: Mapping[str, str]
 ) -> Iterator[str]:
     """Yield the ``maas:`` section and the machine that runs it; ``guests`` has addresses."""
     section = dict(maas.section)

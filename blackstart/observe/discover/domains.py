@@ -7,34 +7,42 @@ from dataclasses import dataclass
 from itertools import chain, count
 from typing import Any
 
-from blackstart.model.hosts.survey import DomainSeen
-from blackstart.model.hypervisors.guest_address import Known, Reserved, Unknown
-from blackstart.model.hypervisors.guest_tools import Hypervisor
+from blackstart.model.hosts.survey import DiscoveredDomain
+from blackstart.model.hypervisors.guest_address import (
+    KnownGuestAddress,
+    Reserved,
+    UnknownGuestAddress,
+)
+from blackstart.model.hypervisors.guest_tools import HypervisorKind
 from blackstart.observe.discover.guests import (
     find_guest_address,
     render_guest_entry,
     render_proposed_entry,
 )
-from blackstart.observe.discover.hosts import HostPlaced, HostPlacement, ssh_hypervisors
+from blackstart.observe.discover.hosts import (
+    HostInventoryEntries,
+    HostInventoryEntry,
+    ssh_hypervisors,
+)
 from blackstart.observe.discover.naming import MOST, one_line, to_host_label
 
 
 @dataclass(frozen=True, slots=True)
-class DomainPlaced:
+class SshGuestEntry:
     """A guest that was read over ssh, with its name, node and address in the inventory."""
 
     name: str
     node: str
-    seen: DomainSeen
-    known: Known
-    hypervisor: Hypervisor
+    seen: DiscoveredDomain
+    known: KnownGuestAddress
+    hypervisor: HypervisorKind
 
 
 @dataclass(frozen=True, slots=True)
-class DomainPlacement:
+class SshGuestEntries:
     """The guests read over ssh that can be declared, and the reasons why the others cannot."""
 
-    placed: tuple[DomainPlaced, ...] = ()
+    placed: tuple[SshGuestEntry, ...] = ()
     left_out: tuple[str, ...] = ()
     proposed: tuple[str, ...] = ()
     """The commented entries of the guests that lack only an address."""
@@ -46,8 +54,8 @@ class DomainPlacement:
 
 
 def select_ssh_guests(
-    found: HostPlacement, others: Mapping[str, str], reserved: Reserved
-) -> DomainPlacement:
+    found: HostInventoryEntries, others: Mapping[str, str], reserved: Reserved
+) -> SshGuestEntries:
     """Choose which guests of ssh-managed hypervisors go into the inventory, and name them.
 
     A guest needs a known address that no other machine has. ``others`` maps the nodes and guests
@@ -59,7 +67,7 @@ def select_ssh_guests(
     owners = {address: name for name, address in others.items()}
     owners |= {it.host.address: it.name for it in carriers}
     taken = {*others, *(it.name for it in found.placed)}
-    placed: list[DomainPlaced] = []
+    placed: list[SshGuestEntry] = []
     left_out: list[str] = []
     proposed: list[str] = []
     for carrier in carriers:
@@ -69,11 +77,15 @@ def select_ssh_guests(
             left_out.append(f"the guests of {carrier.name} could not be read: {domains.error}")
         for seen in domains.value or ():
             known = find_guest_address(seen, reserved)
-            other = owners.get(known.address) if isinstance(known, Known) else None
-            if isinstance(known, Unknown) or other is not None:
-                why = known.why if isinstance(known, Unknown) else f"{other} has the same address"
+            other = owners.get(known.address) if isinstance(known, KnownGuestAddress) else None
+            if isinstance(known, UnknownGuestAddress) or other is not None:
+                why = (
+                    known.why
+                    if isinstance(known, UnknownGuestAddress)
+                    else f"{other} has the same address"
+                )
                 left_out.append(f"{one_line(seen.name)} ({one} of {carrier.name}): {why}")
-                if isinstance(known, Unknown):
+                if isinstance(known, UnknownGuestAddress):
                     name = _unused_guest_name(seen, carrier.name, taken)
                     body = _identifying_keys(name, carrier.name, seen, row)
                     proposed += render_proposed_entry(name, seen.facts, body)
@@ -83,11 +95,11 @@ def select_ssh_guests(
             )
             taken.add(name)
             owners[known.address] = name
-            placed.append(DomainPlaced(name, carrier.name, seen, known, row))
-    return DomainPlacement(tuple(placed), tuple(left_out), tuple(proposed))
+            placed.append(SshGuestEntry(name, carrier.name, seen, known, row))
+    return SshGuestEntries(tuple(placed), tuple(left_out), tuple(proposed))
 
 
-def render_ssh_guests(found: DomainPlacement, hosts: HostPlacement) -> Iterator[str]:
+def render_ssh_guests(found: SshGuestEntries, hosts: HostInventoryEntries) -> Iterator[str]:
     """Yield the YAML lines below ``guests:`` for these guests."""
     for item in found.placed:
         seen = item.seen
@@ -104,7 +116,7 @@ def render_ssh_guests(found: DomainPlacement, hosts: HostPlacement) -> Iterator[
 
 
 def _identifying_keys(
-    name: str, node: str, seen: DomainSeen, hypervisor: Hypervisor
+    name: str, node: str, seen: DiscoveredDomain, hypervisor: HypervisorKind
 ) -> dict[str, Any]:
     body: dict[str, Any] = {} if seen.id == name else {hypervisor.id_key: seen.id}
     if len(hypervisor.tools) > 1:
@@ -112,12 +124,12 @@ def _identifying_keys(
     return {**body, "node": node}
 
 
-def _host_name_at_address(address: str, hosts: Collection[HostPlaced]) -> str | None:
+def _host_name_at_address(address: str, hosts: Collection[HostInventoryEntry]) -> str | None:
     """Return the name of the host, if any, that was read over ssh at this guest's address."""
     return next((it.name for it in hosts if address in it.host.addresses), None)
 
 
-def _unused_guest_name(seen: DomainSeen, node: str, taken: Collection[str]) -> str:
+def _unused_guest_name(seen: DiscoveredDomain, node: str, taken: Collection[str]) -> str:
     """Return an unused name for a guest: its own, else with its node's name or a number added."""
     plain = to_host_label(seen.name, "vm")
     ends = chain(("", f"-{node}"), (f"-{number}" for number in count(2)))

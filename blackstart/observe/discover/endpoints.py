@@ -20,7 +20,7 @@ _OWN_PATHS = ("", "api2", "api2/json")
 
 
 @dataclass(frozen=True, slots=True)
-class Entrance:
+class ApiEndpoint:
     """The host (IPv6 without brackets) and port of an API."""
 
     host: str
@@ -44,7 +44,7 @@ class Entrance:
 
 
 @dataclass(frozen=True, slots=True)
-class LibvirtEntrance:
+class LibvirtUrl:
     """A parsed libvirt URL: the ssh login (``user`` may be empty) and its key files."""
 
     user: str
@@ -54,7 +54,7 @@ class LibvirtEntrance:
     known_hosts: str | None
 
 
-def parse_proxmox_url(text: str) -> Entrance:
+def parse_proxmox_url(text: str) -> ApiEndpoint:
     """Parse a Proxmox VE URL such as ``https://192.0.2.11:8006``. Raises ``UsageError``.
 
     The scheme, port and final slash are optional, and a URL copied from a browser works too.
@@ -64,7 +64,7 @@ def parse_proxmox_url(text: str) -> Entrance:
         raise UsageError("--proxmox: tokens are sent only over https://; write https://HOST:8006")
     if parts.path.strip("/") not in _OWN_PATHS:
         raise UsageError(f"--proxmox: remove the path {parts.path!r}; write https://HOST:8006")
-    return Entrance(str(parts.hostname), parts.port or PROXMOX_PORT)
+    return ApiEndpoint(str(parts.hostname), parts.port or PROXMOX_PORT)
 
 
 def parse_ssh_destination(text: str, option: str = "--host") -> tuple[str, str, int | None]:
@@ -77,7 +77,7 @@ def parse_ssh_destination(text: str, option: str = "--host") -> tuple[str, str, 
         return _validate_user(user, option), str(IPv6Address(place.strip("[]"))), None
     host, colon, port = place.rpartition(":") if ":" in place else (place, "", "")
     plain = host.strip("[]")
-    if not (_HOST.fullmatch(host) or (host.startswith("[") and Entrance(plain, 0).ip)):
+    if not (_HOST.fullmatch(host) or (host.startswith("[") and ApiEndpoint(plain, 0).ip)):
         what = f"{option}: {text[:80]!r} is not a valid host"
         raise UsageError(f"{what}; write it as root@192.0.2.21 or root@[2001:db8::21]:2222")
     if colon and not (port.isdecimal() and 0 < int(port[:6]) < 65536):
@@ -85,7 +85,7 @@ def parse_ssh_destination(text: str, option: str = "--host") -> tuple[str, str, 
     return _validate_user(user, option), plain, int(port) if colon else None
 
 
-def parse_libvirt_url(text: str) -> LibvirtEntrance:
+def parse_libvirt_url(text: str) -> LibvirtUrl:
     """Parse a libvirt URL such as ``qemu+ssh://root@192.0.2.21/system``. Raises ``UsageError``.
 
     blackstart runs virsh on the host itself, so only ssh URLs are accepted.
@@ -116,7 +116,7 @@ def parse_libvirt_url(text: str) -> LibvirtEntrance:
             "from the URL"
         )
     user, host, port = parse_ssh_destination(parts.netloc, "--libvirt")
-    return LibvirtEntrance(user, host, port, given.get("keyfile"), given.get("known_hosts"))
+    return LibvirtUrl(user, host, port, given.get("keyfile"), given.get("known_hosts"))
 
 
 def _validate_user(text: str, option: str) -> str:

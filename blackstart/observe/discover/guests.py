@@ -6,19 +6,19 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from blackstart.model.hosts.survey import DomainSeen
+from blackstart.model.hosts.survey import DiscoveredDomain
 from blackstart.model.hypervisors.guest_address import (
-    Known,
+    KnownGuestAddress,
     Reserved,
-    Unknown,
+    UnknownGuestAddress,
     address_of,
     is_agent_disabled,
 )
 from blackstart.model.hypervisors.guest_network import nic_macs
-from blackstart.model.hypervisors.proxmox_survey import GuestSeen, Survey
+from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster, DiscoveredGuest
 from blackstart.model.snapshots.facts import GuestFacts
 from blackstart.model.values.observed import Observed
-from blackstart.observe.discover.hosts import NO_HOSTS, HostPlacement
+from blackstart.observe.discover.hosts import NO_HOSTS, HostInventoryEntries
 from blackstart.observe.discover.naming import dump_yaml, guest_names, one_line
 
 OUTSIDE = (
@@ -26,45 +26,47 @@ OUTSIDE = (
     "outside its host"
 )
 _ADDRESS_QUESTION = "  # decide: what is the address of "
-_ELSEWHERE = Unknown("its node is left out of the inventory")
+_ELSEWHERE = UnknownGuestAddress("its node is left out of the inventory")
 
 
 @dataclass(frozen=True, slots=True)
-class Placed:
+class GuestInventoryEntry:
     """A discovered guest, with its name and address in the inventory."""
 
     name: str
-    guest: GuestSeen
-    known: Known
+    guest: DiscoveredGuest
+    known: KnownGuestAddress
 
 
 @dataclass(frozen=True, slots=True)
-class Placement:
+class GuestInventoryEntries:
     """The discovered guests that can be declared, and the reasons why the others cannot."""
 
-    placed: tuple[Placed, ...]
+    placed: tuple[GuestInventoryEntry, ...]
     left_out: tuple[str, ...]
     proposed: tuple[str, ...] = ()
     """The commented entries of the guests that lack only an address."""
 
 
-def find_guest_address(guest: GuestSeen | DomainSeen, reserved: Reserved) -> Known | Unknown:
+def find_guest_address(
+    guest: DiscoveredGuest | DiscoveredDomain, reserved: Reserved
+) -> KnownGuestAddress | UnknownGuestAddress:
     """Return a guest's address from ``address_of``, or else one that a host has seen it use."""
     known = address_of(guest, reserved)
-    if isinstance(known, Known):
+    if isinstance(known, KnownGuestAddress):
         return known
     for mac in nic_macs(guest.facts.config.value or {}):
         for address in guest.outside.get(mac, ()):
             if not address.lower().startswith(("fe80:", "169.254.")):
-                return Known(address, mac, OUTSIDE)
+                return KnownGuestAddress(address, mac, OUTSIDE)
     return known
 
 
 def select_cluster_guests(
-    survey: Survey, nodes: Mapping[str, str], reserved: Reserved
-) -> Placement:
+    survey: DiscoveredCluster, nodes: Mapping[str, str], reserved: Reserved
+) -> GuestInventoryEntries:
     """Select and name the guests that are on a declared node and have a known, unique address."""
-    placed: list[Placed] = []
+    placed: list[GuestInventoryEntry] = []
     left_out: list[str] = []
     proposed: list[str] = []
     names = guest_names(survey.guests, set(nodes))
@@ -72,24 +74,26 @@ def select_cluster_guests(
     for guest in survey.guests:
         name = names[guest.vmid]
         known = find_guest_address(guest, reserved) if guest.node in nodes else _ELSEWHERE
-        if isinstance(known, Known):
+        if isinstance(known, KnownGuestAddress):
             other = owners.get(known.address) or owners.get(known.mac)
             if other is None:
                 owners |= dict.fromkeys((known.address, known.mac), f"guest {name}")
-                placed.append(Placed(name, guest, known))
+                placed.append(GuestInventoryEntry(name, guest, known))
                 continue
-            known = Unknown(f"{other} has the same address or MAC: {known.address} ({known.mac})")
+            known = UnknownGuestAddress(
+                f"{other} has the same address or MAC: {known.address} ({known.mac})"
+            )
         elif guest.node in nodes:
             body = {"vmid": guest.vmid, "kind": guest.kind, "node": guest.node}
             proposed += render_proposed_entry(name, guest.facts, body)
         left_out.append(f"{name} ({guest.kind} {guest.vmid} on {guest.node}): {known.why}")
-    return Placement(tuple(placed), tuple(left_out), tuple(proposed))
+    return GuestInventoryEntries(tuple(placed), tuple(left_out), tuple(proposed))
 
 
 def render_guests_section(
-    found: Placement,
+    found: GuestInventoryEntries,
     templates: tuple[int, ...],
-    hosts: HostPlacement = NO_HOSTS,
+    hosts: HostInventoryEntries = NO_HOSTS,
     more: Sequence[str] = (),
 ) -> Iterator[str]:
     """Yield the inventory's ``guests:`` section; ``more`` are the lines of further guests."""
@@ -125,7 +129,7 @@ def render_hidden_path_comments(seen: Observed[dict[str, str]]) -> Iterator[str]
         yield f"  #   {one_line(fix)}"
 
 
-def _render_guest(item: Placed, more: Mapping[str, Any]) -> Iterator[str]:
+def _render_guest(item: GuestInventoryEntry, more: Mapping[str, Any]) -> Iterator[str]:
     guest = item.guest
     if guest.name != item.name:
         original = f"is called {one_line(guest.name)}" if one_line(guest.name) else "has no name"

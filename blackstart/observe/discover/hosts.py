@@ -15,9 +15,9 @@ from blackstart.model.hosts.service_units import (
     DOCKER_UNITS,
     MAAS_UNITS,
 )
-from blackstart.model.hosts.survey import Domains, HostSurvey, Kind
-from blackstart.model.hypervisors.guest_tools import HYPERVISORS, Hypervisor
-from blackstart.model.hypervisors.proxmox_survey import Survey
+from blackstart.model.hosts.survey import Domains, HostDiscoveryFacts, Kind
+from blackstart.model.hypervisors.guest_tools import HYPERVISORS, HypervisorKind
+from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
 from blackstart.model.site.inventory import HostService, SshAccess
 from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Observed
@@ -29,7 +29,7 @@ _CARRIERS: frozenset[Kind] = frozenset({*HYPERVISORS, "k3s-server", "k3s-agent"}
 
 
 @dataclass(frozen=True, slots=True)
-class HostFound:
+class DiscoveredHost:
     """A host that ``discover`` has read.
 
     - ``called``: the name or address that the user gave.
@@ -42,11 +42,11 @@ class HostFound:
     called: str
     address: str
     access: SshAccess
-    seen: HostSurvey
+    seen: HostDiscoveryFacts
     resolves: Mapping[str, tuple[str, ...]] | None = None
     domains: Domains = NOT_ASKED
     here: bool = False
-    cluster: Observed[Survey] | None = None
+    cluster: Observed[DiscoveredCluster] | None = None
 
     @property
     def addresses(self) -> frozenset[str]:
@@ -99,7 +99,7 @@ class HostFound:
 
 
 @dataclass(frozen=True, slots=True)
-class HostPlaced:
+class HostInventoryEntry:
     """A discovered host with its name in the inventory.
 
     ``section`` is ``nodes`` or ``guests`` if an API lists it there, and empty for a node that no
@@ -107,12 +107,12 @@ class HostPlaced:
     """
 
     name: str
-    host: HostFound
+    host: DiscoveredHost
     section: str = ""
 
 
 @dataclass(frozen=True)
-class Hosts:
+class DiscoveredHosts:
     """The hosts that ``discover`` has read, and the reasons why others could not be read.
 
     ``files_only`` are hosts that accept the login but run no commands, like many a NAS. It maps
@@ -120,7 +120,7 @@ class Hosts:
     resolver in a guest without a login, by its address and the name.
     """
 
-    found: tuple[HostFound, ...] = ()
+    found: tuple[DiscoveredHost, ...] = ()
     left_out: tuple[str, ...] = ()
     files_only: Mapping[str, str] = field(default_factory=dict)
     guest_resolvers: Mapping[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
@@ -137,7 +137,7 @@ class Hosts:
         return max(ways, key=ways.count)
 
     @property
-    def cluster(self) -> Survey | None:
+    def cluster(self) -> DiscoveredCluster | None:
         """The Proxmox VE cluster that pvesh reported, unless some host belongs to another one."""
         seen = next((it.cluster.value for it in self.found if it.cluster is not None), None)
         members = {node.name for node in seen.nodes} if seen is not None else set()
@@ -158,14 +158,14 @@ class Hosts:
 
     def assign_inventory_names(
         self, nodes: Mapping[str, str], guests: Mapping[str, str]
-    ) -> HostPlacement:
+    ) -> HostInventoryEntries:
         """Assign each host its inventory name, dropping hosts that are the same machine.
 
         ``nodes`` and ``guests`` map the names that an API lists to their addresses. A host with the
         address or name of such a node is that node. If two other hosts share a name, the second
         gets the name that the user gave, or a number.
         """
-        placed: list[HostPlaced] = []
+        placed: list[HostInventoryEntry] = []
         left_out = list(self.left_out)
         taken = {*nodes, *guests}
         for host in self.found:
@@ -183,18 +183,18 @@ class Hosts:
             if known is None:
                 name = _unused_host_name(host, taken)
                 taken.add(name)
-                known = HostPlaced(name, host)
+                known = HostInventoryEntry(name, host)
             placed.append(known)
-        return HostPlacement(tuple(placed), tuple(left_out), self)
+        return HostInventoryEntries(tuple(placed), tuple(left_out), self)
 
 
 @dataclass(frozen=True, slots=True)
-class HostPlacement:
+class HostInventoryEntries:
     """The discovered hosts with their names in the inventory, and why others were left out."""
 
-    placed: tuple[HostPlaced, ...] = ()
+    placed: tuple[HostInventoryEntry, ...] = ()
     left_out: tuple[str, ...] = ()
-    hosts: Hosts = field(default_factory=Hosts)
+    hosts: DiscoveredHosts = field(default_factory=DiscoveredHosts)
 
     def ssh_override_entry(self, name: str) -> dict[str, Any]:
         """Return ``ssh:`` and ``runs:`` for a node or guest that an API lists, where needed."""
@@ -242,17 +242,17 @@ class HostPlacement:
             yield f"  # left out: {one_line(why)}"
 
 
-NO_HOSTS = HostPlacement()
+NO_HOSTS = HostInventoryEntries()
 
 
-def is_nas(host: HostFound) -> bool:
+def is_nas(host: DiscoveredHost) -> bool:
     """Return whether a host is mainly a NAS: it exports shares and runs no guests or containers."""
     docker = host.seen.docker.value
     carries = host.runs_any_of(*_CARRIERS) or (docker is not None and bool(docker.containers))
     return host.runs_any_of("nas") or (bool(host.seen.exports.value) and not carries)
 
 
-def ssh_hypervisors(seen: HostSurvey) -> list[Hypervisor]:
+def ssh_hypervisors(seen: HostDiscoveryFacts) -> list[HypervisorKind]:
     """Return the hypervisors on a host that are controlled over ssh, such as libvirt and Incus.
 
     The result is empty if the host also runs Proxmox VE. Only the first one goes into the
@@ -270,27 +270,27 @@ def ssh_section(access: SshAccess) -> dict[str, Any]:
     return section
 
 
-def _ssh_override(host: HostFound, hosts: Hosts) -> dict[str, Any]:
+def _ssh_override(host: DiscoveredHost, hosts: DiscoveredHosts) -> dict[str, Any]:
     return {} if host.access == hosts.most_common_ssh_access else {"ssh": ssh_section(host.access)}
 
 
-def _is_same_machine(one: HostFound, other: HostFound) -> bool:
+def _is_same_machine(one: DiscoveredHost, other: DiscoveredHost) -> bool:
     """Return whether two discovered hosts are the same machine, judging by their addresses."""
     return one.address in other.addresses or other.address in one.addresses
 
 
 def _match_node_or_guest(
-    host: HostFound, nodes: Mapping[str, str], guests: Mapping[str, str]
-) -> HostPlaced | None:
+    host: DiscoveredHost, nodes: Mapping[str, str], guests: Mapping[str, str]
+) -> HostInventoryEntry | None:
     """Return the node or guest of an API that a host matches, by address or by node name."""
     for section, known in (("nodes", nodes), ("guests", guests)):
         for name, address in known.items():
             if address in host.addresses:
-                return HostPlaced(name, host, section)
-    return HostPlaced(host.name, host, "nodes") if host.name in nodes else None
+                return HostInventoryEntry(name, host, section)
+    return HostInventoryEntry(host.name, host, "nodes") if host.name in nodes else None
 
 
-def _unused_host_name(host: HostFound, taken: Collection[str]) -> str:
+def _unused_host_name(host: DiscoveredHost, taken: Collection[str]) -> str:
     """Return an unused inventory name for a host."""
     asked = "" if family(host.called) else to_host_label(host.called, "")
     offered: Iterable[str] = (name for name in (host.name, asked) if name)
@@ -301,7 +301,7 @@ def _unused_host_name(host: HostFound, taken: Collection[str]) -> str:
     return next(name for name in numbered if name not in taken)
 
 
-def _other_addresses(host: HostFound) -> Iterator[str]:
+def _other_addresses(host: DiscoveredHost) -> Iterator[str]:
     """Yield a host's other addresses of the same IP version, on NICs, bonds and VLANs."""
     for card in host.seen.cards.value or ():
         if card.kind in ("", "vlan", "bond") and card.up:

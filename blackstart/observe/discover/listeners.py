@@ -7,11 +7,11 @@ from urllib.parse import urlsplit
 
 from blackstart.model.site.inventory import Inventory, Service
 from blackstart.model.values.ip_addresses import bracket_ipv6, canonical_address, family
-from blackstart.observe.discover.hosts import HostFound, Hosts
+from blackstart.observe.discover.hosts import DiscoveredHost, DiscoveredHosts
 from blackstart.observe.discover.services import service_ports
 
 
-def undeclared_ports(name: str, host: HostFound, declared: Inventory) -> list[int]:
+def undeclared_ports(name: str, host: DiscoveredHost, declared: Inventory) -> list[int]:
     """Return the ports of the host ``name`` that no declared service uses."""
     used = set()
     for service in declared.services.values():
@@ -21,7 +21,7 @@ def undeclared_ports(name: str, host: HostFound, declared: Inventory) -> list[in
     return [port for port in service_ports(host) if port not in used]
 
 
-def describe_closed_services(hosts: Hosts, declared: Inventory) -> Iterator[str]:
+def describe_closed_services(hosts: DiscoveredHosts, declared: Inventory) -> Iterator[str]:
     """Yield a comment for each declared service whose host was read, and lacks its port."""
     machines = declared.nodes | declared.guests
     for name, service in declared.services.items():

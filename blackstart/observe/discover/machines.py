@@ -11,7 +11,7 @@ from blackstart.model.network.maas_facts import MaasNode
 from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.guests import has_entries
-from blackstart.observe.discover.hosts import NO_HOSTS, HostPlacement
+from blackstart.observe.discover.hosts import NO_HOSTS, HostInventoryEntries
 from blackstart.observe.discover.members import DECIDE_BMC
 from blackstart.observe.discover.naming import dump_yaml, one_line, to_host_label
 
@@ -21,7 +21,7 @@ LOWEST_VMID = 100
 
 
 @dataclass(frozen=True, slots=True)
-class Machine:
+class MaasMachine:
     """A MAAS machine with its address and MAC; ``node`` is the host of a virtual machine."""
 
     name: str
@@ -32,22 +32,24 @@ class Machine:
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class DiscoveredMaasMachines:
     """The MAAS machines that can be declared as nodes and guests, and why the others cannot."""
 
-    nodes: tuple[Machine, ...]
-    guests: tuple[Machine, ...]
+    nodes: tuple[MaasMachine, ...]
+    guests: tuple[MaasMachine, ...]
     left_out: tuple[str, ...]
 
 
-def classify_maas_machines(machines: Iterable[MaasNode], declared: Set[str] = frozenset()) -> Found:
+def classify_maas_machines(
+    machines: Iterable[MaasNode], declared: Set[str] = frozenset()
+) -> DiscoveredMaasMachines:
     """Sort MAAS machines into nodes (physical ones) and guests (virtual ones).
 
     ``declared`` has the MAC and IP addresses of machines that another source has found. Those are
     never reported as left out.
     """
-    nodes: dict[str, Machine] = {}
-    guests: dict[str, Machine] = {}
+    nodes: dict[str, MaasMachine] = {}
+    guests: dict[str, MaasMachine] = {}
     left_out: list[str] = []
     taken: set[str] = set()
     # Physical machines first: guests refer to them.
@@ -79,10 +81,12 @@ def classify_maas_machines(machines: Iterable[MaasNode], declared: Set[str] = fr
             f"it also has {others}; declare the address that must stay the same" if others else ""
         )
         if _is_virtual(item):
-            guests[name] = Machine(name, address, mac, str(_node_hosting_vm(item, nodes)), decide)
+            guests[name] = MaasMachine(
+                name, address, mac, str(_node_hosting_vm(item, nodes)), decide
+            )
         else:
-            nodes[name] = Machine(name, address, mac, decide=decide)
-    return Found(tuple(nodes.values()), tuple(guests.values()), tuple(left_out))
+            nodes[name] = MaasMachine(name, address, mac, decide=decide)
+    return DiscoveredMaasMachines(tuple(nodes.values()), tuple(guests.values()), tuple(left_out))
 
 
 def most_common_domain(machines: Iterable[MaasNode]) -> Observed[str]:
@@ -95,8 +99,8 @@ def most_common_domain(machines: Iterable[MaasNode]) -> Observed[str]:
 
 
 def render_maas_machines(
-    found: Found,
-    hosts: HostPlacement = NO_HOSTS,
+    found: DiscoveredMaasMachines,
+    hosts: HostInventoryEntries = NO_HOSTS,
     more: Iterable[str] = (),
     more_guests: Sequence[str] = (),
 ) -> Iterator[str]:
@@ -123,7 +127,7 @@ def render_maas_machines(
         yield f"  # left out: {one_line(why)}"
 
 
-def _address_question_comment(machine: Machine) -> Iterator[str]:
+def _address_question_comment(machine: MaasMachine) -> Iterator[str]:
     if machine.decide:
         yield f"  # decide: {machine.name}'s address: {one_line(machine.decide)}"
 
@@ -132,7 +136,7 @@ def _is_virtual(item: MaasNode) -> bool:
     return item.pod is not None or item.power in VIRTUAL
 
 
-def _node_hosting_vm(item: MaasNode, nodes: dict[str, Machine]) -> str | None:
+def _node_hosting_vm(item: MaasNode, nodes: dict[str, MaasMachine]) -> str | None:
     """Return the node that hosts a virtual machine; MAAS names a VM host after its machine."""
     named = to_host_label(item.pod or "", "")
     return named if named in nodes else next(iter(nodes)) if len(nodes) == 1 else None

@@ -6,25 +6,25 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from blackstart.model.hypervisors.proxmox_survey import NodeSeen
+from blackstart.model.hypervisors.proxmox_survey import DiscoveredNode
 from blackstart.model.site.sections import format_fingerprint
 from blackstart.model.values.ip_addresses import family
-from blackstart.observe.discover.endpoints import Entrance
-from blackstart.observe.discover.hosts import NO_HOSTS, HostPlacement
+from blackstart.observe.discover.endpoints import ApiEndpoint
+from blackstart.observe.discover.hosts import NO_HOSTS, HostInventoryEntries
 from blackstart.observe.discover.naming import dump_yaml, is_hostname, one_line
 
 DECIDE_BMC = "# decide: add `out_of_band:` to each node with a BMC, to reach it when it is down."
 
 
 @dataclass(frozen=True, slots=True)
-class Access:
+class ProxmoxApiSettings:
     """How ``discover`` reached the Proxmox VE API; these settings go into the inventory.
 
     ``fingerprint`` is the certificate that was pinned for the connection. If there is no ``token``,
     pvesh was run over ssh instead, and ``reached`` has the ssh address of each node.
     """
 
-    entrance: Entrance
+    entrance: ApiEndpoint
     token: str | None
     ca: str | None = None
     fingerprint: str | None = None
@@ -42,14 +42,16 @@ class Access:
 
 
 @dataclass(frozen=True, slots=True)
-class Members:
+class ClusterNodeAddresses:
     """The addresses of the cluster nodes that can be declared, and why the others cannot."""
 
     addresses: Mapping[str, str]
     left_out: tuple[str, ...]
 
 
-def choose_node_addresses(nodes: Iterable[NodeSeen], access: Access) -> Members:
+def choose_node_addresses(
+    nodes: Iterable[DiscoveredNode], access: ProxmoxApiSettings
+) -> ClusterNodeAddresses:
     """Choose the inventory address of each cluster node.
 
     In order of preference: the IPv4 address at which it answered, the address that the cluster
@@ -59,7 +61,7 @@ def choose_node_addresses(nodes: Iterable[NodeSeen], access: Access) -> Members:
     left_out: list[str] = []
     for node in nodes:
         reached = access.entrance.stable_ip if node.local else None
-        own = Entrance(node.address or "", 0).stable_ip
+        own = ApiEndpoint(node.address or "", 0).stable_ip
         address = reached if family(reached) == 4 else own or reached
         address = access.reached.get(node.name, address)
         why = ""
@@ -73,11 +75,14 @@ def choose_node_addresses(nodes: Iterable[NodeSeen], access: Access) -> Members:
             left_out.append(one_line(f"{node.name}: {why}"))
         else:
             addresses[node.name] = address
-    return Members(addresses, tuple(left_out))
+    return ClusterNodeAddresses(addresses, tuple(left_out))
 
 
 def render_nodes_section(
-    nodes: Iterable[NodeSeen], found: Members, access: Access, hosts: HostPlacement = NO_HOSTS
+    nodes: Iterable[DiscoveredNode],
+    found: ClusterNodeAddresses,
+    access: ProxmoxApiSettings,
+    hosts: HostInventoryEntries = NO_HOSTS,
 ) -> Iterator[str]:
     """Yield the inventory's ``nodes:`` section for the cluster's members."""
     yield DECIDE_BMC
@@ -90,7 +95,7 @@ def render_nodes_section(
 
 
 def _render_node(
-    node: NodeSeen, address: str, access: Access, hosts: HostPlacement
+    node: DiscoveredNode, address: str, access: ProxmoxApiSettings, hosts: HostInventoryEntries
 ) -> Iterator[str]:
     if not node.online:
         yield "  # decide: this node was offline during discovery."

@@ -13,14 +13,14 @@ from blackstart.model.hosts.fstab import (
     is_network_mount,
 )
 from blackstart.model.hosts.storage import MountedFilesystem
-from blackstart.model.hosts.survey import HostSurvey
+from blackstart.model.hosts.survey import HostDiscoveryFacts
 
 _ENGINES = (*COMES_AND_GOES, "/var/lib/kubelet", "/var/lib/containers")
 _SYSTEMD = "systemd-1"
 """The source of systemd's automount points. Those of autofs have the name of their map."""
 
 
-def network_mounts(survey: HostSurvey) -> Iterator[MountedFilesystem]:
+def network_mounts(survey: HostDiscoveryFacts) -> Iterator[MountedFilesystem]:
     """Yield a host's network mounts, except those of container engines and NFS submounts.
 
     The NFS client mounts a file system inside an export by itself, and drops it when it is idle.
@@ -37,7 +37,7 @@ def network_mounts(survey: HostSurvey) -> Iterator[MountedFilesystem]:
             yield mount
 
 
-def _automounts(survey: HostSurvey) -> Iterator[MountedFilesystem]:
+def _automounts(survey: HostDiscoveryFacts) -> Iterator[MountedFilesystem]:
     """Yield what the automounts in fstab and in systemd's units would mount."""
     for line in survey.fstab.value or ():
         if is_automount(line):
@@ -60,7 +60,7 @@ def server_and_export(mount: MountedFilesystem) -> tuple[str, str]:
     return server.strip("[]"), f"/{export.rstrip('/')}"
 
 
-def describe_missing_mounts(host: str, survey: HostSurvey) -> Iterator[str]:
+def describe_missing_mounts(host: str, survey: HostDiscoveryFacts) -> Iterator[str]:
     """Describe the network mounts in fstab that are not mounted, and the maps of autofs."""
     if survey.mounted.value is None:
         return

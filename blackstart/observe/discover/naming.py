@@ -11,7 +11,7 @@ from typing import Any
 
 from ruamel.yaml import YAML
 
-from blackstart.model.hypervisors.proxmox_survey import GuestSeen
+from blackstart.model.hypervisors.proxmox_survey import DiscoveredGuest
 from blackstart.model.site.sections import hostname
 
 MOST = 63
@@ -32,7 +32,7 @@ def is_hostname(text: str) -> bool:
         return False
 
 
-def guest_names(guests: tuple[GuestSeen, ...], taken: set[str]) -> dict[int, str]:
+def guest_names(guests: tuple[DiscoveredGuest, ...], taken: set[str]) -> dict[int, str]:
     """Return a unique name for each guest, by vmid; ``taken`` are the names of the nodes.
 
     Of several guests with one name, the first keeps it, and the others get their vmid added.

@@ -8,21 +8,23 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TypeVar
 
-from blackstart.model.hosts.survey import DomainSeen
+from blackstart.model.hosts.survey import DiscoveredDomain
 from blackstart.model.hypervisors.guest_network import nic_macs
-from blackstart.model.hypervisors.proxmox_survey import GuestSeen, Survey
+from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster, DiscoveredGuest
 from blackstart.model.network.address_map import AddressMap, guest_nics, observed_entries
 from blackstart.model.network.site_network import GuestNics, HostNetwork
-from blackstart.observe.discover.hosts import Hosts
+from blackstart.observe.discover.hosts import DiscoveredHosts
 
-_Guest = TypeVar("_Guest", GuestSeen, DomainSeen)
+_Guest = TypeVar("_Guest", DiscoveredGuest, DiscoveredDomain)
 
 
-def _networks(hosts: Hosts) -> dict[str, HostNetwork]:
+def _networks(hosts: DiscoveredHosts) -> dict[str, HostNetwork]:
     return {host.name: host.seen.network.value for host in hosts.found if host.seen.network.value}
 
 
-def _with_neighbour_addresses(guests: tuple[_Guest, ...], hosts: Hosts) -> tuple[_Guest, ...]:
+def _with_neighbour_addresses(
+    guests: tuple[_Guest, ...], hosts: DiscoveredHosts
+) -> tuple[_Guest, ...]:
     """Add to each guest the IPv4 addresses at which any of the hosts has seen its NICs."""
     macs = [nic_macs(guest.facts.config.value or {}) for guest in guests]
     nics = {mac: GuestNics(macs=(mac,)) for own in macs for mac in own}
@@ -39,12 +41,12 @@ def _with_neighbour_addresses(guests: tuple[_Guest, ...], hosts: Hosts) -> tuple
     return tuple(completed)
 
 
-def with_arp_addresses(survey: Survey, hosts: Hosts) -> Survey:
+def with_arp_addresses(survey: DiscoveredCluster, hosts: DiscoveredHosts) -> DiscoveredCluster:
     """Add the addresses from the hosts' neighbour tables to a cluster's guests."""
     return survey.model_copy(update={"guests": _with_neighbour_addresses(survey.guests, hosts)})
 
 
-def hosts_with_arp_addresses(hosts: Hosts) -> Hosts:
+def hosts_with_arp_addresses(hosts: DiscoveredHosts) -> DiscoveredHosts:
     """Add the addresses from the hosts' neighbour tables to the guests that were read over ssh."""
     found = []
     for host in hosts.found:
@@ -58,9 +60,9 @@ def hosts_with_arp_addresses(hosts: Hosts) -> Hosts:
     return replace(hosts, found=tuple(found))
 
 
-def resolvers_in_guests(hosts: Hosts, cluster: Survey | None) -> list[str]:
+def resolvers_in_guests(hosts: DiscoveredHosts, cluster: DiscoveredCluster | None) -> list[str]:
     """Return the addresses of the hosts' resolvers that are guests without a login."""
-    placed: list[tuple[str, int | None, GuestSeen | DomainSeen]] = [
+    placed: list[tuple[str, int | None, DiscoveredGuest | DiscoveredDomain]] = [
         *((guest.node, guest.vmid, guest) for guest in (cluster.guests if cluster else ())),
         *((host.name, None, guest) for host in hosts.found for guest in host.domains.value or ()),
     ]

@@ -10,11 +10,11 @@ from pydantic import ValidationError
 from blackstart.model.hosts.power import WatchedUps, machine_meant
 from blackstart.model.site.inventory import PowerSupply
 from blackstart.model.values.ip_addresses import family
-from blackstart.observe.discover.hosts import HostPlaced, HostPlacement
+from blackstart.observe.discover.hosts import HostInventoryEntries, HostInventoryEntry
 from blackstart.observe.discover.naming import dump_yaml, one_line
 
 
-def render_power_section(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
+def render_power_section(found: HostInventoryEntries, nodes: Mapping[str, str]) -> Iterator[str]:
     """Yield the ``power:`` section with its comments; nothing for a site without a UPS monitor.
 
     ``nodes`` are all declared nodes, with their addresses.
@@ -59,7 +59,7 @@ def render_power_section(found: HostPlacement, nodes: Mapping[str, str]) -> Iter
 
 
 def _resolve_ups_server(
-    ups: WatchedUps, on: HostPlaced, found: HostPlacement, nodes: Mapping[str, str]
+    ups: WatchedUps, on: HostInventoryEntry, found: HostInventoryEntries, nodes: Mapping[str, str]
 ) -> str | None:
     """Return a UPS's server by its inventory name, or else by its address or full DNS name."""
     written = ups.server.lower()

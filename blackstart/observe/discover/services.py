@@ -21,11 +21,11 @@ from blackstart.model.hosts.service_units import MAAS_UNITS
 from blackstart.model.site.sections import Fqdn, Path
 from blackstart.model.values.ip_addresses import bracket_ipv6, canonical_address, family
 from blackstart.model.values.observed import Observed
-from blackstart.observe.discover.endpoints import Entrance
+from blackstart.observe.discover.endpoints import ApiEndpoint
 from blackstart.observe.discover.hosts import (
-    HostFound,
-    HostPlaced,
-    HostPlacement,
+    DiscoveredHost,
+    HostInventoryEntries,
+    HostInventoryEntry,
     is_nas,
     ssh_hypervisors,
 )
@@ -53,7 +53,7 @@ _NAME: TypeAdapter[str] = TypeAdapter(Fqdn)
 
 
 @dataclass(frozen=True, slots=True)
-class Mounts:
+class DiscoveredMounts:
     """The discovered NFS and SMB mounts and their servers.
 
     - ``entries``: mounts whose server is a node.
@@ -70,12 +70,12 @@ class Mounts:
 
 
 def mounts_of(
-    found: HostPlacement,
+    found: HostInventoryEntries,
     nodes: Mapping[str, str],
     guests: Mapping[str, str],
     *,
     whole: bool = False,
-) -> Mounts:
+) -> DiscoveredMounts:
     """Collect the hosts' NFS and SMB mounts, and match their servers to nodes.
 
     ``nodes`` and ``guests`` map all declared names to addresses. A server that is known only by its
@@ -100,7 +100,7 @@ def mounts_of(
             elif not (_is_valid_as(_PATH, mount.target) and _is_valid_as(_PATH, export)):
                 why = f"{where}; `mounts:` does not support this path"
             elif node is None:
-                address = Entrance(server, 0).stable_ip
+                address = ApiEndpoint(server, 0).stable_ip
                 if address is None or address in guests.values():
                     why = f"{where}; declare its server as a node (role: nas)"
                 else:
@@ -123,7 +123,7 @@ def mounts_of(
         it: named[it] for it in named if _is_separate_machine(it, servers, found, whole=whole)
     }
     others = {name: address for name, address in named.items() if name not in stores}
-    return Mounts(entries, waiting, stores, others, tuple(left_out))
+    return DiscoveredMounts(entries, waiting, stores, others, tuple(left_out))
 
 
 def _unused_nas_name(called: str, taken: Collection[str]) -> str:
@@ -134,7 +134,7 @@ def _unused_nas_name(called: str, taken: Collection[str]) -> str:
 
 
 def _is_separate_machine(
-    name: str, servers: Mapping[str, str], found: HostPlacement, *, whole: bool
+    name: str, servers: Mapping[str, str], found: HostInventoryEntries, *, whole: bool
 ) -> bool:
     """Return whether a file server is certainly neither a guest nor a host that did not answer."""
     address = next(address for address, known in servers.items() if known == name)
@@ -143,7 +143,7 @@ def _is_separate_machine(
     return whole and not any(address in why for why in found.left_out)
 
 
-def render_nas_nodes(mounts: Mounts) -> Iterator[str]:
+def render_nas_nodes(mounts: DiscoveredMounts) -> Iterator[str]:
     """Yield the lines below ``nodes:`` for file servers known only through their clients."""
     for name, address in mounts.stores.items():
         yield f"  # decide: {name} is checked only through its clients' mounts. Replace `ssh: none`"
@@ -152,8 +152,8 @@ def render_nas_nodes(mounts: Mounts) -> Iterator[str]:
 
 
 def render_service_sections(
-    found: HostPlacement,
-    mounts: Mounts,
+    found: HostInventoryEntries,
+    mounts: DiscoveredMounts,
     nodes: Mapping[str, str],
     maas: MaasServices = NO_SERVICES,
     maas_host: str | None = None,
@@ -173,7 +173,7 @@ def render_service_sections(
     yield ""
 
 
-def _render_mounts(mounts: Mounts) -> Iterator[str]:
+def _render_mounts(mounts: DiscoveredMounts) -> Iterator[str]:
     if mounts.entries:
         yield "# decide: how quickly must each mount recover? Set `budget:` (default: 2 minutes)."
         yield "mounts:"
@@ -194,7 +194,7 @@ def _render_mounts(mounts: Mounts) -> Iterator[str]:
 
 
 def _render_dns_section(
-    found: HostPlacement, nodes: Mapping[str, str], maas: MaasServices, maas_host: str | None
+    found: HostInventoryEntries, nodes: Mapping[str, str], maas: MaasServices, maas_host: str | None
 ) -> Iterator[str]:
     """Yield the ``dns:`` section, with the node names that every DNS server resolves correctly.
 
@@ -219,7 +219,7 @@ def _render_dns_section(
 
 
 def render_dns_proposal(
-    found: HostPlacement, nodes: Mapping[str, str], guests: Mapping[str, str]
+    found: HostInventoryEntries, nodes: Mapping[str, str], guests: Mapping[str, str]
 ) -> Iterator[str]:
     """Yield a commented ``dns:`` section for the resolvers that run in guests without a login."""
     resolvers = found.hosts.guest_resolvers
@@ -251,7 +251,7 @@ def _common_node_names(
     }
 
 
-def _render_compose_section(found: HostPlacement) -> Iterator[str]:
+def _render_compose_section(found: HostInventoryEntries) -> Iterator[str]:
     """Yield the running Compose projects; only the user can choose their sentinel files."""
     entries: dict[str, object] = {}
     for item in found.placed:
@@ -277,7 +277,7 @@ def _render_compose_section(found: HostPlacement) -> Iterator[str]:
         yield from (dump_yaml({name: body}, 2) for name, body in entries.items())
 
 
-def _running_projects(host: HostFound) -> dict[str, list[DockerContainer]]:
+def _running_projects(host: DiscoveredHost) -> dict[str, list[DockerContainer]]:
     """Return the running containers of a host by Compose project, without one-off containers."""
     docker = host.seen.docker.value
     projects: dict[str, list[DockerContainer]] = {}
@@ -287,7 +287,7 @@ def _running_projects(host: HostFound) -> dict[str, list[DockerContainer]]:
     return projects
 
 
-def describe_podman_projects(name: str, host: HostFound) -> Iterator[str]:
+def describe_podman_projects(name: str, host: DiscoveredHost) -> Iterator[str]:
     """Yield a comment for each Compose project that runs in Podman."""
     for project, containers in (host.seen.podman_projects.value or {}).items():
         listed = one_line(f"{project} in Podman ({', '.join(containers)})")
@@ -297,7 +297,7 @@ def describe_podman_projects(name: str, host: HostFound) -> Iterator[str]:
         )
 
 
-def service_ports(host: HostFound) -> list[int]:
+def service_ports(host: DiscoveredHost) -> list[int]:
     """Return the ports of a host that could be declared as services."""
     ports = {item.port for item in host.seen.listeners.value or ()} - {
         *_OWN_PORTS,
@@ -306,13 +306,13 @@ def service_ports(host: HostFound) -> list[int]:
     return [port for port in sorted(ports) if port < _EPHEMERAL and host.listens_on(port)]
 
 
-def suggest_service(name: str, host: HostFound, port: int) -> Iterator[str]:
+def suggest_service(name: str, host: DiscoveredHost, port: int) -> Iterator[str]:
     """Yield the commented-out entry of ``services:`` for a port of the host ``name``."""
     endpoint = {"tcp": f"{bracket_ipv6(host.address)}:{port}", "host": name}
     return _render_commented_out({f"{name}-{port}": endpoint})
 
 
-def _render_service_suggestions(found: HostPlacement) -> Iterator[str]:
+def _render_service_suggestions(found: HostInventoryEntries) -> Iterator[str]:
     """Yield the listening ports as commented-out services, for the user to choose from."""
     lines: list[str] = []
     for item in found.placed:
@@ -327,7 +327,7 @@ def _render_service_suggestions(found: HostPlacement) -> Iterator[str]:
         yield from lines
 
 
-def _decision_comments(item: HostPlaced, *, has_maas: bool) -> Iterator[str]:
+def _decision_comments(item: HostInventoryEntry, *, has_maas: bool) -> Iterator[str]:
     host, name = item.host, item.name
     seen, address = host.seen, bracket_ipv6(host.address)
     if host.runs_any_of("proxmox") and item.section != "nodes":
@@ -370,7 +370,7 @@ def _render_commented_out(entry: Mapping[str, Any]) -> Iterator[str]:
 
 
 def _node_of_mount_server(
-    server: str, found: HostPlacement, nodes: Mapping[str, str]
+    server: str, found: HostInventoryEntries, nodes: Mapping[str, str]
 ) -> str | None:
     """Return the node that a mount's server refers to, by address or by name."""
     address = canonical_address(server)
@@ -380,7 +380,7 @@ def _node_of_mount_server(
     for item in found.placed:
         if item.section != "guests" and address in item.host.addresses:
             return item.name
-    named = to_host_label(server, "") if Entrance(server, 0).ip is None else ""
+    named = to_host_label(server, "") if ApiEndpoint(server, 0).ip is None else ""
     return named if named in nodes else None
 
 

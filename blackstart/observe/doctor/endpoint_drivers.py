@@ -13,7 +13,7 @@ from blackstart.model.site.inventory import Inventory
 
 
 @dataclass(frozen=True, slots=True)
-class Contacts:
+class EndpointDrivers:
     """One driver for each kind of endpoint. An API that is not declared is ``None``."""
 
     inventory: Inventory

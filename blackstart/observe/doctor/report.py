@@ -9,24 +9,29 @@ from typing import Any
 
 from rich.console import Console
 
-from blackstart.model.results.reachability import Reach, State, verdict_of
+from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState, verdict_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.invocation import program_command
 from blackstart.ui.terminal import Line, print_lines
 
-_ORDER = (State.WRONG, State.AWAY, State.CLOSED, State.REACHED)
+_ORDER = (
+    ConnectivityState.WRONG,
+    ConnectivityState.AWAY,
+    ConnectivityState.CLOSED,
+    ConnectivityState.REACHED,
+)
 _COUNT_LABELS = {
-    State.WRONG: "wrong or refused",
-    State.AWAY: "not reached",
-    State.CLOSED: "closed by the inventory",
-    State.REACHED: "reached",
+    ConnectivityState.WRONG: "wrong or refused",
+    ConnectivityState.AWAY: "not reached",
+    ConnectivityState.CLOSED: "closed by the inventory",
+    ConnectivityState.REACHED: "reached",
 }
 _STATE_STYLES = {
-    State.WRONG: "bold red",
-    State.AWAY: "bold yellow",
-    State.CLOSED: "",
-    State.REACHED: "green",
+    ConnectivityState.WRONG: "bold red",
+    ConnectivityState.AWAY: "bold yellow",
+    ConnectivityState.CLOSED: "",
+    ConnectivityState.REACHED: "green",
 }
 _VERDICT_STYLES = {
     Verdict.PASS: "bold green",
@@ -35,7 +40,9 @@ _VERDICT_STYLES = {
 }
 
 
-def to_json_data(site: str, taken_at: str, things: Sequence[Reach]) -> Mapping[str, Any]:
+def to_json_data(
+    site: str, taken_at: str, things: Sequence[ConnectivityResult]
+) -> Mapping[str, Any]:
     """Return the verdict and every endpoint's result as data for JSON."""
     return {
         "site": site,
@@ -46,17 +53,19 @@ def to_json_data(site: str, taken_at: str, things: Sequence[Reach]) -> Mapping[s
 
 
 def print_results(
-    console: Console, inventory: Inventory, things: Sequence[Reach], file: str
+    console: Console, inventory: Inventory, things: Sequence[ConnectivityResult], file: str
 ) -> None:
     """Print the verdict, the results and the next command. ``file`` is the inventory's path."""
     print_lines(console, _format_lines(inventory, things, file))
 
 
-def _sort_by_urgency(things: Sequence[Reach]) -> list[Reach]:
+def _sort_by_urgency(things: Sequence[ConnectivityResult]) -> list[ConnectivityResult]:
     return sorted(things, key=lambda item: _ORDER.index(item.state))
 
 
-def _format_lines(inventory: Inventory, things: Sequence[Reach], file: str) -> Iterator[Line]:
+def _format_lines(
+    inventory: Inventory, things: Sequence[ConnectivityResult], file: str
+) -> Iterator[Line]:
     verdict = verdict_of(things)
     counts = {state: sum(item.state is state for item in things) for state in _ORDER}
     summary = ", ".join(f"{counts[it]} {_COUNT_LABELS[it]}" for it in _ORDER if counts[it])
@@ -69,17 +78,19 @@ def _format_lines(inventory: Inventory, things: Sequence[Reach], file: str) -> I
     yield "next", f"{program_command()} {command} --inventory {shlex.quote(file)}", ""
 
 
-def _group_by_cause(inventory: Inventory, things: Sequence[Reach]) -> list[list[Reach]]:
+def _group_by_cause(
+    inventory: Inventory, things: Sequence[ConnectivityResult]
+) -> list[list[ConnectivityResult]]:
     """Group the failures whose messages differ only in the name and address of their host."""
-    groups: dict[object, list[Reach]] = {}
+    groups: dict[object, list[ConnectivityResult]] = {}
     for index, item in enumerate(things):
-        has_failed = item.state in (State.WRONG, State.AWAY)
+        has_failed = item.state in (ConnectivityState.WRONG, ConnectivityState.AWAY)
         key = (item.state, _without_host(inventory, item, item.said)) if has_failed else index
         groups.setdefault(key, []).append(item)
     return list(groups.values())
 
 
-def _format_group(inventory: Inventory, group: Sequence[Reach]) -> Iterator[Line]:
+def _format_group(inventory: Inventory, group: Sequence[ConnectivityResult]) -> Iterator[Line]:
     """Yield the output lines for endpoints that failed for the same reason.
 
     These are the reason, each distinct fix, and the names of the other endpoints.
@@ -96,7 +107,7 @@ def _format_group(inventory: Inventory, group: Sequence[Reach]) -> Iterator[Line
         yield "", f"  the same applies to: {', '.join(item.thing for item in others)}", ""
 
 
-def _without_host(inventory: Inventory, item: Reach, text: str) -> str:
+def _without_host(inventory: Inventory, item: ConnectivityResult, text: str) -> str:
     """Remove the name and address of the endpoint's host from a message."""
     name = item.thing.rpartition(" ")[2]
     host = inventory.nodes.get(name) or inventory.guests.get(name)

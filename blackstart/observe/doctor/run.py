@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 
 from blackstart.drivers.base import K3sApi
-from blackstart.drivers.dhcp.client import CLIENT_PORT, Wire
+from blackstart.drivers.dhcp.client import CLIENT_PORT, DhcpEndpoints
 from blackstart.drivers.endpoint_results import (
     Question,
     misconfigured_result,
@@ -24,15 +24,15 @@ from blackstart.drivers.maas import responses as maas_answers
 from blackstart.drivers.maas.api import MaasApi
 from blackstart.drivers.ssh.connection import KeyRefused
 from blackstart.drivers.sudo import Privilege
-from blackstart.drivers.switches.base import Switch, switch_of
+from blackstart.drivers.switches.base import OutletSwitch, switch_of
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.results.reachability import Reach, State
+from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.site.ssh_access import ssh_command
 from blackstart.model.site.without_ssh import is_nas_without_login, ssh_none_hint
 from blackstart.observe.collect.login import inspect_login
-from blackstart.observe.doctor.endpoint_drivers import Contacts
+from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
 from blackstart.observe.probes import icmp
 from blackstart.observe.probes.plan import can_probe_over_ssh
 from blackstart.pace import paced
@@ -45,14 +45,16 @@ UP_AND_RUNNING = 0x1 | 0x40
 _DNS_REFUSED = ": REFUSED"
 
 
-def check_bmc(contacts: Contacts, node: str, protocol: str) -> tuple[Reach, ...]:
+def check_bmc(
+    contacts: EndpointDrivers, node: str, protocol: str
+) -> tuple[ConnectivityResult, ...]:
     """Test that a node's BMC responds in this protocol and accepts the login."""
     thing = f"{protocol} {node}"
     try:
         state = contacts.power.by_protocol(node)[protocol].state(node)
     except DriverError as error:
         seen = result_for_error(thing, error)
-        if seen.state is not State.WRONG:
+        if seen.state is not ConnectivityState.WRONG:
             return (seen,)
         if error.because is not None:
             return (misconfigured_result(thing, error.because.problem, error.because.fix),)
@@ -61,7 +63,7 @@ def check_bmc(contacts: Contacts, node: str, protocol: str) -> tuple[Reach, ...]
     return (reachable_result(thing, f"the machine is {state}"),)
 
 
-def check_power_switch(contacts: Contacts, node: str) -> tuple[Reach, ...]:
+def check_power_switch(contacts: EndpointDrivers, node: str) -> tuple[ConnectivityResult, ...]:
     """Test that a node's power switch responds and is on, and report whether it has a timer."""
     switch, declared = switch_of(contacts.power, node), contacts.inventory.nodes[node].power_switch
     thing, key = f"{switch.kind} {node}", f"nodes.{node}.power_switch"
@@ -97,21 +99,25 @@ def check_power_switch(contacts: Contacts, node: str) -> tuple[Reach, ...]:
     )
 
 
-def check_name_server(contacts: Contacts, server: str) -> tuple[Reach, ...]:
+def check_name_server(contacts: EndpointDrivers, server: str) -> tuple[ConnectivityResult, ...]:
     """Test that a name server responds. Any response but REFUSED is accepted."""
     thing, dns = f"dns {server}", contacts.inventory.dns
     assert dns is not None
     name = next(iter(dns.names), contacts.inventory.domain)
     seen = contacts.names.ask(str(dns.servers[server].address), name)
     if not seen.known:
-        return (Reach(thing=thing, state=State.AWAY, said=f"{seen.source}: {seen.error}"),)
+        return (
+            ConnectivityResult(
+                thing=thing, state=ConnectivityState.AWAY, said=f"{seen.source}: {seen.error}"
+            ),
+        )
     if seen.source.endswith(_DNS_REFUSED):
         fix = "allow queries from this machine (BIND: allow-query; Pi-hole: interface settings)"
         return (misconfigured_result(thing, seen.source, fix),)
     return (reachable_result(thing, seen.source),)
 
 
-def report_missing_icmp(inventory: Inventory) -> tuple[Reach, ...]:
+def report_missing_icmp(inventory: Inventory) -> tuple[ConnectivityResult, ...]:
     """Say what it means for drills that this user may not send ICMP."""
     problem, group = "this user may not send ICMP", os.getgid()
     fix = f"sudo sysctl -w net.ipv4.ping_group_range='{group} {group}'"
@@ -140,7 +146,9 @@ def _is_up(sock: socket.socket, name: str) -> bool:
     return bool(flags & UP_AND_RUNNING == UP_AND_RUNNING)
 
 
-def check_dhcp_interface(name: str, found: Mapping[str, bool] | None = None) -> tuple[Reach, ...]:
+def check_dhcp_interface(
+    name: str, found: Mapping[str, bool] | None = None
+) -> tuple[ConnectivityResult, ...]:
     """Test that this machine can send DHCP requests on an interface, without sending one."""
     thing, found = f"dhcp {name}", list_interfaces() if found is None else found
     if name not in found:
@@ -156,7 +164,7 @@ def check_dhcp_interface(name: str, found: Mapping[str, bool] | None = None) -> 
             misconfigured_result(thing, f"this machine's {name} is down", f"ip link set {name} up"),
         )
     try:
-        Wire(name).open().close()
+        DhcpEndpoints(name).open().close()
     except OSError as error:
         fix = f"find the program that uses the port: ss -ulpn sport = :{CLIENT_PORT}"
         if error.errno in (errno.EPERM, errno.EACCES):
@@ -181,7 +189,7 @@ def hosts_to_test(inventory: Inventory) -> tuple[str, ...]:
     return (*inventory.nodes, *(name for name, guest in inventory.guests.items() if guest.ssh))
 
 
-def check_host(contacts: Contacts, host: str) -> tuple[Reach, ...]:
+def check_host(contacts: EndpointDrivers, host: str) -> tuple[ConnectivityResult, ...]:
     """Test the ssh login to one host, its privileges, and its hypervisor's command line."""
     thing, access = f"ssh {host}", contacts.inventory.ssh_of(host)
     if access is None:
@@ -190,7 +198,7 @@ def check_host(contacts: Contacts, host: str) -> tuple[Reach, ...]:
         )
         if is_nas_without_login(contacts.inventory, host):
             said = "`ssh: none`: verify judges this NAS by what its clients mount"
-        return (Reach(thing=thing, state=State.CLOSED, said=said),)
+        return (ConnectivityResult(thing=thing, state=ConnectivityState.CLOSED, said=said),)
     try:
         login = inspect_login(contacts.runner, host, timeout_s=LOGIN_S)
     except KeyRefused as error:
@@ -229,7 +237,9 @@ def check_host(contacts: Contacts, host: str) -> tuple[Reach, ...]:
     )
 
 
-def _check_hypervisor(contacts: Contacts, host: str, user: str) -> Iterator[Reach]:
+def _check_hypervisor(
+    contacts: EndpointDrivers, host: str, user: str
+) -> Iterator[ConnectivityResult]:
     """Test the hypervisor's command line on a node whose guests are controlled over ssh."""
     driver = ssh_driver_of(contacts.inventory, host)
     if driver is None:
@@ -280,7 +290,7 @@ NODE_READER = (
 _AUTH_STATUSES = (" 401 ", " 403 ")
 
 
-def check_maas(inventory: Inventory, api: MaasApi) -> tuple[Reach, ...]:
+def check_maas(inventory: Inventory, api: MaasApi) -> tuple[ConnectivityResult, ...]:
     """Test that MAAS responds, and that the API key belongs to an administrator."""
     thing = "maas"
     try:
@@ -295,7 +305,7 @@ def check_maas(inventory: Inventory, api: MaasApi) -> tuple[Reach, ...]:
     return (reachable_result(thing, f"as an administrator{warning * readable}"),)
 
 
-def check_k3s_server(api: K3sApi, server: str) -> tuple[Reach, ...]:
+def check_k3s_server(api: K3sApi, server: str) -> tuple[ConnectivityResult, ...]:
     """Test that one k3s server responds, and report whether it is ready."""
     thing = f"k3s {server}"
     try:
@@ -306,7 +316,7 @@ def check_k3s_server(api: K3sApi, server: str) -> tuple[Reach, ...]:
     return (reachable_result(thing, f"responds {readiness}"),)
 
 
-def check_k3s_nodes(api: K3sApi) -> tuple[Reach, ...]:
+def check_k3s_nodes(api: K3sApi) -> tuple[ConnectivityResult, ...]:
     """Test that the k3s token may list the cluster's nodes."""
     try:
         nodes = api.nodes()
@@ -326,18 +336,22 @@ WORKERS = 32
 DEADLINE_S = paced(60.0)
 
 
-def check_all_endpoints(contacts: Contacts, *, deadline_s: float = DEADLINE_S) -> tuple[Reach, ...]:
+def check_all_endpoints(
+    contacts: EndpointDrivers, *, deadline_s: float = DEADLINE_S
+) -> tuple[ConnectivityResult, ...]:
     """Test every endpoint; one without an answer after ``deadline_s`` seconds counts as down."""
     tests = _endpoint_tests(contacts)
     answers = gather(tests, workers=max(WORKERS, 1), timeout_s=deadline_s)
     return tuple(item for thing, answer in answers.items() for item in _as_results(thing, answer))
 
 
-def _as_results(thing: str, answer: tuple[Reach, ...] | DriverError) -> tuple[Reach, ...]:
+def _as_results(
+    thing: str, answer: tuple[ConnectivityResult, ...] | DriverError
+) -> tuple[ConnectivityResult, ...]:
     return (result_for_error(thing, answer),) if isinstance(answer, DriverError) else answer
 
 
-def _endpoint_tests(contacts: Contacts) -> Mapping[str, Question]:
+def _endpoint_tests(contacts: EndpointDrivers) -> Mapping[str, Question]:
     inventory = contacts.inventory
     tests: dict[str, Question] = {}
     for host in hosts_to_test(inventory):
@@ -353,7 +367,7 @@ def _endpoint_tests(contacts: Contacts) -> Mapping[str, Question]:
         for protocol, driver in contacts.power.by_protocol(node).items():
             tests[f"{protocol} {node}"] = (
                 partial(check_power_switch, contacts, node)
-                if isinstance(driver, Switch)
+                if isinstance(driver, OutletSwitch)
                 else partial(check_bmc, contacts, node, protocol)
             )
     for server in inventory.dns.servers if inventory.dns else ():

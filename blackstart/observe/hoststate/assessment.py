@@ -8,25 +8,25 @@ from dataclasses import dataclass, field, replace
 from datetime import date
 from typing import Literal
 
-from blackstart.model.results.coverage import Coverage
-from blackstart.model.results.host_comparison import HostComparison, Row
+from blackstart.model.results.coverage import ComparisonCoverage
+from blackstart.model.results.host_comparison import HostComparison, HostDifference
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.site.inventory import Inventory, Tolerance
-from blackstart.observe.hoststate.causes import Cause, group_by_cause, owner_of
+from blackstart.observe.hoststate.causes import RootCauseGroup, group_by_cause, owner_of
 from blackstart.observe.hoststate.changes import (
     ANY_CONTAINER,
     STOPPED,
-    Problem,
     StateChanges,
+    StateRegression,
     join_first_names,
 )
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.comparison import Rules, rules_for
+from blackstart.observe.hoststate.comparison import ComparisonOptions, rules_for
 from blackstart.observe.hoststate.logs import explain, relevant_lines, with_error_text
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.questions import dns_clients, dns_servers, missing_items
-from blackstart.observe.hoststate.recovery import Sample, Status
+from blackstart.observe.hoststate.recovery import PendingReason, RecoverySample
 from blackstart.observe.hoststate.restorers import idle_s
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.workloads import NODE
@@ -42,7 +42,7 @@ _KINDS = {"guests": "guest", "clusters": "cluster"} | {
 
 
 @dataclass(frozen=True, slots=True)
-class Loss:
+class RootCauseProblems:
     """One cause, and the problems that follow from it.
 
     Attributes:
@@ -54,8 +54,8 @@ class Loss:
         onset: How far into a drill's outage it began.
     """
 
-    problem: Problem
-    consequences: tuple[Problem, ...]
+    problem: StateRegression
+    consequences: tuple[StateRegression, ...]
     path: str
     explanation: str
     is_pending: bool
@@ -65,11 +65,13 @@ class Loss:
     other_paths: tuple[str, ...] = ()
 
     @property
-    def status(self) -> Status:
+    def status(self) -> PendingReason:
         """Return whether waiting may bring it back."""
         if self.is_pending:
-            return Status.RECOVERING if self.problem.is_recovering else Status.STARTING
-        return Status.FINAL if self.problem.final else Status.MISSING
+            return (
+                PendingReason.RECOVERING if self.problem.is_recovering else PendingReason.STARTING
+            )
+        return PendingReason.FINAL if self.problem.final else PendingReason.MISSING
 
     @property
     def keys(self) -> tuple[str, ...]:
@@ -104,8 +106,8 @@ class ItemResult:
     containers that it affects.
     """
 
-    problem: Problem
-    status: Status
+    problem: StateRegression
+    status: PendingReason
     verdict: Verdict
     path: str
     reason: str
@@ -119,21 +121,21 @@ class ItemResult:
 
 
 @dataclass(frozen=True, slots=True)
-class Assessment:
+class RecoveryAssessment:
     """Whether a host came back: it did if there are no ``losses`` and nothing is ``unread``.
 
     ``tolerated`` pairs each tolerated problem with the reason that its entry gives. ``peers`` are
-    those of the ``Rules``.
+    those of the ``ComparisonOptions``.
     """
 
     host: str
     before: HostState = field(repr=False)
     after: HostState = field(repr=False)
     changes: StateChanges
-    losses: tuple[Loss, ...]
-    unread: tuple[Problem, ...]
-    warnings: tuple[Problem, ...]
-    tolerated: tuple[tuple[Problem, str], ...]
+    losses: tuple[RootCauseProblems, ...]
+    unread: tuple[StateRegression, ...]
+    warnings: tuple[StateRegression, ...]
+    tolerated: tuple[tuple[StateRegression, str], ...]
     peers: Mapping[str, str] = field(default_factory=dict, repr=False)
 
     @property
@@ -148,15 +150,15 @@ class Assessment:
         return tuple(problem.text for problem in harmless)
 
     @property
-    def awaited(self) -> list[tuple[Problem, Status]]:
+    def awaited(self) -> list[tuple[StateRegression, PendingReason]]:
         """Return the causes of the losses, and what may be readable in a later read."""
-        unread = ((problem, Status.UNREAD) for problem in self.unread if not problem.final)
+        unread = ((problem, PendingReason.UNREAD) for problem in self.unread if not problem.final)
         return [*((loss.problem, loss.status) for loss in self.losses), *unread]
 
-    def sample(self, began: float, at: float, *, has_retried: bool) -> Sample:
+    def sample(self, began: float, at: float, *, has_retried: bool) -> RecoverySample:
         """Return this comparison as one read of a wait."""
         tolerated = {problem.key for problem, _ in self.tolerated}
-        return Sample(
+        return RecoverySample(
             began,
             at,
             {problem.key: status for problem, status in reversed(self.awaited)},
@@ -166,7 +168,7 @@ class Assessment:
             {
                 problem.key: seconds
                 for problem, status in self.awaited
-                if status is Status.MISSING and self.changes.rebooted
+                if status is PendingReason.MISSING and self.changes.rebooted
                 if (seconds := idle_s(problem, self.before, self.after))
             },
         )
@@ -186,8 +188,11 @@ class Assessment:
             for loss in self.losses
         ]
         for problem in self.unread:
-            verdict, path = Status.UNREAD.verdict(still_starting), path_of(self.host, problem)
-            results.append(ItemResult(problem, Status.UNREAD, verdict, path, problem.text))
+            verdict, path = (
+                PendingReason.UNREAD.verdict(still_starting),
+                path_of(self.host, problem),
+            )
+            results.append(ItemResult(problem, PendingReason.UNREAD, verdict, path, problem.text))
         return results
 
     def brief_results(self, still_starting: Verdict = Verdict.FAIL) -> list[ItemResult]:
@@ -198,7 +203,7 @@ class Assessment:
         ]
 
     @property
-    def coverage(self) -> Coverage:
+    def coverage(self) -> ComparisonCoverage:
         """Return what came back, by kind, and what was not compared."""
         changes = self.changes
         stopped = (problem for problem in changes.warnings if problem.kind == STOPPED)
@@ -213,7 +218,7 @@ class Assessment:
         ]
         problems += [(problem, Verdict.UNPROVEN) for problem in self.unread]
         problems += [(problem, Verdict.PASS) for problem in excusable if problem.subject]
-        return Coverage(
+        return ComparisonCoverage(
             compared=changes.compared,
             came_back={kind: max(n - absent[kind], 0) for kind, n in changes.compared.items()},
             not_compared=self.uncompared,
@@ -224,10 +229,10 @@ class Assessment:
             dns_servers=tuple(dict.fromkeys(dns_servers(self.before, self.after, self.peers))),
         )
 
-    def with_logs(self, logs: Mapping[str, Sequence[str]]) -> Assessment:
+    def with_logs(self, logs: Mapping[str, Sequence[str]]) -> RecoveryAssessment:
         """Return this assessment with each loss explained by its owner's log."""
 
-        def explained(loss: Loss) -> Loss:
+        def explained(loss: RootCauseProblems) -> RootCauseProblems:
             log = tuple(logs.get(owner_of(loss.problem), ()))
             explanation = explain(loss.problem, log, self.before, self.after)
             relevant = tuple(relevant_lines(loss.problem, log, self.before))
@@ -275,10 +280,10 @@ class Assessment:
     def _row(
         self,
         result: Literal["lost", "consequence", "warning", "tolerated"],
-        problem: Problem,
+        problem: StateRegression,
         details: str,
-    ) -> Row:
-        return Row(
+    ) -> HostDifference:
+        return HostDifference(
             result=result,
             path=path_of(self.host, problem),
             before=problem.before or ("running" if problem.part in _PROCESSES else "absent"),
@@ -287,22 +292,24 @@ class Assessment:
         )
 
 
-def _is_of_another_port(problem: Problem, cause: Problem | None) -> bool:
+def _is_of_another_port(problem: StateRegression, cause: StateRegression | None) -> bool:
     """Return whether a problem is grouped with a lost port only because one service had both."""
     if cause is None or cause.part != "ports":
         return False
     return problem.owner == cause.owner and problem.port not in ("", cause.port)
 
 
-def _is_peer_port(problem: Problem, cause: Problem | None) -> bool:
+def _is_peer_port(problem: StateRegression, cause: StateRegression | None) -> bool:
     return problem.part == "ports" and _is_of_another_port(problem, cause)
 
 
-def _relation(problem: Problem, cause: Problem | None) -> str:
+def _relation(problem: StateRegression, cause: StateRegression | None) -> str:
     return "likewise" if _is_peer_port(problem, cause) else "as a result"
 
 
-def _covering_problems(problem: Problem, cause: Cause) -> Iterator[Problem]:
+def _covering_problems(
+    problem: StateRegression, cause: RootCauseGroup
+) -> Iterator[StateRegression]:
     """Yield the problems whose ``tolerate:`` entries cover one problem of a cause.
 
     A unit covers what follows from it, but not other units that require it. A port covers the same
@@ -332,13 +339,15 @@ def _covering_problems(problem: Problem, cause: Cause) -> Iterator[Problem]:
             yield other
 
 
-def describe_consequences(problems: Sequence[Problem], cause: Problem | None = None) -> str:
+def describe_consequences(
+    problems: Sequence[StateRegression], cause: StateRegression | None = None
+) -> str:
     """Return the end of a finding's sentence: its first consequence, and the number of others."""
     others = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
     return f"; {_relation(problems[0], cause)}, {problems[0].text}{others}" if problems else ""
 
 
-def services_of(problems: Iterable[Problem], state: HostState) -> tuple[str, ...]:
+def services_of(problems: Iterable[StateRegression], state: HostState) -> tuple[str, ...]:
     """Return the names of the host's own units and containers that have these problems."""
     names = {
         f"container {key}": container.name
@@ -349,7 +358,7 @@ def services_of(problems: Iterable[Problem], state: HostState) -> tuple[str, ...
     return tuple(sorted(names.get(owner, owner.removeprefix("container ")) for owner in owners))
 
 
-def _count_by_kind(problems: Iterable[Problem]) -> Counter[str]:
+def _count_by_kind(problems: Iterable[StateRegression]) -> Counter[str]:
     """Count the items that have problems. A guest with a loss inside has not come back either."""
     items = set()
     for problem in (problem for problem in problems if problem.kind != NODE):
@@ -369,15 +378,15 @@ def assess(  # noqa: PLR0913
     host: str,
     before: HostState,
     after: HostState,
-    rules: Rules | None = None,
+    rules: ComparisonOptions | None = None,
     *,
     tolerate: Sequence[Tolerance] = (),
     today: date = date.max,
-) -> Assessment:
+) -> RecoveryAssessment:
     """Compare two states of a host, and apply the ``tolerate:`` entries that are valid today."""
     changes = compare(before, after, rules)
 
-    def valid_entry(problem: Problem) -> Tolerance | None:
+    def valid_entry(problem: StateRegression) -> Tolerance | None:
         entry = find_tolerance(host, problem, tolerate, today)
         return entry if entry is not None and today <= entry.until else None
 
@@ -390,7 +399,7 @@ def assess(  # noqa: PLR0913
             else:
                 remaining.append(problem)
     losses = (
-        Loss(
+        RootCauseProblems(
             problem=it.problem,
             consequences=tuple(with_error_text(other, before, after) for other in it.consequences),
             path=path_of(host, it.problem),
@@ -406,7 +415,7 @@ def assess(  # noqa: PLR0913
         for it in group_by_cause(remaining, before)
     )
     optional = _EXPLANATORY if before.runs_systemd else (*_EXPLANATORY, "units", "containers")
-    return Assessment(
+    return RecoveryAssessment(
         host=host,
         before=before,
         after=after,
@@ -425,7 +434,7 @@ def assess(  # noqa: PLR0913
 
 def assess_in_place(
     inventory: Inventory, host: str, before: HostState, after: HostState, today: date
-) -> Assessment:
+) -> RecoveryAssessment:
     """Compare two states of a real host, by the rules and tolerances of its inventory."""
     rules = rules_for(inventory, host)
     return assess(host, before, after, rules, tolerate=inventory.tolerate, today=today)

@@ -5,26 +5,28 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import Category, Trait
+from blackstart.observe.hoststate.subject import StateTopicFlag, StateTopicGroup
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.clusters import PART as CLUSTERS
 
 
-def category_of(part: str) -> Category:
+def category_of(part: str) -> StateTopicGroup:
     """Return the category of a part; that of a custom subject is ``OTHER``."""
     if part == CLUSTERS:
-        return Category.CLUSTERS
-    return next((subject.category for subject in SUBJECTS if subject.name == part), Category.OTHER)
+        return StateTopicGroup.CLUSTERS
+    return next(
+        (subject.category for subject in SUBJECTS if subject.name == part), StateTopicGroup.OTHER
+    )
 
 
-def parts_with(trait: Trait) -> set[str]:
+def parts_with(trait: StateTopicFlag) -> set[str]:
     """Return the names of the parts that have a trait."""
     return {subject.name for subject in SUBJECTS if trait in subject.traits}
 
 
-def known_categories(state: HostState, omit: Collection[str] = ()) -> set[Category]:
+def known_categories(state: HostState, omit: Collection[str] = ()) -> set[StateTopicGroup]:
     """Return the categories for which a state has data, without the parts in ``omit``."""
     parts = {subject.name for subject in SUBJECTS if getattr(state, subject.name).known}
     if state.custom:
         parts.add("custom")
-    return {category_of(part) for part in parts - parts_with(Trait.SECONDARY) - {*omit}}
+    return {category_of(part) for part in parts - parts_with(StateTopicFlag.SECONDARY) - {*omit}}

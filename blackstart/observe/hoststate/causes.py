@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.behaviour.blame import backends_of, peers_of, question_of
-from blackstart.observe.hoststate.changes import ANY_CONTAINER, Problem
+from blackstart.observe.hoststate.changes import ANY_CONTAINER, StateRegression
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.addresses import SECONDARY
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE
@@ -19,29 +19,29 @@ _OF_SERVICE = ("ports", "databases", "directories", "behaviour", "answers", "err
 
 
 @dataclass(frozen=True, slots=True)
-class Cause:
+class RootCauseGroup:
     """A loss that follows from no other, and the losses that follow from it."""
 
-    problem: Problem
-    consequences: tuple[Problem, ...] = ()
+    problem: StateRegression
+    consequences: tuple[StateRegression, ...] = ()
 
 
-def owner_of(problem: Problem) -> str:
+def owner_of(problem: StateRegression) -> str:
     """Return the unit, or ``container KEY``, whose log may explain a problem."""
     if problem.part in _CONTAINER_PARTS:
         return f"container {problem.subject}"
     return problem.subject if problem.part == "units" else problem.owner
 
 
-def group_by_cause(problems: Sequence[Problem], before: HostState) -> list[Cause]:
+def group_by_cause(problems: Sequence[StateRegression], before: HostState) -> list[RootCauseGroup]:
     """Return the causes among these problems, in their order, each with its consequences."""
     distinct = list({it.key: it for it in reversed(problems)}.values())[::-1]
-    providers: dict[str, Problem] = {}
+    providers: dict[str, StateRegression] = {}
     for problem in distinct:
         for name in _provides(problem):
             providers.setdefault(name, problem)
 
-    def root_of(problem: Problem) -> Problem:
+    def root_of(problem: StateRegression) -> StateRegression:
         chain = [problem]
         while True:
             needed = (providers.get(name) for name in _needs(chain[-1], before, distinct))
@@ -52,17 +52,17 @@ def group_by_cause(problems: Sequence[Problem], before: HostState) -> list[Cause
                 return min(chain[chain.index(parent) :], key=distinct.index)
             chain.append(parent)
 
-    groups: dict[str, list[Problem]] = {}
+    groups: dict[str, list[StateRegression]] = {}
     for problem in distinct:
         groups.setdefault(root_of(problem).key, []).append(problem)
     return [
-        Cause(it, tuple(other for other in groups[it.key] if other is not it))
+        RootCauseGroup(it, tuple(other for other in groups[it.key] if other is not it))
         for it in distinct
         if it.key in groups
     ]
 
 
-def _provides(problem: Problem) -> Iterator[str]:
+def _provides(problem: StateRegression) -> Iterator[str]:
     """Yield the names under which other problems can refer to this one."""
     yield problem.key
     if problem.part in ("units", "user_units", "killed", *_CONTAINER_PARTS) and owner_of(problem):
@@ -83,12 +83,12 @@ def _provides(problem: Problem) -> Iterator[str]:
         yield _symptom(problem)
 
 
-def _aspect(problem: Problem) -> str:
+def _aspect(problem: StateRegression) -> str:
     """Return a problem's part. Logged errors have their own, because they follow from any other."""
     return "errors" if (problem.part, problem.kind) == ("behaviour", "errors") else problem.part
 
 
-def _is_setup(problem: Problem) -> bool:
+def _is_setup(problem: StateRegression) -> bool:
     """Return whether a service was started in a way that can explain its other losses."""
     return problem.part == "behaviour" and problem.kind in ("mounts", "groups", "users")
 
@@ -99,12 +99,14 @@ def _losses_of(owners: Sequence[str]) -> Iterator[str]:
         yield from (f"{part} of {owner}" for part in _OF_SERVICE)
 
 
-def _symptom(problem: Problem) -> str:
+def _symptom(problem: StateRegression) -> str:
     """Name an answer's failure, so that a server's sites with the same one share a finding."""
     return f"{problem.owner} answers {problem.after} for {problem.needs}"
 
 
-def _needs(problem: Problem, before: HostState, others: Sequence[Problem]) -> Iterator[str]:
+def _needs(
+    problem: StateRegression, before: HostState, others: Sequence[StateRegression]
+) -> Iterator[str]:
     """Yield the names of what would explain a problem, the most direct first."""
     part, owner = problem.part, problem.owner
     yield from (other.key for other in others if other.explains and problem.matches(other.explains))
@@ -128,7 +130,7 @@ def _needs(problem: Problem, before: HostState, others: Sequence[Problem]) -> It
         yield from _needs_of_service(problem, before)
 
 
-def _needs_of_service(problem: Problem, before: HostState) -> Iterator[str]:
+def _needs_of_service(problem: StateRegression, before: HostState) -> Iterator[str]:
     """Yield the other losses of the same service, or of one behind it, that explain a problem."""
     part, owner = problem.part, problem.owner
     if part == "answers":

@@ -28,7 +28,7 @@ STOPPED = "stopped"
 _NAMES_HOST = re.compile(r"on (a server|[\w.-]+): ")
 
 
-class Problem(Record):
+class StateRegression(Record):
     """Something that worked before and does not now, or that could not be compared.
 
     Attributes:
@@ -74,7 +74,7 @@ class Problem(Record):
     external: bool = Field(default=False, exclude=True)
     guest_names: tuple[str, ...] = Field(default=(), exclude=True)
     node: str = Field(default="", exclude=True)
-    inner: Problem | None = Field(default=None, exclude=True)
+    inner: StateRegression | None = Field(default=None, exclude=True)
 
     @property
     def key(self) -> str:
@@ -125,10 +125,10 @@ class StateChanges(Record):
     files: dict[str, Literal["changed", "new", "removed"]] = Field(default_factory=dict)
     questions: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
-    lost: tuple[Problem, ...] = ()
-    unread: tuple[Problem, ...] = ()
-    pending: tuple[Problem, ...] = ()
-    warnings: tuple[Problem, ...] = ()
+    lost: tuple[StateRegression, ...] = ()
+    unread: tuple[StateRegression, ...] = ()
+    pending: tuple[StateRegression, ...] = ()
+    warnings: tuple[StateRegression, ...] = ()
     compared: dict[str, int] = Field(default_factory=dict)
     uncompared: tuple[str, ...] = ()
     unjudged_guests: tuple[str, ...] = Field(default=(), exclude=True)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from blackstart.drivers.base import ClusterViews
+from blackstart.drivers.base import ClusterReportSource
 from blackstart.model.hypervisors.guest_ids import find_declared_guest
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import Cluster, HostClusters, View
+from blackstart.model.snapshots.cluster import Cluster, HostClusters, MachineClusterReport
 from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.hoststate.model import HostState
@@ -16,20 +16,20 @@ from blackstart.observe.hoststate.model import HostState
 _SOURCE = "the members of each cluster"
 
 
-class Survey(NamedTuple):
+class CollectedClusterReports(NamedTuple):
     """The arguments for ``merge``, and the hosts' states with their clusters added."""
 
-    views: Mapping[str, View]
+    views: Mapping[str, MachineClusterReport]
     known: Sequence[Cluster]
     states: dict[str, HostState]
 
 
 def survey_clusters(
-    reader: ClusterViews,
+    reader: ClusterReportSource,
     states: Mapping[str, HostState],
     earlier: Iterable[HostState] = (),
     unreachable: Mapping[str, str] | None = None,
-) -> Survey:
+) -> CollectedClusterReports:
     """Merge the views in these states, and read the hosts that have none.
 
     The ``earlier`` states supply the members whose hosts cannot be read now. The
@@ -37,7 +37,7 @@ def survey_clusters(
     """
     own = {host: _views_in(reader.inventory, host, state) for host, state in states.items()}
     views, known = reader.survey(
-        {host: View(error=error) for host, error in (unreachable or {}).items()}
+        {host: MachineClusterReport(error=error) for host, error in (unreachable or {}).items()}
         | {name: view for found in own.values() for name, view in found.items()},
         [it for state in earlier if state.clusters.value for it in state.clusters.value.clusters],
     )
@@ -47,10 +47,12 @@ def survey_clusters(
         machines = tuple(dict.fromkeys((host, *own[host])))
         clusters = [it for it in shared if any(seen.name in machines for seen in it.viewers)]
         completed[host] = _with(state, machines, clusters) if clusters else state
-    return Survey(views, known, completed)
+    return CollectedClusterReports(views, known, completed)
 
 
-def with_present_clusters(reader: ClusterViews, state: HostState, baseline: HostState) -> HostState:
+def with_present_clusters(
+    reader: ClusterReportSource, state: HostState, baseline: HostState
+) -> HostState:
     """Read all members of the baseline's clusters again, and add the result to a later state."""
     if (before := baseline.clusters.value) is None:
         return state
@@ -78,12 +80,12 @@ def states_by_machine(inventory: Inventory, host: str, state: HostState) -> dict
     return states
 
 
-def _views_in(inventory: Inventory, host: str, state: HostState) -> dict[str, View]:
+def _views_in(inventory: Inventory, host: str, state: HostState) -> dict[str, MachineClusterReport]:
     states = states_by_machine(inventory, host, state)
     return {name: view for name, own in states.items() if (view := _view_of(own))}
 
 
-def _view_of(state: HostState) -> View | None:
+def _view_of(state: HostState) -> MachineClusterReport | None:
     view, system = state.cluster_view.value, state.system.value
     if view is None or system is None:
         return None

@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.changes import Problem, StateChanges
-from blackstart.observe.hoststate.comparison import Comparison, Rules
+from blackstart.observe.hoststate.changes import StateChanges, StateRegression
+from blackstart.observe.hoststate.comparison import ComparisonOptions, StateChangesBuilder
 from blackstart.observe.hoststate.gaps import describe_gaps, gaps_of
 from blackstart.observe.hoststate.guests.compare import compare_guests
 from blackstart.observe.hoststate.guests.resources import drop_guest_resources
@@ -24,21 +24,30 @@ from blackstart.observe.hoststate.model import (
     error_reason,
 )
 from blackstart.observe.hoststate.storage.readers import compare_share_readers
-from blackstart.observe.hoststate.subject import Subject
+from blackstart.observe.hoststate.subject import StateTopic
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.clusters import compare_clusters
 from blackstart.observe.hoststate.subjects.custom import custom_subject
 
-__all__ = ["Problem", "Rules", "StateChanges", "SystemState", "compare", "without_variation"]
+__all__ = [
+    "ComparisonOptions",
+    "StateChanges",
+    "StateRegression",
+    "SystemState",
+    "compare",
+    "without_variation",
+]
 
 SystemState = HostState
 """The name under which earlier versions exported ``HostState``."""
 _NOT_READ: Observed[Any] = Observed(source="", error=NOT_READ)
 
 
-def compare(before: HostState, after: HostState, rules: Rules | None = None) -> StateChanges:
+def compare(
+    before: HostState, after: HostState, rules: ComparisonOptions | None = None
+) -> StateChanges:
     """Compare two states: what was lost, what changed, and what could not be determined."""
-    comparison = Comparison(before, after, rules or Rules())
+    comparison = StateChangesBuilder(before, after, rules or ComparisonOptions())
     compare_guests(comparison, compare)
     parts = [(it, getattr(before, it.name), getattr(after, it.name)) for it in SUBJECTS]
     parts += [
@@ -70,10 +79,10 @@ def compare(before: HostState, after: HostState, rules: Rules | None = None) -> 
         when = comparison.rules.labels[0 if is_final else 1]
         text = f"{what} could not be read {when}: {why}"
         comparison.unread.append(
-            Problem(part="unread", text=text, subject=what.split()[-1], final=is_final)
+            StateRegression(part="unread", text=text, subject=what.split()[-1], final=is_final)
         )
 
-    def steady(problems: Iterable[Problem]) -> tuple[Problem, ...]:
+    def steady(problems: Iterable[StateRegression]) -> tuple[StateRegression, ...]:
         return tuple(it for it in problems if it.key not in before.varying)
 
     return StateChanges(
@@ -91,7 +100,7 @@ def compare(before: HostState, after: HostState, rules: Rules | None = None) -> 
     )
 
 
-def _add_restart_loops(comparison: Comparison) -> None:
+def _add_restart_loops(comparison: StateChangesBuilder) -> None:
     """Record the loops that only a series of reads has shown."""
     for key in comparison.after.restarting:
         if all(problem.key != key for problem in comparison.lost):
@@ -102,10 +111,12 @@ def _add_restart_loops(comparison: Comparison) -> None:
             comparison.add_restart_loop(part, f"{owner} restarts in a loop", fix, name)
 
 
-def _unread(subject: Subject, old: Observed[Any], new: Observed[Any], rules: Rules) -> Problem:
+def _unread(
+    subject: StateTopic, old: Observed[Any], new: Observed[Any], rules: ComparisonOptions
+) -> StateRegression:
     when, part = (rules.labels[1], new) if old.known else (rules.labels[0], old)
     text = f"the {subject.title} could not be read {when}: {error_reason(part)}"
-    return Problem(part=subject.name, text=text, final=not old.known)
+    return StateRegression(part=subject.name, text=text, final=not old.known)
 
 
 def without_variation(first: HostState, second: HostState) -> HostState:

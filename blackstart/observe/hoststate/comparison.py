@@ -10,15 +10,15 @@ from typing import Any
 
 from blackstart.model.network.address_map import address_map
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.changes import ANY_CONTAINER, Problem, join_first_names
+from blackstart.observe.hoststate.changes import ANY_CONTAINER, StateRegression, join_first_names
 from blackstart.observe.hoststate.fault_window import FaultWindow
-from blackstart.observe.hoststate.gaps import Gap
+from blackstart.observe.hoststate.gaps import UncomparedItem
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, HostState
 
 
 @dataclass(frozen=True, slots=True)
-class Rules:
+class ComparisonOptions:
     """The circumstances of a comparison.
 
     Attributes:
@@ -48,23 +48,23 @@ class Rules:
 
 
 @dataclass
-class Comparison:
+class StateChangesBuilder:
     """Accumulates the result of a comparison; ``fields`` are passed to ``StateChanges``.
 
-    The keyword arguments of the methods are fields of ``Problem``.
+    The keyword arguments of the methods are fields of ``StateRegression``.
     """
 
     before: HostState
     after: HostState
-    rules: Rules = field(default_factory=Rules)
+    rules: ComparisonOptions = field(default_factory=ComparisonOptions)
     fields: dict[str, Any] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
     moves: list[str] = field(default_factory=list)
-    lost: list[Problem] = field(default_factory=list)
-    unread: list[Problem] = field(default_factory=list)
-    pending: list[Problem] = field(default_factory=list)
-    warnings: list[Problem] = field(default_factory=list)
-    gaps: list[Gap] = field(default_factory=list)
+    lost: list[StateRegression] = field(default_factory=list)
+    unread: list[StateRegression] = field(default_factory=list)
+    pending: list[StateRegression] = field(default_factory=list)
+    warnings: list[StateRegression] = field(default_factory=list)
+    gaps: list[UncomparedItem] = field(default_factory=list)
     uncompared: list[str] = field(default_factory=list)
     ages: dict[str, float] = field(default_factory=dict)
     counts: Counter[str] = field(default_factory=Counter)
@@ -86,7 +86,7 @@ class Comparison:
 
     def add_loss(self, part: str, text: str, fix: str, subject: str = "", **more: Any) -> None:
         """Record a loss."""
-        self.lost.append(Problem(part=part, text=text, fix=fix, subject=subject, **more))
+        self.lost.append(StateRegression(part=part, text=text, fix=fix, subject=subject, **more))
 
     def add_restart_loop(self, part: str, text: str, fix: str, subject: str) -> None:
         """Record a unit or container that restarts in a loop."""
@@ -94,7 +94,7 @@ class Comparison:
 
     def add_pending(self, part: str, text: str, subject: str = "", **more: Any) -> None:
         """Record something that only a later comparison can decide."""
-        self.pending.append(Problem(part=part, text=text, subject=subject, **more))
+        self.pending.append(StateRegression(part=part, text=text, subject=subject, **more))
 
     def add_missing(self, part: str, text: str, fix: str, subject: str = "", **more: Any) -> None:
         """Record something as missing: a loss, or pending while the system is booting."""
@@ -106,7 +106,9 @@ class Comparison:
 
     def add_warning(self, part: str, text: str, subject: str, *, fix: str, **more: Any) -> None:
         """Record a difference that may be intended, with what the owner should do or check."""
-        self.warnings.append(Problem(part=part, text=text, fix=fix, subject=subject, **more))
+        self.warnings.append(
+            StateRegression(part=part, text=text, fix=fix, subject=subject, **more)
+        )
 
     def add_change(self, part: str, text: str, subject: str, **more: Any) -> None:
         """Record a difference that needs no action. A verdict names it, but does not warn."""
@@ -121,7 +123,7 @@ class Comparison:
 
     def add_gap(self, owner: str, item: str, reason: str) -> None:
         """Record that an item of a unit or container was not compared."""
-        self.gaps.append(Gap(owner, item, reason))
+        self.gaps.append(UncomparedItem(owner, item, reason))
 
     def add_note(self, what: str, names: Iterable[str]) -> None:
         """Record a list of harmless differences, unless it is empty."""
@@ -169,9 +171,13 @@ def display_name(owner: str) -> str:
     return owner.removesuffix(".service") or "the host"
 
 
-def rules_for(inventory: Inventory, host: str, peers: Mapping[str, str] | None = None) -> Rules:  # noqa: ARG001
+def rules_for(
+    inventory: Inventory,
+    host: str,  # noqa: ARG001
+    peers: Mapping[str, str] | None = None,
+) -> ComparisonOptions:
     """Return the rules for a host that stays where it is, as in a drill or an upgrade."""
-    return Rules(
+    return ComparisonOptions(
         floating=frozenset(str(it.address) for it in inventory.virtual_addresses.values()),
         peers={**address_map(inventory).machines_by_address(), **(peers or {})},
         nodes=address_map(inventory).nodes,

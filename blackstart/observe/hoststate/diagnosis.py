@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.linux.systemd import quote_units
-from blackstart.model.results.finding import Finding, Origin, Severity
+from blackstart.model.results.finding import Finding, FindingOrigin, Severity
 from blackstart.model.results.fixes import (
     RETRY_SETTINGS,
     add_drop_in_command,
@@ -25,13 +25,17 @@ from blackstart.model.results.fixes import (
     until_next_boot,
 )
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import Assessment, Loss, services_of
+from blackstart.observe.hoststate.assessment import (
+    RecoveryAssessment,
+    RootCauseProblems,
+    services_of,
+)
 from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.logs import best_line, read_logs
-from blackstart.observe.hoststate.model import FailedCheck, HostState, Listener, Unit
+from blackstart.observe.hoststate.model import FailedCheck, HostState, Listener, SystemdUnit
 from blackstart.observe.hoststate.startup.lost_races import read_lost_races, with_lost_races
 from blackstart.observe.hoststate.subjects.firewall_fixes import FLUSHING_UNITS, RESTART_DOCKER
 from blackstart.observe.hoststate.subjects.kernel_settings import set_sysctl_command
@@ -63,26 +67,27 @@ def failed_checks_of(host: str, findings: Iterable[Finding]) -> tuple[FailedChec
             items=tuple(sorted(finding.affected)),
         )
         for finding in findings
-        if (finding.target, finding.verdict, finding.origin) == (host, Verdict.FAIL, Origin.CHECK)
+        if (finding.target, finding.verdict, finding.origin)
+        == (host, Verdict.FAIL, FindingOrigin.CHECK)
         if finding.severity is Severity.CRITICAL and finding.blocks_boot and not finding.path
         if finding.affected
     )
 
 
-def read_causes(runner: CommandRunner, result: Assessment) -> Assessment:
+def read_causes(runner: CommandRunner, result: RecoveryAssessment) -> RecoveryAssessment:
     """Read the logs and the order of the boot, and diagnose each loss with them."""
     result = result.with_logs(read_logs(runner, result.host, result.owners, result.before))
     return with_diagnoses(with_lost_races(result, read_lost_races(runner, result)))
 
 
-def with_diagnoses(result: Assessment) -> Assessment:
+def with_diagnoses(result: RecoveryAssessment) -> RecoveryAssessment:
     """Return an assessment whose losses of a boot name their causes and repairs, where known."""
     if not result.changes.rebooted:
         return result
     return replace(result, losses=tuple(_diagnose(loss, result) for loss in result.losses))
 
 
-def _diagnose(loss: Loss, result: Assessment) -> Loss:
+def _diagnose(loss: RootCauseProblems, result: RecoveryAssessment) -> RootCauseProblems:
     problem, owner = loss.problem, owner_of(loss.problem)
     if only_starts(problem.fix):
         problem = problem.model_copy(update={"fix": until_next_boot(problem.fix)})
@@ -109,21 +114,21 @@ def _diagnose(loss: Loss, result: Assessment) -> Loss:
     return replace(loss, problem=problem.model_copy(update={"fix": fix}), explanation=explanation)
 
 
-def _units(state: HostState) -> dict[str, Unit]:
+def _units(state: HostState) -> dict[str, SystemdUnit]:
     return state.units.value.units if state.units.value else {}
 
 
-def _is_restartable(owner: str, result: Assessment) -> bool:
+def _is_restartable(owner: str, result: RecoveryAssessment) -> bool:
     return owner.startswith("container ") or owner in _units(result.before)
 
 
-def _restart_command(owner: str, result: Assessment) -> str:
+def _restart_command(owner: str, result: RecoveryAssessment) -> str:
     if owner.startswith("container "):
-        return Comparison(result.before, result.after).container_command(owner, "restart")
+        return StateChangesBuilder(result.before, result.after).container_command(owner, "restart")
     return f"systemctl restart {quote_units(owner)}"
 
 
-def _restart_dependents(loss: Loss, result: Assessment) -> Iterator[str]:
+def _restart_dependents(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterator[str]:
     """Yield the commands for the services that do not return by themselves after a repair."""
     for other in loss.consequences:
         if other.part == "units" and other.subject:
@@ -133,7 +138,9 @@ def _restart_dependents(loss: Loss, result: Assessment) -> Iterator[str]:
         yield RESTART_DOCKER
 
 
-def _failed_checks(loss: Loss, result: Assessment, *, is_explained: bool) -> Iterator[_Diagnosis]:
+def _failed_checks(
+    loss: RootCauseProblems, result: RecoveryAssessment, *, is_explained: bool
+) -> Iterator[_Diagnosis]:
     """Find the checks that named the service. A fix that saves its live state comes too late."""
     names = {loss.problem.subject, *services_of([loss.problem], result.before)}
     for check in result.before.failed_checks:
@@ -151,7 +158,7 @@ def _holder_of(port: str, listener: Listener, state: HostState) -> str:
     return next(iter(sockets_at(state, port, listener)), owner_of_port(state, port, listener))
 
 
-def _port_conflict(loss: Loss, result: Assessment) -> Iterator[_Diagnosis]:
+def _port_conflict(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterator[_Diagnosis]:
     """Find another service that listens on one of the lost service's ports."""
     before, after, owner = result.before, result.after, owner_of(loss.problem)
     old, new = (
@@ -167,7 +174,7 @@ def _port_conflict(loss: Loss, result: Assessment) -> Iterator[_Diagnosis]:
             yield _Diagnosis(f"{rival} has taken port {port}", _free_port_command(rival, result))
 
 
-def _free_port_command(rival: str, result: Assessment) -> str:
+def _free_port_command(rival: str, result: RecoveryAssessment) -> str:
     """Return the command that stops a rival for good, unless that also ran before the boot."""
     if rival == _RESOLVED:  # /etc/resolv.conf may be a link into its directory, so it must run
         directory = "/etc/systemd/resolved.conf.d"
@@ -187,7 +194,7 @@ def _free_port_command(rival: str, result: Assessment) -> str:
     return f"systemctl {'mask' if is_pulled_in and not now.local else 'disable'} --now {units}"
 
 
-def _missing_directory(loss: Loss, result: Assessment) -> Iterator[_Diagnosis]:
+def _missing_directory(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterator[_Diagnosis]:
     """Find a directory below /run or /var/log in which a service could not create a file."""
     unit, behaviour = loss.problem.subject, result.before.behaviour.value
     service = behaviour.services.get(unit) if behaviour else None
@@ -203,7 +210,7 @@ def _missing_directory(loss: Loss, result: Assessment) -> Iterator[_Diagnosis]:
         yield _Diagnosis(f"nothing creates {path[1]} at boot", fix)
 
 
-def _moved_container(loss: Loss, result: Assessment) -> Iterator[_Diagnosis]:
+def _moved_container(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterator[_Diagnosis]:
     """Find a container whose former address a proxy's upstream or an error still names."""
     question = question_of(loss.problem, result.before)
     named = {
@@ -221,7 +228,7 @@ def _moved_container(loss: Loss, result: Assessment) -> Iterator[_Diagnosis]:
             )
 
 
-def _late_address(loss: Loss, result: Assessment) -> Iterator[_Diagnosis]:
+def _late_address(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterator[_Diagnosis]:
     """Find an address or interface that a service could not bind to, and that exists now."""
     problem, line = loss.problem, best_line(loss.log)
     error = _NO_ADDRESS.search(line)

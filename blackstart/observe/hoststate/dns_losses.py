@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator
 from blackstart.model.site.census import to_label
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.agent.client_plan import HOST
-from blackstart.observe.hoststate.assessment import Assessment
-from blackstart.observe.hoststate.changes import Problem, join_first_names
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
+from blackstart.observe.hoststate.changes import StateRegression, join_first_names
 from blackstart.observe.hoststate.clients import model as clients
 from blackstart.observe.hoststate.clients.site import site_resolvers
 from blackstart.observe.hoststate.questions import lost_resolver
@@ -23,7 +23,7 @@ class DnsLoss(Record):
     is_symptom: bool
 
 
-def dns_losses(result: Assessment) -> Iterator[DnsLoss]:
+def dns_losses(result: RecoveryAssessment) -> Iterator[DnsLoss]:
     """Yield a host's lost resolvers, and its losses that could explain those of other hosts."""
     for loss in result.losses:
         if address := lost_resolver(loss.problem) or _resolver_without_names(loss.problem, result):
@@ -35,7 +35,7 @@ def dns_losses(result: Assessment) -> Iterator[DnsLoss]:
             yield DnsLoss(host=result.host, path=loss.path, server=server, is_symptom=bool(address))
 
 
-def _resolver_without_names(problem: Problem, result: Assessment) -> str:
+def _resolver_without_names(problem: StateRegression, result: RecoveryAssessment) -> str:
     """Return the resolver that still answers a host, but has lost the names of its lookups."""
     before, after = result.before.clients.value, result.after.clients.value
     if problem.key != f"{clients.PART}/{HOST}/{clients.NAMES}" or not (before and after):
@@ -47,7 +47,7 @@ def _resolver_without_names(problem: Problem, result: Assessment) -> str:
     return ""
 
 
-def _stopped_server(problem: Problem, result: Assessment) -> str:
+def _stopped_server(problem: StateRegression, result: RecoveryAssessment) -> str:
     """Return the machine that cannot serve DNS because of a problem, if there is one."""
     own = problem.inner or problem
     is_of_dns_port = own.port == "53/udp" or (own.kind == clients.RESOLVER and not own.external)

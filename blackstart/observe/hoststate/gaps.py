@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from blackstart.model.snapshots.cluster import Health
+from blackstart.model.snapshots.cluster import MemberHealth
 from blackstart.observe.clusters.kinds import etcd
 from blackstart.observe.hoststate.model import HostState, Listener
 
@@ -15,7 +15,7 @@ _PORT = re.compile(r"the answer of port (\d+/\w+)(?: \((.*)\))?")
 
 
 @dataclass(frozen=True, slots=True)
-class Gap:
+class UncomparedItem:
     """An ``item`` that was not compared. ``owner`` is a unit, ``container KEY``, or empty.
 
     ``is_secondary`` marks a port of an owner that has answered on another one.
@@ -27,7 +27,7 @@ class Gap:
     is_secondary: bool = False
 
 
-def gaps_of(state: HostState) -> Iterator[Gap]:
+def gaps_of(state: HostState) -> Iterator[UncomparedItem]:
     """Yield what the agent did not read, and what varied between the two reads of a baseline."""
     answering = {
         exchange.question.owner
@@ -47,12 +47,14 @@ def gaps_of(state: HostState) -> Iterator[Gap]:
                 continue
             if _is_etcd_port(state, port[1]):
                 if not _is_etcd_member(state):
-                    yield Gap(owner, item, "the status of an etcd without peers is not compared")
+                    yield UncomparedItem(
+                        owner, item, "the status of an etcd without peers is not compared"
+                    )
                 continue
-        yield Gap(owner, item, reason, is_secondary=bool(port) and owner in answering)
+        yield UncomparedItem(owner, item, reason, is_secondary=bool(port) and owner in answering)
     for key in state.varying:
         if "#" not in key:
-            yield Gap(_owner_of_item(state, key), key, "it varies by itself")
+            yield UncomparedItem(_owner_of_item(state, key), key, "it varies by itself")
 
 
 def _member_units(state: HostState) -> set[str]:
@@ -63,7 +65,7 @@ def _member_units(state: HostState) -> set[str]:
         for cluster in clusters
         if cluster.kind != etcd.NAME and not cluster.is_dormant
         for member in cluster.members
-        if member.is_local and member.health is not Health.UNKNOWN
+        if member.is_local and member.health is not MemberHealth.UNKNOWN
         for unit in member.units
     }
 
@@ -79,7 +81,7 @@ def _is_etcd_member(state: HostState) -> bool:
     return any(cluster.kind == etcd.NAME and not cluster.is_dormant for cluster in clusters)
 
 
-def describe_gaps(gaps: Iterable[Gap]) -> list[str]:
+def describe_gaps(gaps: Iterable[UncomparedItem]) -> list[str]:
     """Return a line for each owner, after a line for each reason that concerns the whole host."""
     grouped: dict[str, dict[str, list[str]]] = {"": {}}
     distinct = dict.fromkeys(gaps)

@@ -14,10 +14,10 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import DriverError
 from blackstart.model.values.printable import printable
-from blackstart.observe.hoststate.behaviour.blame import Blame, blame, is_known, question_of
+from blackstart.observe.hoststate.behaviour.blame import FailureChain, blame, is_known, question_of
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.changes import Problem, join_first_names
-from blackstart.observe.hoststate.comparison import Comparison, display_name
+from blackstart.observe.hoststate.changes import StateRegression, join_first_names
+from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import HostState
 from blackstart.runtime.echoes import LEFT_OUT, without_excerpts
 from blackstart.runtime.redaction import mask_log_line
@@ -210,11 +210,11 @@ def _with_details(line: str, log: Sequence[str]) -> str:
 
 
 def explain(
-    problem: Problem, log: Sequence[str], before: HostState, after: HostState | None = None
+    problem: StateRegression, log: Sequence[str], before: HostState, after: HostState | None = None
 ) -> str:
     """Return a problem's text with the service, log line and edited files that give its reason."""
     owner, text = owner_of(problem), problem.text
-    cause = blame(problem, before, after) if after is not None else Blame()
+    cause = blame(problem, before, after) if after is not None else FailureChain()
     line = clean(_without_client(cause.line))
     if cause.chain:
         owner, nearest = cause.chain[-1], display_name(cause.chain[0])
@@ -232,7 +232,7 @@ def explain(
     files = _edited_files(owner, before) if problem.part != "killed" else []
     if (problem.part, problem.kind) == ("behaviour", "groups"):
         files = [path for path in before.edited.value or () if path == "/etc/group"] or files
-    rebooted = after is not None and Comparison(before, after).rebooted
+    rebooted = after is not None and StateChangesBuilder(before, after).rebooted
     files = [path for path in files if not _was_loaded(path, owner, before, rebooted=rebooted)]
     if rebooted:
         files += (path for path in _edited_boot_settings(problem, before) if path not in files)
@@ -241,7 +241,9 @@ def explain(
     )
 
 
-def with_error_text(problem: Problem, before: HostState, after: HostState) -> Problem:
+def with_error_text(
+    problem: StateRegression, before: HostState, after: HostState
+) -> StateRegression:
     """Return a problem about a logged error with that error's line; any other as it is."""
     if (problem.part, problem.kind) != ("behaviour", "errors"):
         return problem
@@ -256,7 +258,7 @@ def _retried_requirements(unit: str, state: HostState) -> list[str]:
     return [name for name in required if name in units and units[name].restarts]
 
 
-def relevant_lines(problem: Problem, log: Sequence[str], before: HostState) -> list[str]:
+def relevant_lines(problem: StateRegression, log: Sequence[str], before: HostState) -> list[str]:
     """Return the lines of an owner's log that are new, and can be about a problem."""
     new = [line for line in log if not is_known(line, owner_of(problem), before)]
     if problem.part in _STOPPED:
@@ -275,7 +277,7 @@ def relevant_lines(problem: Problem, log: Sequence[str], before: HostState) -> l
     return [line for line in new if any(re.search(rf":{port}\b", line) for port in ports)][-2:]
 
 
-def _line_from_log(problem: Problem, log: Sequence[str], before: HostState) -> str:
+def _line_from_log(problem: StateRegression, log: Sequence[str], before: HostState) -> str:
     if _is_dns_answer(problem, before):
         return "".join(relevant_lines(problem, log, before))
     # The errors of a service that still runs are in its behaviour, with their times.
@@ -296,12 +298,12 @@ def _edited_files(owner: str, before: HostState) -> list[str]:
     return [it for it in before.edited.value or () if re.search(rf"/{stem}\b", it)]
 
 
-def _is_dns_answer(problem: Problem, before: HostState) -> bool:
+def _is_dns_answer(problem: StateRegression, before: HostState) -> bool:
     question = question_of(problem, before)
     return question is not None and question.protocol == "dns"
 
 
-def _edited_boot_settings(problem: Problem, before: HostState) -> list[str]:
+def _edited_boot_settings(problem: StateRegression, before: HostState) -> list[str]:
     """Return the edited files from which a boot sets up what is lost, outside any one service."""
     pattern = _BOOT_SETTINGS.get(problem.part) or _BOOT_SETTINGS.get(
         f"{problem.part}/{problem.kind}"

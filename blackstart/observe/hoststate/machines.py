@@ -10,8 +10,8 @@ from collections.abc import Iterator, Mapping
 from blackstart.model.hypervisors.guest_ids import find_declared_guest
 from blackstart.model.network.address_map import (
     AddressEntry,
+    AddressEvidence,
     AddressMap,
-    Source,
     address_map,
     interface_entries,
 )
@@ -19,7 +19,7 @@ from blackstart.model.network.site_network import GuestNics, SiteNetwork
 from blackstart.model.site.census import to_label
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.behaviour.peers import observed_peers
-from blackstart.observe.hoststate.guests.model import Guest
+from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.observe.hoststate.model import HostState
 
 
@@ -35,7 +35,9 @@ def site_map(inventory: Inventory, states: Mapping[str, HostState]) -> AddressMa
             name = guest_name(inventory, host, guest)
             nodes[name] = guest.node or host
             addresses = guest.activity.addresses or ()
-            entries += (AddressEntry(address, name, Source.NEIGHBOUR) for address in addresses)
+            entries += (
+                AddressEntry(address, name, AddressEvidence.NEIGHBOUR) for address in addresses
+            )
             if key in state.guest_states:
                 entries += _own_entries(name, state.guest_states[key])
     return address_map(inventory).extended(entries, nodes)
@@ -54,11 +56,11 @@ def completed_network(inventory: Inventory, states: Mapping[str, HostState]) -> 
 
 
 def site_peers(inventory: Inventory, states: Mapping[str, HostState]) -> dict[str, str]:
-    """Return the value for ``Rules.peers``: the site's machines and services by address."""
+    """Return ``ComparisonOptions.peers``: the site's machines and services by address."""
     return site_map(inventory, states).machines_by_address() | observed_peers(states)
 
 
-def guest_name(inventory: Inventory, host: str, guest: Guest) -> str:
+def guest_name(inventory: Inventory, host: str, guest: GuestState) -> str:
     """Return the name that a host's guest has in the address map."""
     ids = (int(guest.id),) if guest.manager == "proxmox" else (guest.id, guest.uuid)
     declared = find_declared_guest(inventory, host, *ids) if host in inventory.nodes else None

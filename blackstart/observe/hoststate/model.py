@@ -8,12 +8,12 @@ from typing import Any
 
 from pydantic import Field
 
-from blackstart.model.snapshots.cluster import HostClusters, View
+from blackstart.model.snapshots.cluster import HostClusters, MachineClusterReport
 from blackstart.model.values.observed import Observed, Record
-from blackstart.observe.hoststate.behaviour.model import Behaviour
-from blackstart.observe.hoststate.clients.model import Clients
-from blackstart.observe.hoststate.guests.model import Hypervisor
-from blackstart.observe.hoststate.kubernetes.model import Kubernetes
+from blackstart.observe.hoststate.behaviour.model import HostBehaviour
+from blackstart.observe.hoststate.clients.model import NetworkClients
+from blackstart.observe.hoststate.guests.model import HypervisorState
+from blackstart.observe.hoststate.kubernetes.model import KubernetesState
 
 NO_SYSTEMD = "does not run systemd"
 """The marker in the error of ``units`` on such a system; saved states contain it."""
@@ -51,7 +51,7 @@ def error_reason(part: Observed[Any]) -> str:
     return (part.error or "").removeprefix(UNAVAILABLE)
 
 
-class System(Record):
+class OsVersion(Record):
     """The kernel and OS release of a system.
 
     ``kernel`` is running and ``kernels`` are installed. A ``container`` uses its host's kernel.
@@ -73,7 +73,7 @@ class Packages(Record):
     unfinished: tuple[str, ...] = ()
 
 
-class Module(Record):
+class KernelModule(Record):
     """A loaded kernel module.
 
     A ``foreign`` module was built out of tree (DKMS). A ``helper`` is a dependency of other
@@ -84,21 +84,21 @@ class Module(Record):
     helper: bool = False
 
 
-class Modules(Record):
+class KernelModules(Record):
     """The modules of the running kernel.
 
     ``wanted`` are listed in modules-load.d(5), and ``available`` could be loaded (``None`` if
     unknown). ``devices`` maps each device's modalias to its driver.
     """
 
-    loaded: dict[str, Module] = Field(default_factory=dict)
+    loaded: dict[str, KernelModule] = Field(default_factory=dict)
     wanted: tuple[str, ...] = ()
     built_in: tuple[str, ...] = ()
     available: tuple[str, ...] | None = None
     devices: dict[str, str] = Field(default_factory=dict)
 
 
-class Unit(Record):
+class SystemdUnit(Record):
     """A systemd unit, as ``systemctl show`` reports it.
 
     ``file`` is its ``UnitFileState``, and ``age_s`` the time since it last became active. A
@@ -138,7 +138,7 @@ class Unit(Record):
         return self.active in ("active", "reloading", "refreshing")
 
 
-class Units(Record):
+class SystemdState(Record):
     """The state of systemd and its units.
 
     ``state`` is the output of ``systemctl is-system-running``, and ``started`` distinguishes boots.
@@ -150,7 +150,7 @@ class Units(Record):
     state: str
     started: str = ""
     age_s: int = 0
-    units: dict[str, Unit]
+    units: dict[str, SystemdUnit]
     installed: tuple[str, ...] = ()
     first_boot_only: tuple[str, ...] = ()
     stamped: tuple[str, ...] = ()
@@ -195,14 +195,14 @@ class Listener(Record):
     addresses: tuple[str, ...] = ()
 
 
-class Ports(Record):
+class ListeningPorts(Record):
     """The listeners by port (``53/udp``), and the start of the kernel's ephemeral port range."""
 
     listeners: dict[str, Listener]
     random_from: int = RANDOM_PORTS
 
 
-class Container(Record):
+class ContainerState(Record):
     """A Docker container; a ``temporary`` one is a command that runs in the foreground.
 
     ``ended_s`` is the time since it stopped. ``first_check_s`` is the interval of a health check
@@ -254,7 +254,7 @@ class EngineContainer(Record):
     id: str = ""
 
 
-class Interface(Record):
+class AddressInterface(Record):
     """The interface of an address. ``kind`` is empty for a NIC; a ``dynamic`` address is leased."""
 
     name: str
@@ -277,7 +277,7 @@ class Ext4Errors(Record):
     since_mount: bool | None = None
 
 
-class Mount(Record):
+class MountedFilesystemState(Record):
     """A mounted file system.
 
     Attributes:
@@ -332,7 +332,7 @@ class Firewall(Record):
     ipsets: dict[str, tuple[str, ...]] = {}
 
 
-class Question(Record):
+class ServiceRequest(Record):
     """A read-only request to an identified listener.
 
     Attributes:
@@ -389,7 +389,7 @@ class Question(Record):
         return f"{self.port}/{'udp' if self.protocol == 'dns' else 'tcp'}"
 
 
-class Certificate(Record):
+class ServerCertificate(Record):
     """A server's certificate; ``valid`` means that it is within its period of validity."""
 
     names: tuple[str, ...]
@@ -398,7 +398,7 @@ class Certificate(Record):
 
 
 class ServiceReply(Record):
-    """The reply to a ``Question``, or its ``error``, or why it was ``skipped``.
+    """The reply to a ``ServiceRequest``, or its ``error``, or why it was ``skipped``.
 
     Attributes:
         status: The first HTTP status; ``final`` is that after redirects within the site.
@@ -419,20 +419,20 @@ class ServiceReply(Record):
     shows_error: bool = False
     values: dict[str, str] = {}
     result: str = ""
-    certificate: Certificate | None = None
+    certificate: ServerCertificate | None = None
     error: str = ""
     skipped: str = ""
     refused: bool = False
 
 
-class Exchange(Record):
+class RequestAndReply(Record):
     """A question with its answer."""
 
-    question: Question
+    question: ServiceRequest
     answer: ServiceReply
 
 
-class Database(Record):
+class DatabaseContents(Record):
     """A database's tables, its ``filled`` ones and its bytes, or its keys that never expire.
 
     ``rows`` is MySQL's estimate, which can be off by half.
@@ -451,7 +451,7 @@ class DatabaseServer(Record):
     owner: str
     engine: str
     path: str = ""
-    databases: dict[str, Database] = {}
+    databases: dict[str, DatabaseContents] = {}
     cache: bool = False
     read_only: bool | None = None
     refused: bool = False
@@ -459,7 +459,7 @@ class DatabaseServer(Record):
     failed: str = ""
 
 
-class Directory(Record):
+class ServiceDirectory(Record):
     """What a service or container sees at a path that it uses.
 
     Attributes:
@@ -500,7 +500,7 @@ class Directory(Record):
 _NOT_READ: Observed[Any] = Observed(source="", error=NOT_READ)
 
 
-class DaemonItem(Record):
+class DaemonResource(Record):
     """Something that the daemon of ``owner`` has in working order, such as a DNS zone.
 
     A proxy's backend (``is_backend``) may run on another machine.
@@ -510,7 +510,7 @@ class DaemonItem(Record):
     is_backend: bool = False
 
 
-class DeferredJob(Record):
+class ScheduledJobFiles(Record):
     """The files that a job of a timer, socket, path unit or crontab needs.
 
     ``unread`` ones are on a network mount or a sleeping disk. ``digest`` identifies the paths that
@@ -554,45 +554,45 @@ class HostState(Record):
     unknown; earlier formats have only the names.
     """
 
-    system: Observed[System] = _NOT_READ
+    system: Observed[OsVersion] = _NOT_READ
     packages: Observed[Packages] = _NOT_READ
-    modules: Observed[Modules] = _NOT_READ
-    units: Observed[Units] = _NOT_READ
-    ports: Observed[Ports] = _NOT_READ
-    containers: Observed[dict[str, Container]] = _NOT_READ
+    modules: Observed[KernelModules] = _NOT_READ
+    units: Observed[SystemdState] = _NOT_READ
+    ports: Observed[ListeningPorts] = _NOT_READ
+    containers: Observed[dict[str, ContainerState]] = _NOT_READ
     files: Observed[dict[str, str]] = _NOT_READ
-    user_units: Observed[dict[str, Units]] = _NOT_READ
+    user_units: Observed[dict[str, SystemdState]] = _NOT_READ
     podman: Observed[dict[str, str]] = _NOT_READ
     engines: Observed[dict[str, EngineContainer]] = _NOT_READ
     workloads: Observed[dict[str, tuple[int, int]]] = _NOT_READ
-    kubernetes: Observed[Kubernetes] = _NOT_READ
+    kubernetes: Observed[KubernetesState] = _NOT_READ
     guests: Observed[tuple[str, ...]] = _NOT_READ
-    hypervisor: Observed[Hypervisor] = _NOT_READ
+    hypervisor: Observed[HypervisorState] = _NOT_READ
     guest_states: dict[str, HostState] = {}
-    mounts: Observed[dict[str, Mount]] = _NOT_READ
+    mounts: Observed[dict[str, MountedFilesystemState]] = _NOT_READ
     network_mounts: Observed[dict[str, NetworkMount]] = _NOT_READ
-    addresses: Observed[dict[str, Interface]] = _NOT_READ
+    addresses: Observed[dict[str, AddressInterface]] = _NOT_READ
     routes: Observed[dict[str, str]] = _NOT_READ
-    answers: Observed[dict[str, Exchange]] = _NOT_READ
+    answers: Observed[dict[str, RequestAndReply]] = _NOT_READ
     shares: Observed[dict[str, str]] = _NOT_READ
-    daemons: Observed[dict[str, DaemonItem]] = _NOT_READ
+    daemons: Observed[dict[str, DaemonResource]] = _NOT_READ
     programs: Observed[dict[str, str]] = _NOT_READ
-    jobs: Observed[dict[str, DeferredJob]] = _NOT_READ
+    jobs: Observed[dict[str, ScheduledJobFiles]] = _NOT_READ
     sockets: Observed[dict[str, UnixSocket]] = _NOT_READ
     admins: Observed[dict[str, str]] = _NOT_READ
-    behaviour: Observed[Behaviour] = _NOT_READ
+    behaviour: Observed[HostBehaviour] = _NOT_READ
     databases: Observed[dict[str, DatabaseServer]] = _NOT_READ
-    directories: Observed[dict[str, Directory]] = _NOT_READ
+    directories: Observed[dict[str, ServiceDirectory]] = _NOT_READ
     killed: Observed[dict[str, int] | tuple[str, ...]] = _NOT_READ
     firewall: Observed[Firewall] = _NOT_READ
     jails: Observed[tuple[str, ...]] = _NOT_READ
     sysctls: Observed[dict[str, str]] = _NOT_READ
     wireguard: Observed[dict[str, str]] = _NOT_READ
-    clients: Observed[Clients] = _NOT_READ
+    clients: Observed[NetworkClients] = _NOT_READ
     name_servers: Observed[tuple[str, ...]] = _NOT_READ
     edited: Observed[tuple[str, ...]] = _NOT_READ
     edit_times: Observed[dict[str, float]] = _NOT_READ
-    cluster_view: Observed[View] = _NOT_READ
+    cluster_view: Observed[MachineClusterReport] = _NOT_READ
     clusters: Observed[HostClusters] = _NOT_READ
     custom: dict[str, Observed[dict[str, str]]] = {}
     taken_at: int = 0

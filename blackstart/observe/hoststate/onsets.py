@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from blackstart.observe.hoststate.assessment import Assessment, Loss
+from blackstart.observe.hoststate.assessment import RecoveryAssessment, RootCauseProblems
 from blackstart.observe.hoststate.behaviour.errors import new_errors
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S, FaultWindow
 
 
-def with_onsets(result: Assessment, fault: FaultWindow | None) -> Assessment:
+def with_onsets(result: RecoveryAssessment, fault: FaultWindow | None) -> RecoveryAssessment:
     """Return an assessment in which each loss has its onset, if the host recorded one."""
     if fault is None or not fault.was_held or result.changes.rebooted:
         return result
@@ -21,7 +21,7 @@ def with_onsets(result: Assessment, fault: FaultWindow | None) -> Assessment:
     return replace(result, losses=tuple(losses))
 
 
-def _describe_onset(loss: Loss, result: Assessment, fault: FaultWindow) -> str:
+def _describe_onset(loss: RootCauseProblems, result: RecoveryAssessment, fault: FaultWindow) -> str:
     events = (
         (event, time)
         for problem in (loss.problem, *loss.consequences)
@@ -40,7 +40,7 @@ def _describe_onset(loss: Loss, result: Assessment, fault: FaultWindow) -> str:
 
 
 def _events(
-    problem: Problem, result: Assessment, fault: FaultWindow
+    problem: StateRegression, result: RecoveryAssessment, fault: FaultWindow
 ) -> Iterator[tuple[str, float]]:
     """Yield the recorded events that may mark the start of a problem, the most direct first."""
     after, owner = result.after, owner_of(problem)

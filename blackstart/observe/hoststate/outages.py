@@ -14,16 +14,16 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
-from blackstart.observe.hoststate.assessment import Assessment
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.causes import group_by_cause, owner_of
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.observe.hoststate.guests.compare import guests_of
-from blackstart.observe.hoststate.guests.model import Guest
+from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.answers import is_comparable
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
-from blackstart.observe.hoststate.subjects.restarts import Restarts, uptime_s
+from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, uptime_s
 from blackstart.observe.hoststate.subjects.units import should_stay_active
 from blackstart.observe.hoststate.subjects.workloads import RESTARTED
 
@@ -35,15 +35,15 @@ _NOUNS = {"ports": "port", "mounts": "mount", "workloads": "workload"}
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class TimedHostRead:
     """One read of a host, which lasted from ``began`` to ``at`` on the monotonic clock."""
 
     began: float
     at: float
-    result: Assessment
+    result: RecoveryAssessment
 
 
-class _Process(NamedTuple):
+class _RunningService(NamedTuple):
     """A running service.
 
     Attributes:
@@ -59,10 +59,10 @@ class _Process(NamedTuple):
     boots: bool = False
 
 
-_Processes = dict[str, _Process]
+_Processes = dict[str, _RunningService]
 
 
-class _View(NamedTuple):
+class _ServicesSnapshot(NamedTuple):
     """The services in one read, with times in seconds since the fault."""
 
     began_s: float
@@ -78,7 +78,7 @@ class _View(NamedTuple):
 
 
 def time_fault(
-    readings: Sequence[Reading], began_at: float, budget_s: float, *, is_target: bool
+    readings: Sequence[TimedHostRead], began_at: float, budget_s: float, *, is_target: bool
 ) -> HostOutages:
     """Return a host's outages after a fault that began at ``began_at``. Needs at least one read.
 
@@ -114,7 +114,7 @@ def time_fault(
     )
 
 
-def time_boot(readings: Sequence[Reading], budget_s: float) -> HostOutages | None:
+def time_boot(readings: Sequence[TimedHostRead], budget_s: float) -> HostOutages | None:
     """Return a host's outages since its boot began; ``None`` if that moment is unknown.
 
     The first read may come days later. A start after ``budget_s`` is then not attributed to the
@@ -135,12 +135,12 @@ def time_boot(readings: Sequence[Reading], budget_s: float) -> HostOutages | Non
     return host.model_copy(update={"services": timed, "untimed": (*host.untimed, *late)})
 
 
-def has_open_outage(reading: Reading) -> bool:
+def has_open_outage(reading: TimedHostRead) -> bool:
     """Return whether a read found a service down, so that the next one may time its return."""
     return bool(_view(reading, 0.0).failing)
 
 
-def _booted_at(readings: Sequence[Reading]) -> float | None:
+def _booted_at(readings: Sequence[TimedHostRead]) -> float | None:
     starts = (it.began - units.age_s for it in readings if (units := it.result.after.units.value))
     return max(starts, default=None)
 
@@ -149,14 +149,14 @@ def _rounded(seconds: float) -> float:
     return round(max(seconds, 0.0), 1)
 
 
-def _lasting_outage(name: str, views: Sequence[_View]) -> ServiceOutage:
+def _lasting_outage(name: str, views: Sequence[_ServicesSnapshot]) -> ServiceOutage:
     lower_s = _rounded(views[-1].began_s)
     return ServiceOutage(
         service=display_name(name), down_s=lower_s, lower_s=lower_s, upper_s=None, source="reads"
     )
 
 
-def _ended_outage(name: str, views: Sequence[_View]) -> ServiceOutage | None:
+def _ended_outage(name: str, views: Sequence[_ServicesSnapshot]) -> ServiceOutage | None:
     """Return when a service came back for good; ``None`` if nothing shows that.
 
     A restart after a read has found the service working is ignored, unless it followed a crash.
@@ -193,7 +193,7 @@ def _ended_outage(name: str, views: Sequence[_View]) -> ServiceOutage | None:
     )
 
 
-def _start_time(name: str, views: Sequence[_View]) -> float | None:
+def _start_time(name: str, views: Sequence[_ServicesSnapshot]) -> float | None:
     """Return the start that the first read saw, as the read with the least delay reports it."""
     first_s = views[0].started_s(name)
     if first_s is None:
@@ -203,14 +203,14 @@ def _start_time(name: str, views: Sequence[_View]) -> float | None:
     return max(at for at in starts if at is not None and at <= latest_s)
 
 
-def _view(reading: Reading, zero: float) -> _View:
+def _view(reading: TimedHostRead, zero: float) -> _ServicesSnapshot:
     before = _steady(reading.result.before)
     running = dict(_running(reading.result.after, reading.at - reading.began))
     problems = [it for it in _problems(reading) if _shows_outage(it, before, running)]
     unread = [problem for problem in reading.result.unread if not problem.final]
     # A proxy that waits for its backend has no outage of its own.
     causes = group_by_cause(problems, reading.result.before)
-    return _View(
+    return _ServicesSnapshot(
         began_s=reading.began - zero,
         ended_s=reading.at - zero,
         running=running,
@@ -219,12 +219,12 @@ def _view(reading: Reading, zero: float) -> _View:
     )
 
 
-def _problems(reading: Reading) -> Iterator[Problem]:
+def _problems(reading: TimedHostRead) -> Iterator[StateRegression]:
     for loss in reading.result.losses:
         yield from (loss.problem, *loss.consequences)
 
 
-def _service_of(problem: Problem) -> str:
+def _service_of(problem: StateRegression) -> str:
     """Return the service that a problem belongs to; nothing if it is about the whole host."""
     if problem.part == "guests":
         inner = _service_of(problem.inner) if problem.inner else ""
@@ -237,7 +237,7 @@ def _in_guest(guest: str, service: str = "") -> str:
     return f"{display_name(service)} in {guest}" if service else f"guest {guest}"
 
 
-def _shows_outage(problem: Problem, before: _Processes, running: _Processes) -> bool:
+def _shows_outage(problem: StateRegression, before: _Processes, running: _Processes) -> bool:
     """Return whether a problem means that a service is down, not that it has yet to prove stable.
 
     A container's first health check may run long after it has begun to serve, so it counts only
@@ -263,11 +263,11 @@ def _steady(state: HostState) -> _Processes:
     return {
         name: process
         for name, process in _running(state)
-        if not Restarts(process.restarts, process.age_s, uptime_s(state)).is_habit
+        if not ServiceRestartCount(process.restarts, process.age_s, uptime_s(state)).is_habit
     }
 
 
-def _running(state: HostState, read_s: float = 0.0) -> Iterator[tuple[str, _Process]]:
+def _running(state: HostState, read_s: float = 0.0) -> Iterator[tuple[str, _RunningService]]:
     """Yield the services that run and are meant to keep running, from a read of ``read_s``."""
     for manager in filter(None, (*(state.user_units.value or {}).values(), state.units.value)):
         triggered = manager.triggers
@@ -275,21 +275,24 @@ def _running(state: HostState, read_s: float = 0.0) -> Iterator[tuple[str, _Proc
             is_service = name.endswith((".service", ".mount")) and not _PLUMBING.fullmatch(name)
             is_lasting = unit.is_up and (name not in triggered or unit.file == "enabled")
             if is_service and is_lasting and should_stay_active(name, manager.units):
-                yield name, _Process(unit.age_s, unit.restarts)
+                yield name, _RunningService(unit.age_s, unit.restarts)
     exchanges = (state.answers.value or {}).values()
     answering = {it.question.owner for it in exchanges if is_comparable(it.answer)}
     for key, container in (state.containers.value or {}).items():
         name, age_s = f"container {key}", _credible_age_s(container.age_s, state)
         if container.status == "running" and not may_be_stopped(state, name):
-            yield name, _Process(age_s, container.restarts, container.health, name in answering)
+            yield (
+                name,
+                _RunningService(age_s, container.restarts, container.health, name in answering),
+            )
     for key, details in (state.engines.value or {}).items():
         if details.engine == "podman" and not may_be_stopped(state, name := f"container {key}"):
-            yield name, _Process(_process_age_s(name, state))
+            yield name, _RunningService(_process_age_s(name, state))
     for _, pod in state.kubernetes.value.local_pods() if state.kubernetes.value else ():
         if pod.is_ready:
             # Without a readiness probe, only a read can show when it began to serve.
             ready_s = min(pod.ready_s or 0, pod.age_s or 0) if pod.is_probed else None
-            yield f"container {pod.main_key}", _Process(_credible_age_s(ready_s, state))
+            yield f"container {pod.main_key}", _RunningService(_credible_age_s(ready_s, state))
     guests = guests_of(state).values()
     names = [guest.declared_as or guest.name or guest.id for guest in guests]
     for name, guest in zip(names, guests, strict=True):
@@ -300,11 +303,14 @@ def _running(state: HostState, read_s: float = 0.0) -> Iterator[tuple[str, _Proc
 
 
 def _running_in(
-    guest: Guest, name: str, host: HostState, read_s: float
-) -> Iterator[tuple[str, _Process]]:
+    guest: GuestState, name: str, host: HostState, read_s: float
+) -> Iterator[tuple[str, _RunningService]]:
     """Yield a guest and its services."""
     inside = host.guest_states.get(guest.key, HostState())
-    yield _in_guest(name), _Process(guest.age_s, boots=guest.is_vm and not inside.units.known)
+    yield (
+        _in_guest(name),
+        _RunningService(guest.age_s, boots=guest.is_vm and not inside.units.known),
+    )
     # A guest is read after its host. If their clocks differ, the error stays within the read.
     delay_s = min(max(inside.taken_at - host.taken_at, 0), int(read_s))
     for service, process in _running(inside):

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
 
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
-from blackstart.observe.hoststate.agent.protocols import Direct, Transport, ask
-from blackstart.observe.hoststate.model import Exchange, Question, ServiceReply
+from blackstart.observe.hoststate.agent.protocols import DirectTransport, PortTransport, ask
+from blackstart.observe.hoststate.model import RequestAndReply, ServiceReply, ServiceRequest
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable, parse_answer
 
 MOST_REFUSALS = 4
@@ -21,21 +21,21 @@ _EVERY_ADDRESS = {"0.0.0.0", "::"}  # noqa: S104
 
 
 @dataclass
-class Outside:
+class ExternalAccess:
     """The way from this computer to one host's ``address``."""
 
-    transport: Transport
+    transport: PortTransport
     address: str
     refusals: int = 0
 
     def choose(
-        self, inside: Mapping[str, Exchange], blocked: Collection[str] = ()
-    ) -> list[Question]:
+        self, inside: Mapping[str, RequestAndReply], blocked: Collection[str] = ()
+    ) -> list[ServiceRequest]:
         """Return a few of each listener's questions that were answered without a refusal.
 
         ``blocked`` ports get none: a firewall may log a dropped packet, and ban its sender.
         """
-        chosen: dict[str, list[Question]] = {}
+        chosen: dict[str, list[ServiceRequest]] = {}
         for exchange in inside.values():
             question, answer = exchange.question, exchange.answer
             listens = {self.address, *_EVERY_ADDRESS} & {*question.listens_on}
@@ -57,8 +57,8 @@ class Outside:
         ]
 
     def follow(
-        self, earlier: Mapping[str, Exchange], inside: Mapping[str, Exchange]
-    ) -> list[Question]:
+        self, earlier: Mapping[str, RequestAndReply], inside: Mapping[str, RequestAndReply]
+    ) -> list[ServiceRequest]:
         """Return the earlier questions whose listener the host has identified again."""
         questions = []
         for key, exchange in earlier.items():
@@ -75,43 +75,43 @@ class Outside:
                 questions.append(self._redirect(question, now.question))
         return questions
 
-    def _can_reach(self, question: Question) -> bool:
+    def _can_reach(self, question: ServiceRequest) -> bool:
         is_elsewhere = question.is_entry_point and question.address != self.address
         return not (question.network or is_elsewhere) or self._is_on_lan(question)
 
-    def _is_on_lan(self, question: Question) -> bool:
+    def _is_on_lan(self, question: ServiceRequest) -> bool:
         """Return whether a container or entry point is on the network that leads to the host.
 
         Over a VPN, the container's address could be that of another machine near this computer.
         """
         network = question.network or question.exposed_on
-        if not (network and isinstance(self.transport, Direct)):
+        if not (network and isinstance(self.transport, DirectTransport)):
             return False
         return ip_address(self.address) in ip_network(network)
 
-    def _redirect(self, question: Question, now: Question) -> Question:
+    def _redirect(self, question: ServiceRequest, now: ServiceRequest) -> ServiceRequest:
         address = now.address if self._is_on_lan(now) else self.address
         return question.model_copy(update={"address": address, "port": now.port, "outside": True})
 
     def send(
         self,
-        questions: list[Question],
+        questions: list[ServiceRequest],
         held: Collection[str],
         timeout_s: float,
         answered: Collection[str] = (),
-    ) -> dict[str, Exchange]:
+    ) -> dict[str, RequestAndReply]:
         """Send the questions, except the ``held`` ones.
 
         A listener that has refused a request gets only those that it has ``answered`` before. If it
         refuses one of those too, it gets none.
         """
-        by_listener: dict[str, list[Question]] = {}
+        by_listener: dict[str, list[ServiceRequest]] = {}
         for question in sorted(questions, key=lambda it: it.id not in answered):
             by_listener.setdefault(question.endpoint, []).append(question)
-        timeouts: list[Question] = []
+        timeouts: list[ServiceRequest] = []
 
-        def send_in_turn(own: list[Question]) -> list[Exchange]:
-            exchanges: list[Exchange] = []
+        def send_in_turn(own: list[ServiceRequest]) -> list[RequestAndReply]:
+            exchanges: list[RequestAndReply] = []
             refused = [it.id for it in own if it.id in held]
             for question in own:
                 is_new = question.id not in answered
@@ -131,7 +131,7 @@ class Outside:
                     self.refusals += answer.refused
                     refused += [question.id] * answer.refused
                     timeouts.extend([question] * (answer.error == TIMED_OUT))
-                exchanges.append(Exchange(question=question, answer=answer))
+                exchanges.append(RequestAndReply(question=question, answer=answer))
             return exchanges
 
         # Each request in flight may be refused, so no more are sent at once than may still be.

@@ -4,40 +4,40 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from blackstart.model.results.questions import RESOLVER, Missing, Question
+from blackstart.model.results.questions import RESOLVER, UnrecoveredItem, VerdictCategory
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.agent.client_network import NOT_SENT
 from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.categories import category_of
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.clients import model as clients
 from blackstart.observe.hoststate.clients.site import compared_lookups, site_resolvers
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import Category
+from blackstart.observe.hoststate.subject import StateTopicGroup
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
 _BY_CATEGORY = {
-    Category.GUESTS: Question.GUESTS,
-    Category.CONTAINERS: Question.CONTAINERS,
-    Category.MOUNTS: Question.MOUNTS,
+    StateTopicGroup.GUESTS: VerdictCategory.GUESTS,
+    StateTopicGroup.CONTAINERS: VerdictCategory.CONTAINERS,
+    StateTopicGroup.MOUNTS: VerdictCategory.MOUNTS,
 }
 
 
-def question_of_part(part: str) -> Question:
+def question_of_part(part: str) -> VerdictCategory:
     """Return the question that a part of the state answers. A route is not an address."""
     if part == "addresses":
-        return Question.ADDRESSES
-    return _BY_CATEGORY.get(category_of(part), Question.OTHER)
+        return VerdictCategory.ADDRESSES
+    return _BY_CATEGORY.get(category_of(part), VerdictCategory.OTHER)
 
 
-def question_of_kind(kind: str) -> Question:
+def question_of_kind(kind: str) -> VerdictCategory:
     """Return the question for a noun that a comparison counts, such as ``container``."""
     if kind == "guest":
-        return Question.GUESTS
+        return VerdictCategory.GUESTS
     parts = (subject.name for subject in SUBJECTS if subject.counts and subject.counts[0] == kind)
     return question_of_part(next(parts, ""))
 
@@ -92,8 +92,8 @@ def _entered_guests(
 
 
 def missing_items(
-    problems: Iterable[tuple[Problem, Verdict]], before: HostState, peers: Mapping[str, str]
-) -> tuple[Missing, ...]:
+    problems: Iterable[tuple[StateRegression, Verdict]], before: HostState, peers: Mapping[str, str]
+) -> tuple[UnrecoveredItem, ...]:
     """Return one entry for each item that has problems, with the verdict of its first problem."""
     queries = {
         key
@@ -103,35 +103,38 @@ def missing_items(
     }
     clusters = before.clusters.value.clusters if before.clusters.value else ()
     titles = {cluster.key: cluster.title for cluster in clusters}
-    items: dict[tuple[Question, str, str], Verdict] = {}
+    items: dict[tuple[VerdictCategory, str, str], Verdict] = {}
     for problem, verdict in problems:
         guest, own = _split_guest(problem)
         question, name = _identify(own, queries)
         if own.part == "clusters" and own.kind in titles:
-            question, name = Question.CLUSTERS, titles[own.kind]
+            question, name = VerdictCategory.CLUSTERS, titles[own.kind]
         elif address := lost_resolver(own):
-            question, name, guest = Question.DNS, RESOLVER + peers.get(address, address), ""
+            question, name, guest = VerdictCategory.DNS, RESOLVER + peers.get(address, address), ""
         elif own.part == clients.PART and own.kind in (clients.NAMES, clients.RESOLVER):
-            question, name = Question.DNS, _lookups_of(own.subject.rpartition(f"/{own.kind}")[0])
+            question, name = (
+                VerdictCategory.DNS,
+                _lookups_of(own.subject.rpartition(f"/{own.kind}")[0]),
+            )
         elif own.part == clients.PART and not own.subject:
-            question, name = Question.DNS, ""
+            question, name = VerdictCategory.DNS, ""
         items.setdefault((question, name, guest), verdict)
         if own.part == "answers" and not own.subject and queries:
-            items.setdefault((Question.DNS, "", guest), verdict)
+            items.setdefault((VerdictCategory.DNS, "", guest), verdict)
     return tuple(
-        Missing(question=question, name=name, verdict=verdict, guest=guest)
+        UnrecoveredItem(question=question, name=name, verdict=verdict, guest=guest)
         for (question, name, guest), verdict in items.items()
     )
 
 
-def lost_resolver(problem: Problem) -> str:
+def lost_resolver(problem: StateRegression) -> str:
     """Return the address of the resolver on another machine that a problem is about, if any."""
     own = problem.inner or problem
     is_resolver = (own.part, own.kind) == (clients.PART, clients.RESOLVER)
     return own.subject.rpartition("/")[2] if is_resolver and own.external else ""
 
 
-def _split_guest(problem: Problem) -> tuple[str, Problem]:
+def _split_guest(problem: StateRegression) -> tuple[str, StateRegression]:
     """Return the guest in which a problem lies, if any, and the problem as that guest has it."""
     if problem.part != "guests":
         return "", problem
@@ -140,23 +143,23 @@ def _split_guest(problem: Problem) -> tuple[str, Problem]:
     if item in ("", "boot"):
         return "", problem.model_copy(update={"subject": guest})
     part, _, subject = item.partition("/")
-    return guest, problem.inner or Problem(part=part, subject=subject, text=problem.text)
+    return guest, problem.inner or StateRegression(part=part, subject=subject, text=problem.text)
 
 
-def _identify(problem: Problem, dns_queries: set[str]) -> tuple[Question, str]:
+def _identify(problem: StateRegression, dns_queries: set[str]) -> tuple[VerdictCategory, str]:
     """Return the question and the name of the item that has a problem."""
     question, subject = question_of_part(problem.part), problem.subject.partition("#")[0]
     if not subject:
-        return question, problem.part if question is Question.OTHER else ""
+        return question, problem.part if question is VerdictCategory.OTHER else ""
     owner = owner_of(problem)
     if problem.part == "answers" and subject in dns_queries:
-        return Question.DNS, display_name(owner)
+        return VerdictCategory.DNS, display_name(owner)
     if problem.part == clients.PART and problem.kind in (clients.MTU, clients.PATH) and not owner:
         noun = "MTU of" if problem.kind == clients.MTU else "path to"
-        return Question.ADDRESSES, f"{noun} {subject.split('/', 2)[2]}"
-    if question not in (Question.OTHER, Question.CONTAINERS):
+        return VerdictCategory.ADDRESSES, f"{noun} {subject.split('/', 2)[2]}"
+    if question not in (VerdictCategory.OTHER, VerdictCategory.CONTAINERS):
         return question, subject
     if owner.startswith("container "):
-        return Question.CONTAINERS, owner.removeprefix("container ").partition("#")[0]
+        return VerdictCategory.CONTAINERS, owner.removeprefix("container ").partition("#")[0]
     name = display_name(owner) if owner else f"{problem.part}/{subject}"
-    return question, subject if question is Question.CONTAINERS else name
+    return question, subject if question is VerdictCategory.CONTAINERS else name

@@ -10,7 +10,7 @@ from typing import Any
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import Section, builtin_section
+from blackstart.drivers.sections import ScriptSection, builtin_section
 from blackstart.errors import TimedOut
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.values.observed import Observed, unknown_fact
@@ -21,10 +21,15 @@ from blackstart.observe.hoststate.behaviour.history import groups_by_owner, with
 from blackstart.observe.hoststate.clients.paths import routed_networks
 from blackstart.observe.hoststate.clients.servers import side_addresses
 from blackstart.observe.hoststate.compare import without_variation
-from blackstart.observe.hoststate.kubernetes.reader import NodeReader, NodeReading
-from blackstart.observe.hoststate.model import UNAVAILABLE, Exchange, HostState, Question
-from blackstart.observe.hoststate.outside import Outside
-from blackstart.observe.hoststate.subject import Output, Subject, Unknown
+from blackstart.observe.hoststate.kubernetes.reader import KubernetesReader, KubernetesReadResult
+from blackstart.observe.hoststate.model import (
+    UNAVAILABLE,
+    HostState,
+    RequestAndReply,
+    ServiceRequest,
+)
+from blackstart.observe.hoststate.outside import ExternalAccess
+from blackstart.observe.hoststate.subject import HostScriptOutput, StateTopic, Unknown
 from blackstart.observe.hoststate.subjects import SOFTWARE, SUBJECTS
 from blackstart.observe.hoststate.subjects.answers import is_comparable
 from blackstart.observe.hoststate.subjects.clusters import known_kinds
@@ -60,7 +65,7 @@ READ_S = (
 _UNPRINTABLE = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029]")
 
 
-def build_script(wanted: Sequence[Section]) -> str:
+def build_script(wanted: Sequence[ScriptSection]) -> str:
     """Return the script that prints these sections; run it as root with ``sh -s``."""
     return (
         'timeout -k 1 9 true 2>/dev/null </dev/null || timeout() { shift 3; "$@"; }\n'
@@ -68,7 +73,7 @@ def build_script(wanted: Sequence[Section]) -> str:
     )
 
 
-def _run(runner: CommandRunner, host: str, wanted: Sequence[Section]) -> str:
+def _run(runner: CommandRunner, host: str, wanted: Sequence[ScriptSection]) -> str:
     timeout_s = sections.max_duration_s(wanted) + sections.LOGIN_S
     try:
         return runner.run(
@@ -80,16 +85,16 @@ def _run(runner: CommandRunner, host: str, wanted: Sequence[Section]) -> str:
         return error.stdout
 
 
-def _split(wanted: Sequence[Section], text: str) -> Output:
+def _split(wanted: Sequence[ScriptSection], text: str) -> HostScriptOutput:
     text = _UNPRINTABLE.sub("?", text.replace("\r\n", "\n"))
-    return Output(sections.split_output(wanted, TOKEN, text, ""))
+    return HostScriptOutput(sections.split_output(wanted, TOKEN, text, ""))
 
 
-def _parse(subjects: Sequence[Subject], output: Output) -> dict[str, Any]:
+def _parse(subjects: Sequence[StateTopic], output: HostScriptOutput) -> dict[str, Any]:
     return {subject.name: _parse_subject(subject, output) for subject in subjects}
 
 
-def _parse_subject(subject: Subject, output: Output) -> Observed[Any]:
+def _parse_subject(subject: StateTopic, output: HostScriptOutput) -> Observed[Any]:
     source = subject.sections[0].source if subject.sections else "python3"
     try:
         return Observed(source=source, value=subject.parse(output))
@@ -125,16 +130,16 @@ class StateReader:
     host: str
     options: Comparing = field(default_factory=Comparing)
     parts: Collection[str] = RUNNING
-    outside: Outside | None = None
+    outside: ExternalAccess | None = None
     slowness: float = 1.0
     has_python: bool = True
     is_brief: bool = False
     site_names: Sequence[str] = ()
     _refused_names: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    _refused: dict[str, Exchange] = field(default_factory=dict)
+    _refused: dict[str, RequestAndReply] = field(default_factory=dict)
     _locked: set[str] = field(default_factory=set)
-    _agent: remote.Agent = field(default_factory=remote.Agent)
-    _node: NodeReader = field(default_factory=NodeReader)
+    _agent: remote.RemoteAgentRunner = field(default_factory=remote.RemoteAgentRunner)
+    _node: KubernetesReader = field(default_factory=KubernetesReader)
     _baseline: HostState | None = None
     _latest: HostState | None = None
 
@@ -179,10 +184,13 @@ class StateReader:
         self._locked |= {key for key, it in servers.items() if it.refused}
 
     def _read(
-        self, baseline: HostState | None, earlier: HostState | None, held: Mapping[str, Exchange]
+        self,
+        baseline: HostState | None,
+        earlier: HostState | None,
+        held: Mapping[str, RequestAndReply],
     ) -> HostState:
         state, is_node = self._run_script(baseline, earlier)
-        node = NodeReading()
+        node = KubernetesReadResult()
         if is_node:
             node = self._node.read(self.runner, self.host, state, _questions_to_repeat(baseline))
             state = state.model_copy(update=node.parts)
@@ -193,7 +201,7 @@ class StateReader:
         if "clients" in self.parts:
             request["clients"] = self._request_for_clients(state, baseline)
         report = self._agent.run(self.runner, self.host, request) if self.has_python else NO_PYTHON
-        parts = _parse(deep, Output({}, report))
+        parts = _parse(deep, HostScriptOutput({}, report))
         if (answers := parts.get("answers")) is not None and answers.known:
             found = dict(answers.value)
             found |= self._ask_from_outside(state, answers.value, baseline, earlier, held)
@@ -252,7 +260,7 @@ class StateReader:
         state: HostState,
         baseline: HostState | None,
         earlier: HostState | None,
-        held: Mapping[str, Exchange],
+        held: Mapping[str, RequestAndReply],
     ) -> dict[str, Any]:
         units = state.units.value.units if state.units.value else {}
         sockets = [it.listens for it in units.values() if it.is_up and it.listens]
@@ -300,11 +308,11 @@ class StateReader:
     def _ask_from_outside(
         self,
         state: HostState,
-        inside: Mapping[str, Exchange],
+        inside: Mapping[str, RequestAndReply],
         baseline: HostState | None,
         earlier: HostState | None,
         held: Collection[str],
-    ) -> dict[str, Exchange]:
+    ) -> dict[str, RequestAndReply]:
         """Repeat questions from this computer, except those that are known not to arrive."""
         if self.outside is None or not self._reaches_directly(baseline or state):
             return {}
@@ -321,7 +329,7 @@ class StateReader:
         return lost | self.outside.send(questions, held, timeout_s, _answered(earlier))
 
 
-def _leading_time(output: Output, section: str) -> int:
+def _leading_time(output: HostScriptOutput, section: str) -> int:
     """Return the Unix time that a section prints first, or 0."""
     answer = output.sections.get(section)
     return int(answer.lines[0]) if answer and answer.lines and answer.lines[0].isdecimal() else 0
@@ -331,11 +339,11 @@ def _refused_names(state: HostState | None) -> dict[str, tuple[str, ...]]:
     return dict(state.clients.value.refused) if state and state.clients.value else {}
 
 
-def _exchanges(state: HostState | None) -> Mapping[str, Exchange]:
+def _exchanges(state: HostState | None) -> Mapping[str, RequestAndReply]:
     return (state.answers.value or {}) if state else {}
 
 
-def _questions_to_repeat(baseline: HostState | None) -> list[Question] | None:
+def _questions_to_repeat(baseline: HostState | None) -> list[ServiceRequest] | None:
     """Return what the host itself sent and had answered; ``None`` if there is no such record."""
     if baseline is None or baseline.answers.value is None:
         return None
@@ -343,7 +351,7 @@ def _questions_to_repeat(baseline: HostState | None) -> list[Question] | None:
     return [exchange.question for exchange in answered if not exchange.question.outside]
 
 
-def _timed_out(exchange: Exchange) -> bool:
+def _timed_out(exchange: RequestAndReply) -> bool:
     return exchange.answer.error == TIMED_OUT
 
 

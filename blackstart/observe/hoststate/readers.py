@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from blackstart.drivers.base import ClusterViews, CommandRunner
-from blackstart.drivers.guest_shell import HypervisorRunner
+from blackstart.drivers.base import ClusterReportSource, CommandRunner
+from blackstart.drivers.guest_shell import GuestRunnerViaHypervisor
 from blackstart.model.outages.subjects import behind_jump_hosts, hosts_with_login
 from blackstart.model.site.census import is_undeclared
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_fact
-from blackstart.observe.hoststate.agent.protocols import Direct
+from blackstart.observe.hoststate.agent.protocols import DirectTransport
 from blackstart.observe.hoststate.cluster_states import with_present_clusters
 from blackstart.observe.hoststate.guests.reader import HypervisorReader, identify
 from blackstart.observe.hoststate.guests.scope import GuestScope
 from blackstart.observe.hoststate.model import UNAVAILABLE, HostState
-from blackstart.observe.hoststate.outside import Outside
+from blackstart.observe.hoststate.outside import ExternalAccess
 from blackstart.observe.hoststate.read import RUNNING, StateReader, load_custom_scripts
 
 
@@ -26,7 +26,7 @@ class HostReader(StateReader):
 
     latest_baseline: HostState | None = None
     guests: HypervisorReader | None = None
-    cluster_views: ClusterViews | None = None
+    cluster_views: ClusterReportSource | None = None
 
     def read_baseline(self, first: HostState | None = None) -> HostState:
         """Read the state twice, and keep the result. Raises ``DriverError``."""
@@ -99,7 +99,7 @@ def host_readers(  # noqa: PLR0913
     *,
     enters_declared: bool = False,
     is_brief: bool = False,
-    cluster_views: ClusterViews | None = None,
+    cluster_views: ClusterReportSource | None = None,
 ) -> dict[str, HostReader]:
     """Return a reader for each host with a login, which also reads that host's guests.
 
@@ -120,10 +120,10 @@ def guest_readers(
     parts: Collection[str] = RUNNING,
     *,
     is_brief: bool = False,
-    cluster_views: ClusterViews | None = None,
+    cluster_views: ClusterReportSource | None = None,
 ) -> dict[str, GuestReader]:
     """Return a reader for each declared guest that should be running and has no ssh login."""
-    inside, logins = HypervisorRunner(inventory, runner), hosts_with_login(inventory)
+    inside, logins = GuestRunnerViaHypervisor(inventory, runner), hosts_with_login(inventory)
     return {
         name: GuestReader(
             inside,
@@ -139,6 +139,10 @@ def guest_readers(
     }
 
 
-def _outside(inventory: Inventory, host: str) -> Outside | None:
+def _outside(inventory: Inventory, host: str) -> ExternalAccess | None:
     address = str((inventory.nodes.get(host) or inventory.guests[host]).address)
-    return None if address in behind_jump_hosts(inventory) else Outside(Direct(), address)
+    return (
+        None
+        if address in behind_jump_hosts(inventory)
+        else ExternalAccess(DirectTransport(), address)
+    )

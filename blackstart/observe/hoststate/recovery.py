@@ -1,7 +1,8 @@
 """Decide when to read a recovering host again, and when its latest read is the result.
 
 Drills, twins, rehearsals, the watch and ``verify --after`` all use ``next_step``. They differ only
-in their ``Policy``. Nothing here reads a host or a clock; times are on the caller's clock.
+in their ``RecoveryWaitPolicy``. Nothing here reads a host or a clock; times are on the caller's
+clock.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ AGE_ERROR_S = 2.0
 _TIMER_ERROR_S = 0.01
 
 
-class Status(Enum):
+class PendingReason(Enum):
     """Why an item is not back, which determines how long it is awaited."""
 
     STARTING = auto()
@@ -38,13 +39,17 @@ class Status(Enum):
 
     def verdict(self, still_starting: Verdict) -> Verdict:
         """Return the verdict for an item that has this status when the wait ends."""
-        if self is Status.STARTING:
+        if self is PendingReason.STARTING:
             return still_starting
-        return Verdict.UNPROVEN if self in (Status.UNREAD, Status.RECOVERING) else Verdict.FAIL
+        return (
+            Verdict.UNPROVEN
+            if self in (PendingReason.UNREAD, PendingReason.RECOVERING)
+            else Verdict.FAIL
+        )
 
 
 @dataclass(frozen=True, slots=True)
-class Policy:
+class RecoveryWaitPolicy:
     """The limits of one wait.
 
     Attributes:
@@ -71,7 +76,7 @@ class Policy:
 
 
 @dataclass(frozen=True, slots=True)
-class Sample:
+class RecoverySample:
     """One read, which lasted from ``began`` to ``at``. All mappings are keyed by item.
 
     Attributes:
@@ -84,7 +89,7 @@ class Sample:
 
     began: float
     at: float
-    problems: Mapping[str, Status] = field(default_factory=dict)
+    problems: Mapping[str, PendingReason] = field(default_factory=dict)
     ages: Mapping[str, float] = field(default_factory=dict)
     due_s: Mapping[str, float] = field(default_factory=dict)
     has_retried: bool = False
@@ -92,7 +97,7 @@ class Sample:
 
 
 @dataclass(frozen=True, slots=True)
-class Read:
+class PollAgain:
     """Read again ``at`` this time. If nothing changes, the wait lasts ``until`` that one.
 
     A refused request can earn a ban, so only one read of a wait ``retries`` those.
@@ -104,13 +109,15 @@ class Read:
 
 
 @dataclass(frozen=True, slots=True)
-class Done:
+class WaitFinished:
     """The latest read is the result. The ``restarting`` services ran in it, but are lost too."""
 
     restarting: tuple[str, ...] = ()
 
 
-def next_step(samples: Sequence[Sample], policy: Policy) -> Read | Done:
+def next_step(
+    samples: Sequence[RecoverySample], policy: RecoveryWaitPolicy
+) -> PollAgain | WaitFinished:
     """Return when to read again, or that the wait is over. ``samples`` must not be empty."""
     last = samples[-1]
     now, deadline = last.began + _TIMER_ERROR_S, max(policy.deadline, samples[0].at)
@@ -121,50 +128,52 @@ def next_step(samples: Sequence[Sample], policy: Policy) -> Read | Done:
     held_at = max([first_hold, *holds.values()])
     if not last.problems:
         if now >= held_at or (restarting and now >= deadline):
-            return Done(restarting)
+            return WaitFinished(restarting)
         if now >= limit:
-            return Done(tuple(key for key, end in holds.items() if end > now))
-        return Read(max(min(held_at, limit), last.at), held_at)
+            return WaitFinished(tuple(key for key, end in holds.items() if end > now))
+        return PollAgain(max(min(held_at, limit), last.at), held_at)
     # The other services complete their hold, so that one result names every loss.
     ends = (_end_of_wait(key, samples, policy, deadline) for key in last.problems)
     until = min(max(min(held_at, deadline), *ends), limit)
     has_retried = any(sample.has_retried for sample in samples)
     if now >= until and has_retried:
-        return Done(restarting)
+        return WaitFinished(restarting)
     pause_s = min(max((last.at - samples[0].began) / 10, POLL_S), LONGEST_POLL_S)
     at = max(min(last.at + pause_s, until), last.at)
     if at < until < at + last.at - last.began:  # that read would only delay the deciding one
         at = until
-    return Read(at, until, retries=at >= until and not has_retried)
+    return PollAgain(at, until, retries=at >= until and not has_retried)
 
 
-def certain_losses(samples: Sequence[Sample], policy: Policy) -> set[str]:
+def certain_losses(samples: Sequence[RecoverySample], policy: RecoveryWaitPolicy) -> set[str]:
     """Return the items of the latest read that nothing on the host will bring back in time."""
     return {
         key
         for key, status in samples[-1].problems.items()
-        if status is Status.FINAL
+        if status is PendingReason.FINAL
         or sum(own.began + own.idle_s.get(key, -inf) > policy.deadline for own in samples[-2:]) == 2
     }
 
 
-def unchanged_since(samples: Sequence[Sample]) -> float:
+def unchanged_since(samples: Sequence[RecoverySample]) -> float:
     """Return the time from which all reads have had the problems of the latest one."""
     same = takewhile(lambda sample: sample.problems == samples[-1].problems, reversed(samples))
     return min(sample.at for sample in same)
 
 
-def _end_of_wait(key: str, samples: Sequence[Sample], policy: Policy, deadline: float) -> float:
+def _end_of_wait(
+    key: str, samples: Sequence[RecoverySample], policy: RecoveryWaitPolicy, deadline: float
+) -> float:
     """Return until when one problem of the latest read is awaited."""
     status = samples[-1].problems[key]
     outage = [*takewhile(lambda sample: key in sample.problems, reversed(samples))]
     is_relapse = any(key in sample.problems for sample in samples[: -len(outage)])
     settled_at = outage[-1].at + policy.settle_s
-    if is_relapse and status is not Status.UNREAD:
+    if is_relapse and status is not PendingReason.UNREAD:
         settled_at = min(settled_at, deadline)
-    if status is Status.FINAL:
+    if status is PendingReason.FINAL:
         return settled_at
-    if status not in (Status.STARTING, Status.RECOVERING):
+    if status not in (PendingReason.STARTING, PendingReason.RECOVERING):
         deadline = min(deadline, samples[0].began + policy.warm_up_s)
     in_time = (sample for sample in outage if sample.began <= deadline)
     due = (sample.at + sample.due_s[key] for sample in in_time if key in sample.due_s)
@@ -176,7 +185,9 @@ def _end_of_wait(key: str, samples: Sequence[Sample], policy: Policy, deadline: 
     return max(settled_at, min(until, unchanged_since(samples) + policy.patience_s))
 
 
-def _ends_of_holds(samples: Sequence[Sample], policy: Policy) -> dict[str, float]:
+def _ends_of_holds(
+    samples: Sequence[RecoverySample], policy: RecoveryWaitPolicy
+) -> dict[str, float]:
     """Return when each item that is back now will have been healthy for the hold time."""
     last = samples[-1]
     # An item without an age, such as an answer, starts with the first read that shows it again.
@@ -184,18 +195,18 @@ def _ends_of_holds(samples: Sequence[Sample], policy: Policy) -> dict[str, float
         key: later.began
         for earlier, later in pairwise(samples)
         for key, status in earlier.problems.items()
-        if status is not Status.UNREAD
+        if status is not PendingReason.UNREAD
     }
     starts |= {key: _start_of(key, samples) for key in last.ages}
     return {key: at + policy.hold_s for key, at in starts.items() if key not in last.problems}
 
 
-def _start_of(key: str, samples: Sequence[Sample]) -> float:
+def _start_of(key: str, samples: Sequence[RecoverySample]) -> float:
     """Return when a running service started; for a time in the future, its first read."""
     last = samples[-1]
     started_at = last.began - last.ages[key]
 
-    def is_same_run(sample: Sample) -> bool:
+    def is_same_run(sample: RecoverySample) -> bool:
         error_s = AGE_ERROR_S + max(sample.at - sample.began, last.at - last.began)
         return key in sample.ages and abs(sample.began - sample.ages[key] - started_at) <= error_s
 
@@ -203,7 +214,9 @@ def _start_of(key: str, samples: Sequence[Sample]) -> float:
     return min([started_at, *(sample.at for sample in run if sample.ages[key] < 0)])
 
 
-def _find_restarting(samples: Sequence[Sample], policy: Policy) -> tuple[str, ...]:
+def _find_restarting(
+    samples: Sequence[RecoverySample], policy: RecoveryWaitPolicy
+) -> tuple[str, ...]:
     """Return the services that restarted twice during the wait, and have not completed a hold."""
 
     def count_restarts(key: str) -> int:

@@ -81,7 +81,7 @@ def _sources(package: str = _PACKAGE) -> str:
 
 
 @dataclass
-class Agent:
+class RemoteAgentRunner:
     """Runs the agent, or the program in ``package``. Use one instance for each host."""
 
     package: str = _PACKAGE

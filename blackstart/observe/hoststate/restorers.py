@@ -10,10 +10,16 @@ from collections.abc import Iterator
 
 from blackstart.linux.mounts import is_remote
 from blackstart.observe.hoststate.agent.behaviour_processes import INTERPRETER, UNMANAGED
-from blackstart.observe.hoststate.behaviour.model import Service
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.behaviour.model import ServiceBehaviour
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.clients.site import is_set_once
-from blackstart.observe.hoststate.model import Firewall, HostState, Listener, Unit, Units
+from blackstart.observe.hoststate.model import (
+    Firewall,
+    HostState,
+    Listener,
+    SystemdState,
+    SystemdUnit,
+)
 from blackstart.observe.hoststate.subjects.ports import (
     EVERY_ADDRESS,
     is_forwarded,
@@ -35,14 +41,14 @@ _HOUSEKEEPING = re.compile(
 _REMOVABLE = ("/media/", "/run/media/")
 
 
-def idle_s(problem: Problem, before: HostState, after: HostState) -> float:
+def idle_s(problem: StateRegression, before: HostState, after: HostState) -> float:
     """Return for how many seconds nothing will restore a lost item; zero if something might."""
     if not _needs_an_action(problem, before, after):
         return 0.0
     return min(_seconds_until_actions(before, after))
 
 
-def _needs_an_action(problem: Problem, before: HostState, after: HostState) -> bool:
+def _needs_an_action(problem: StateRegression, before: HostState, after: HostState) -> bool:
     """Return whether only a unit, a script or a job could restore an item, and no daemon."""
     if before.clusters.known:  # a cluster manager starts its resources when it sees fit
         return False
@@ -140,7 +146,9 @@ def _seconds_until_actions(before: HostState, after: HostState) -> Iterator[floa
                 yield unit.next_s or 0.0
 
 
-def _is_at_work(name: str, before: Units | None, after: Units, service: Service | None) -> bool:
+def _is_at_work(
+    name: str, before: SystemdState | None, after: SystemdState, service: ServiceBehaviour | None
+) -> bool:
     """Return whether a unit is starting, or is a job of this boot that is still running."""
     unit = after.units[name]
     if unit.queued or unit.active in ("activating", "deactivating", "reloading"):
@@ -154,7 +162,7 @@ def _is_at_work(name: str, before: Units | None, after: Units, service: Service 
     return is_new and not after.triggers.get(name, "").endswith(".socket")
 
 
-def _is_owners_agent(unit: Unit, service: Service | None) -> bool:
+def _is_owners_agent(unit: SystemdUnit, service: ServiceBehaviour | None) -> bool:
     """Return whether a custom service runs as root, and is not just a compiled server."""
     if service is None or not (unit.local or unit.file in ("transient", "generated")):
         return False

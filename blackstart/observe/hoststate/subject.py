@@ -10,8 +10,8 @@ from datetime import UTC, datetime
 from enum import Enum, Flag, auto
 from typing import Any
 
-from blackstart.drivers.sections import Section, SectionOutput
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.drivers.sections import ScriptSection, SectionOutput
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE
 
 Lines = tuple[str, ...]
@@ -23,7 +23,7 @@ class Unknown(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Output:
+class HostScriptOutput:
     """What a host printed: the script's sections, and the agent's ``report`` or its error."""
 
     sections: Mapping[str, SectionOutput]
@@ -52,7 +52,7 @@ class Output:
         return part
 
 
-class Category(Enum):
+class StateTopicGroup(Enum):
     """A group of subjects that twins and upgrades report under one check."""
 
     SYSTEM = auto()
@@ -73,7 +73,7 @@ class Category(Enum):
     OTHER = auto()
 
 
-class Trait(Flag):
+class StateTopicFlag(Flag):
     """How the methods treat a subject.
 
     Attributes:
@@ -89,7 +89,7 @@ class Trait(Flag):
 
 
 @dataclass(frozen=True, slots=True)
-class Subject:
+class StateTopic:
     """One part of a host's state.
 
     Attributes:
@@ -103,12 +103,12 @@ class Subject:
 
     name: str
     title: str
-    compare: Callable[[Comparison, Any, Any], None]
-    parse: Callable[[Output], Any]
-    sections: tuple[Section, ...] = ()
+    compare: Callable[[StateChangesBuilder, Any, Any], None]
+    parse: Callable[[HostScriptOutput], Any]
+    sections: tuple[ScriptSection, ...] = ()
     counts: tuple[str, Callable[[Any], int]] | None = None
-    category: Category = Category.OTHER
-    traits: Trait = Trait.NONE
+    category: StateTopicGroup = StateTopicGroup.OTHER
+    traits: StateTopicFlag = StateTopicFlag.NONE
 
 
 def lines_with_tag(lines: Lines, tag: str) -> list[str]:

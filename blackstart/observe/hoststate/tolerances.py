@@ -9,16 +9,16 @@ from fnmatch import fnmatchcase
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.differences import tolerance_covers
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.guests.boot import NOT_BOOTED
 
 
-def path_of(host: str, problem: Problem) -> str:
+def path_of(host: str, problem: StateRegression) -> str:
     """Return the path that names a problem in reports and in ``tolerate:``."""
     return f"hosts/{host}/{problem.part}/{problem.subject.lstrip('/')}".rstrip("/")
 
 
-def _other_paths(host: str, problem: Problem) -> Iterator[str]:
+def _other_paths(host: str, problem: StateRegression) -> Iterator[str]:
     """Yield the paths of a problem's owner, and those that earlier versions gave the problem."""
     start, owner = f"hosts/{host}", owner_of(problem)
     if owner.startswith("container "):
@@ -42,7 +42,7 @@ def _other_paths(host: str, problem: Problem) -> Iterator[str]:
         )
 
 
-def _guest_paths(host: str, problem: Problem) -> Iterator[str]:
+def _guest_paths(host: str, problem: StateRegression) -> Iterator[str]:
     """Yield a problem's paths by its guest's id and declared name, and those of its inner owner."""
     name, _, item = problem.subject.partition("/")
     guest_id, *declared = problem.guest_names
@@ -57,7 +57,7 @@ def _guest_paths(host: str, problem: Problem) -> Iterator[str]:
 
 
 def find_tolerance(
-    host: str, problem: Problem, tolerate: Iterable[Tolerance], today: date
+    host: str, problem: StateRegression, tolerate: Iterable[Tolerance], today: date
 ) -> Tolerance | None:
     """Return the entry that covers a problem, preferring one that has not expired.
 

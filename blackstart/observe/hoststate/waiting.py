@@ -11,19 +11,19 @@ from blackstart.errors import DriverError
 from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_time_left
-from blackstart.observe.hoststate.assessment import Assessment
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.diagnosis import read_causes, with_diagnoses
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.outages import Reading
+from blackstart.observe.hoststate.outages import TimedHostRead
 from blackstart.observe.hoststate.read import StateReader
 from blackstart.observe.hoststate.recovery import (
-    Done,
-    Policy,
-    Read,
-    Sample,
-    Status,
+    PendingReason,
+    PollAgain,
+    RecoverySample,
+    RecoveryWaitPolicy,
+    WaitFinished,
     certain_losses,
     next_step,
 )
@@ -41,7 +41,7 @@ def boot_budget_s(inventory: Inventory, host: str) -> float:
 def longest_wait_s(inventory: Inventory) -> float:
     """Return the longest that a wait for any host of a site can last, without its reads."""
     budgets = (boot_budget_s(inventory, host) for host in (*inventory.nodes, *inventory.guests))
-    policy = Policy(max(budgets, default=0.0), inventory.hold, inventory.settle)
+    policy = RecoveryWaitPolicy(max(budgets, default=0.0), inventory.hold, inventory.settle)
     return policy.deadline + policy.overtime_s
 
 
@@ -58,7 +58,7 @@ class TimedState(NamedTuple):
 
 
 @dataclass
-class HostWait:
+class HostRecoveryWaiter:
     """The wait for one host to return to the state ``before``.
 
     Attributes:
@@ -71,21 +71,25 @@ class HostWait:
 
     reader: StateReader
     before: HostState
-    assess: Callable[[HostState], Assessment]
-    policy: Policy
+    assess: Callable[[HostState], RecoveryAssessment]
+    policy: RecoveryWaitPolicy
     now: Callable[[], float]
-    samples: list[Sample] = field(default_factory=list)
-    readings: list[Reading] = field(default_factory=list)
-    step: Read | Done = field(default=Read(-inf, -inf))
-    outcome: Assessment | DriverError = field(default_factory=lambda: DriverError("not read yet"))
+    samples: list[RecoverySample] = field(default_factory=list)
+    readings: list[TimedHostRead] = field(default_factory=list)
+    step: PollAgain | WaitFinished = field(default=PollAgain(-inf, -inf))
+    outcome: RecoveryAssessment | DriverError = field(
+        default_factory=lambda: DriverError("not read yet")
+    )
     announce: Callable[[str, str], None] | None = None
     _announced: set[str] = field(default_factory=set)
 
-    def run(self, sleep: Callable[[float], None], report: Callable[[str], None]) -> Assessment:
+    def run(
+        self, sleep: Callable[[float], None], report: Callable[[str], None]
+    ) -> RecoveryAssessment:
         """Wait for the result. Raises ``DriverError`` if the first read fails, or ``LoginLost``."""
         self.add(self.read())
         reported = ""
-        while isinstance(self.step, Read):
+        while isinstance(self.step, PollAgain):
             if (text := self.describe(with_time_left=False)) != reported:
                 report(f"waiting for {text}")
                 reported = text
@@ -107,20 +111,26 @@ class HostWait:
         if isinstance(read, DriverError):
             self.reader.runner.forget(self.reader.host)
             self.outcome, now = read, self.now()
-            sample = Sample(now, now, {LOGIN: Status.MISSING}, has_retried=self._retries)
+            sample = RecoverySample(
+                now, now, {LOGIN: PendingReason.MISSING}, has_retried=self._retries
+            )
         else:
             self.outcome = self.assess(read.state)
             sample = self.outcome.sample(read.began, read.at, has_retried=self._retries)
         self.samples.append(sample)
         self.step = next_step(self.samples, self.policy)
-        if isinstance(self.step, Done) and self.step.restarting and isinstance(read, TimedState):
+        if (
+            isinstance(self.step, WaitFinished)
+            and self.step.restarting
+            and isinstance(read, TimedState)
+        ):
             self.outcome = self.assess(read.state.with_restarting(self.step.restarting))
-        if isinstance(self.outcome, Assessment):
-            self.readings.append(Reading(sample.began, sample.at, self.outcome))
-            if isinstance(self.step, Read):
+        if isinstance(self.outcome, RecoveryAssessment):
+            self.readings.append(TimedHostRead(sample.began, sample.at, self.outcome))
+            if isinstance(self.step, PollAgain):
                 self._announce_certain_losses(self.outcome)
 
-    def _announce_certain_losses(self, result: Assessment) -> None:
+    def _announce_certain_losses(self, result: RecoveryAssessment) -> None:
         new = certain_losses(self.samples, self.policy) - self._announced
         self._announced |= new
         if self.announce is None or not new:
@@ -134,11 +144,11 @@ class HostWait:
 
     @property
     def _retries(self) -> bool:
-        return isinstance(self.step, Read) and self.step.retries
+        return isinstance(self.step, PollAgain) and self.step.retries
 
     def describe(self, *, with_time_left: bool = True) -> str:
         """Return what is awaited, to follow the words "waiting for"; nothing once it is decided."""
-        if isinstance(self.step, Done):
+        if isinstance(self.step, WaitFinished):
             return ""
         host = self.reader.host
         left = f" ({format_time_left(self.step.until - self.now())})" if with_time_left else ""

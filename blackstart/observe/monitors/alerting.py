@@ -7,11 +7,17 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from blackstart.model.results.monitor_results import Alerting
+from blackstart.model.results.monitor_results import AlertingResult
 from blackstart.model.values.durations import format_duration_compact
 from blackstart.model.values.text import count, join_first, join_with_and
-from blackstart.observe.monitors.compare import Outage
-from blackstart.observe.monitors.model import Alert, Rule, Server, Snapshot, Source
+from blackstart.observe.monitors.compare import OutageTimes
+from blackstart.observe.monitors.model import (
+    Alert,
+    AlertRule,
+    MetricOrigin,
+    MonitoringServer,
+    MonitorSnapshot,
+)
 
 SEND_S = 10.0
 """How long a notification may take once it is due."""
@@ -22,7 +28,7 @@ def _duration(seconds: float) -> str:
 
 
 @dataclass(frozen=True)
-class Downtime:
+class OutageScope:
     """What a fault took down.
 
     Attributes:
@@ -35,32 +41,32 @@ class Downtime:
     machines: Collection[str] = ()
     services: Collection[str] = ()
     checks: Collection[str] = ()
-    servers: Collection[Server] = ()
+    servers: Collection[MonitoringServer] = ()
 
 
 def judge_alerting(
-    reads: Sequence[Snapshot], downtime: Downtime, outage: Outage
-) -> tuple[Alerting, float]:
+    reads: Sequence[MonitorSnapshot], downtime: OutageScope, outage: OutageTimes
+) -> tuple[AlertingResult, float]:
     """Judge all reads of a drill; also return until when a notification is worth waiting for."""
-    history: dict[Server, list[Snapshot]] = {}
+    history: dict[MonitoringServer, list[MonitorSnapshot]] = {}
     for snapshot in sorted(reads, key=lambda snapshot: snapshot.at):
         if not snapshot.error:
             history.setdefault(snapshot.server, []).append(snapshot)
-    judge = _AlertingJudge(history, downtime, outage)
+    judge = _AlertingEvaluator(history, downtime, outage)
     return judge.run(), judge.due_at
 
 
 @dataclass
-class _AlertingJudge:
-    history: dict[Server, list[Snapshot]]
-    downtime: Downtime
-    outage: Outage
+class _AlertingEvaluator:
+    history: dict[MonitoringServer, list[MonitorSnapshot]]
+    downtime: OutageScope
+    outage: OutageTimes
     due_at: float = 0.0
     warnings: list[str] = field(default_factory=list)
     sent_s: float | None = None
     silent_s: float = 0.0
 
-    def run(self) -> Alerting:
+    def run(self) -> AlertingResult:
         began_at = self.outage.began_at
         watchers = [server for server in self.history if server.kind != "alertmanager"]
         down = [*self.downtime.servers]
@@ -75,7 +81,7 @@ class _AlertingJudge:
         if down:
             names = join_with_and(dict.fromkeys(map(str, down)))
             self.warnings.append(f"{names} went down too, and could send no alert meanwhile")
-        return Alerting(
+        return AlertingResult(
             text="; ".join(texts) or self._explain_no_alert(watchers),
             warnings=tuple(dict.fromkeys(self.warnings)),
             silent_s=self.silent_s,
@@ -83,11 +89,11 @@ class _AlertingJudge:
             sent_s=self.sent_s,
         )
 
-    def _failures(self, server: Server, source: Source) -> list[float]:
+    def _failures(self, server: MonitoringServer, source: MetricOrigin) -> list[float]:
         check = self.history[server][-1].checks.get(source.check)
         return check.failures_since(self.outage.began_at) if check else []
 
-    def _went_down(self, server: Server, source: Source) -> bool:
+    def _went_down(self, server: MonitoringServer, source: MetricOrigin) -> bool:
         earlier = self.history[server][0].checks.get(source.check)
         if earlier and earlier.samples and not earlier.green_times:
             return False
@@ -95,7 +101,7 @@ class _AlertingJudge:
             return True
         return source.machine in self.downtime.affected and bool(self._failures(server, source))
 
-    def _covering_rules(self, server: Server) -> list[Rule]:
+    def _covering_rules(self, server: MonitoringServer) -> list[AlertRule]:
         return [
             rule
             for rule in self.history[server][0].rules
@@ -103,7 +109,7 @@ class _AlertingJudge:
             if any(self._went_down(server, source) for source in rule.sources)
         ]
 
-    def _fired(self, server: Server) -> Iterator[Alert]:
+    def _fired(self, server: MonitoringServer) -> Iterator[Alert]:
         """Yield the alerts that reported the outage, as opposed to its after-effects."""
         before, after = self.history[server][0], self.history[server][-1]
         known = {alert.id for alert in before.alerts}
@@ -119,7 +125,7 @@ class _AlertingJudge:
                 if check is None or check.is_probe or not self._went_down(server, check):
                     yield alert
 
-    def _explain_no_alert(self, watchers: Sequence[Server]) -> str:
+    def _explain_no_alert(self, watchers: Sequence[MonitoringServer]) -> str:
         watchers = [own for own in watchers if self.history[own][-1].at >= self.outage.recovered_at]
         if not watchers:
             return "not tested: no monitor could be read throughout the outage"
@@ -154,7 +160,7 @@ class _AlertingJudge:
         self.warnings.append(f"the rule {rule.name} did not fire in an outage of {length}")
         return "no alert fired"
 
-    def _describe_firing(self, server: Server, alerts: Sequence[Alert]) -> str:
+    def _describe_firing(self, server: MonitoringServer, alerts: Sequence[Alert]) -> str:
         first, before, after = alerts[0], self.history[server][0], self.history[server][-1]
         when = _duration(first.since - self.outage.began_at)
         if server.kind != "prometheus":
@@ -172,7 +178,7 @@ class _AlertingJudge:
             ]
         return "; ".join(dict.fromkeys((f"{first.name} fired after {when}", *deliveries)))
 
-    def _describe_delivery(self, reads: Sequence[Snapshot], alerts: Sequence[Alert]) -> str:
+    def _describe_delivery(self, reads: Sequence[MonitorSnapshot], alerts: Sequence[Alert]) -> str:
         """Describe what one Alertmanager did with the alerts; ``""`` if it never had them."""
         keys, name, last = {(own.name, own.instance) for own in alerts}, alerts[0].name, reads[-1]
         seen = [
@@ -227,7 +233,7 @@ class _AlertingJudge:
         return "Alertmanager delivered nothing"
 
 
-def _increase(before: Snapshot, after: Snapshot) -> Counter[tuple[str, str]]:
+def _increase(before: MonitorSnapshot, after: MonitorSnapshot) -> Counter[tuple[str, str]]:
     """Return by how much each counter has risen; a restart resets them."""
     earlier = before.counters if abs(after.started_at - before.started_at) < SEND_S else {}
     return Counter(
@@ -239,8 +245,8 @@ def _increase(before: Snapshot, after: Snapshot) -> Counter[tuple[str, str]]:
 
 
 def _count_notifications(
-    reads: Sequence[Snapshot], integrations: Collection[str], since: float
-) -> tuple[Counter[str], tuple[Snapshot, str] | None]:
+    reads: Sequence[MonitorSnapshot], integrations: Collection[str], since: float
+) -> tuple[Counter[str], tuple[MonitorSnapshot, str] | None]:
     """Return the counters' increase, and the read and integration of the first success."""
     totals, sent = Counter[str](), None
     for before, after in pairwise(reads):

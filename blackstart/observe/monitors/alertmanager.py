@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from urllib.parse import quote
 
 from blackstart.observe.monitors.labels import clean, metric_total, parse_metric
-from blackstart.observe.monitors.model import Client, Routing, Snapshot
+from blackstart.observe.monitors.model import MonitorClientProtocol, MonitorSnapshot, RoutedAlert
 from blackstart.observe.monitors.promql import seconds
 
 _COUNTERS = {
@@ -22,7 +22,9 @@ _COUNTERS = {
 }
 
 
-def read(client: Client, _previous: Snapshot | None, _since: float) -> Snapshot:
+def read(
+    client: MonitorClientProtocol, _previous: MonitorSnapshot | None, _since: float
+) -> MonitorSnapshot:
     """Read the server. Its configuration has the receivers' URLs, so only names are kept."""
     bodies = client.get(
         {"status": "/api/v2/status", "metrics": "/metrics", "alerts": "/api/v2/alerts"}
@@ -38,13 +40,13 @@ def read(client: Client, _previous: Snapshot | None, _since: float) -> Snapshot:
         is_set_at_root = any(len(indent) == 2 for indent, _ in values)
         return max([0.0 if is_set_at_root else default_s, *(seconds(text) for _, text in values)])
 
-    return Snapshot(
+    return MonitorSnapshot(
         server=client.server,
         at=time.time(),
         started_at=metric_total(bodies["metrics"], "process_start_time_seconds"),
         counters=dict(counters),
         routings=[
-            Routing(
+            RoutedAlert(
                 clean(alert["labels"].get("alertname", "")),
                 alert["labels"].get("instance", ""),
                 tuple(clean(receiver["name"]) for receiver in alert["receivers"]),
@@ -57,8 +59,8 @@ def read(client: Client, _previous: Snapshot | None, _since: float) -> Snapshot:
             clean(name.strip("'\"")): tuple(re.findall(r"(?m)^  (\w+)_configs:", body))
             for name, body in re.findall(r"(?m)^- name: (.+)\n((?: .*\n|\n)*)", configuration)
         },
-        group_wait_s=longest("group_wait", Snapshot.group_wait_s),
-        group_interval_s=longest("group_interval", Snapshot.group_interval_s),
+        group_wait_s=longest("group_wait", MonitorSnapshot.group_wait_s),
+        group_interval_s=longest("group_interval", MonitorSnapshot.group_interval_s),
     )
 
 
@@ -68,7 +70,11 @@ def _suppression(status: dict[str, object]) -> str:
 
 
 def create_silence(
-    client: Client, author: str, comment: str, instances: Iterable[str], ends_at: float
+    client: MonitorClientProtocol,
+    author: str,
+    comment: str,
+    instances: Iterable[str],
+    ends_at: float,
 ) -> str:
     """Silence the alerts of exactly these instances, and return the silence's ID."""
     escaped = (re.sub(r"[\\.+*?()|\[\]{}^$]", r"\\\g<0>", name) for name in sorted(instances))
@@ -83,7 +89,7 @@ def create_silence(
     return clean(json.loads(client.send("POST", "/api/v2/silences", silence))["silenceID"])
 
 
-def end_silences(client: Client, author: str) -> list[str]:
+def end_silences(client: MonitorClientProtocol, author: str) -> list[str]:
     """End an author's silences, also one whose ID a crash has lost, and return their IDs."""
     silences = json.loads(client.get({"": "/api/v2/silences"})[""])
     active = [

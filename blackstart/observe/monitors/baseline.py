@@ -9,15 +9,21 @@ from itertools import pairwise
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.startup.clients import Machine, find_clients
+from blackstart.observe.hoststate.startup.clients import MachineWithState, find_clients
 from blackstart.observe.hoststate.startup.dependencies import port_owners
-from blackstart.observe.monitors.model import Alert, Check, Server, Snapshot, path_of
+from blackstart.observe.monitors.model import (
+    Alert,
+    MonitorCheck,
+    MonitoringServer,
+    MonitorSnapshot,
+    path_of,
+)
 
 STEADY_SAMPLES = 4
 _WATCHERS = re.compile("prometheus|blackbox|kuma")
 
 
-class Expected(Record):
+class HealthyBaselineCheck(Record):
     """A probe or target that was green. ``owner`` is the unit or container behind its port."""
 
     name: str
@@ -37,8 +43,8 @@ class ServerBaseline(Record):
         problem: Why the server could not be read.
     """
 
-    server: Server
-    expected: dict[str, Expected] = {}  # noqa: RUF012 - pydantic copies defaults
+    server: MonitoringServer
+    expected: dict[str, HealthyBaselineCheck] = {}  # noqa: RUF012 - pydantic copies defaults
     others: tuple[str, ...] = ()
     alerts: dict[str, str] = {}  # noqa: RUF012
     failing: tuple[str, ...] = ()
@@ -46,7 +52,7 @@ class ServerBaseline(Record):
     is_required: bool = False
 
 
-class Baseline(Record):
+class MonitoringBaseline(Record):
     """The monitors before an outage of the ``affected`` machines."""
 
     at: float
@@ -56,12 +62,12 @@ class Baseline(Record):
 
 
 def take_baseline(
-    snapshots: Collection[Snapshot],
+    snapshots: Collection[MonitorSnapshot],
     affected: Collection[str],
     inventory: Inventory,
     states: Mapping[str, HostState],
     confirmed: Collection[str] = (),
-) -> Baseline:
+) -> MonitoringBaseline:
     """Reduce snapshots to what may be stored. The ``confirmed`` checks count as steady."""
     scope = _with_dependents(affected, inventory, states)
     owners = {name: port_owners(state) for name, state in states.items() if name in scope}
@@ -74,7 +80,7 @@ def take_baseline(
                 if _is_steady(check):
                     others.append(key)
             elif check.green_times or not check.samples:
-                expected[key] = Expected(
+                expected[key] = HealthyBaselineCheck(
                     name=check.name,
                     machine=check.machine,
                     port=check.port,
@@ -94,7 +100,7 @@ def take_baseline(
                 is_required=snapshot.is_required,
             )
         )
-    return Baseline(
+    return MonitoringBaseline(
         at=min(snapshot.at for snapshot in snapshots),
         affected=tuple(affected),
         dependents=tuple(sorted(scope.difference(affected))),
@@ -102,7 +108,7 @@ def take_baseline(
     )
 
 
-def _is_steady(check: Check) -> bool:
+def _is_steady(check: MonitorCheck) -> bool:
     """Return whether a check has been green for a while, or has recovered from a single outage."""
     outages = sum(bool(was and not now) for (_, was), (_, now) in pairwise(check.samples))
     return len(check.green_times) >= (1 if outages <= 1 else STEADY_SAMPLES)
@@ -112,7 +118,9 @@ def _with_dependents(
     affected: Collection[str], inventory: Inventory, states: Mapping[str, HostState]
 ) -> set[str]:
     """Add the machines that use an affected one, directly or not. To watch is not to use."""
-    clients = find_clients(inventory, {name: Machine(name, own) for name, own in states.items()})
+    clients = find_clients(
+        inventory, {name: MachineWithState(name, own) for name, own in states.items()}
+    )
     uses = [
         (own.host, own.server) for own in clients if not _WATCHERS.search(own.dependency.consumer)
     ]
@@ -123,14 +131,14 @@ def _with_dependents(
     return scope
 
 
-def describe_alert(alert: Alert, server: Server) -> str:
+def describe_alert(alert: Alert, server: MonitoringServer) -> str:
     """Return a clause such as "HostDown (instance=app:9100) is firing in Prometheus on mon"."""
     name = f"{alert.name} ({alert.details})" if alert.details else alert.name
     return f"{name} is {'firing' if alert.is_firing else 'pending'} in {server}"
 
 
 def critical_alerts(
-    snapshots: Iterable[Snapshot], machines: Collection[str]
+    snapshots: Iterable[MonitorSnapshot], machines: Collection[str]
 ) -> Iterator[tuple[str, str, str]]:
     """Yield the machine, name and description of each critical alert that fires about these."""
     for snapshot in snapshots:

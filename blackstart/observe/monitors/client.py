@@ -17,7 +17,7 @@ from blackstart.model.site.compare_options import Comparing
 from blackstart.model.site.monitors import MonitorServer
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
 from blackstart.observe.monitors.labels import clean
-from blackstart.observe.monitors.model import Server
+from blackstart.observe.monitors.model import MonitoringServer
 from blackstart.observe.monitors.probe.main import lookup, schedule, send_requests
 from blackstart.pace import paced
 from blackstart.runtime.redaction import register_secret
@@ -49,9 +49,12 @@ def parsing() -> Iterator[None]:
 
 @dataclass
 class MonitorClient:
-    """The ``Client`` of one server. Secrets travel to its machine on standard input."""
+    """The ``MonitorClientProtocol`` of one server.
 
-    server: Server
+    Secrets travel to its machine on standard input.
+    """
+
+    server: MonitoringServer
     options: Comparing
     relay: Relay | None
     declared: MonitorServer | None = None

@@ -7,15 +7,26 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
-from blackstart.model.results.monitor_results import MonitorItem, MonitorResults
+from blackstart.model.results.monitor_results import MonitorResults, UnhealthyMonitorItem
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.differences import is_tolerated
 from blackstart.model.values.durations import format_duration_compact as duration
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.tolerances import find_tolerance
-from blackstart.observe.monitors.baseline import Baseline, Expected, ServerBaseline, describe_alert
-from blackstart.observe.monitors.model import Alert, Check, Rule, Snapshot, path_of
+from blackstart.observe.monitors.baseline import (
+    HealthyBaselineCheck,
+    MonitoringBaseline,
+    ServerBaseline,
+    describe_alert,
+)
+from blackstart.observe.monitors.model import (
+    Alert,
+    AlertRule,
+    MonitorCheck,
+    MonitorSnapshot,
+    path_of,
+)
 
 UNTIMED_WAIT_S = 70.0
 """How long a server without timestamps is watched at least; its default interval is 60 s."""
@@ -28,14 +39,14 @@ ATTRIBUTABLE_S = 1800.0
 
 
 @dataclass(frozen=True)
-class HostLoss:
+class HostRegression:
     """A loss that a host's comparison has found; ``keys`` are its items and their owners."""
 
     machine: str
     path: str
     keys: Collection[str] = ()
 
-    def explains(self, expected: Expected) -> bool:
+    def explains(self, expected: HealthyBaselineCheck) -> bool:
         """Return whether it is the loss of a check's service, port or guest."""
         own = {expected.owner, f"{expected.port}/tcp"} - {""}
         if self.machine == expected.machine and not own.isdisjoint(self.keys):
@@ -46,7 +57,7 @@ class HostLoss:
 
 
 @dataclass(frozen=True)
-class Outage:
+class OutageTimes:
     """When an outage began, when its machines were back, and when their budget ends.
 
     Recovery times count from ``origin``.
@@ -56,17 +67,19 @@ class Outage:
     origin: float
     recovered_at: float
     deadline: float
-    losses: Sequence[HostLoss] = ()
+    losses: Sequence[HostRegression] = ()
     tolerate: Sequence[Tolerance] = ()
 
 
 def compare(
-    before: Baseline, after: Iterable[Snapshot], outage: Outage
+    before: MonitoringBaseline, after: Iterable[MonitorSnapshot], outage: OutageTimes
 ) -> tuple[MonitorResults, list[str]]:
     """Return the results so far, and what a later read within the budget could still decide."""
     totals, snapshots = _Totals(), {str(snapshot.server): snapshot for snapshot in after}
     for baseline in before.servers:
-        snapshot = snapshots.get(str(baseline.server)) or Snapshot(server=baseline.server, at=0.0)
+        snapshot = snapshots.get(str(baseline.server)) or MonitorSnapshot(
+            server=baseline.server, at=0.0
+        )
         _ServerComparison(before, baseline, snapshot, outage, totals).run()
     results = MonitorResults(
         machines=tuple(sorted(totals.machines)),
@@ -85,7 +98,7 @@ class _Totals:
     green: int = 0
     machines: set[str] = field(default_factory=set)
     returns: list[tuple[str, float]] = field(default_factory=list)
-    items: list[MonitorItem] = field(default_factory=list)
+    items: list[UnhealthyMonitorItem] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     gaps: list[str] = field(default_factory=list)
     untested: set[str] = field(default_factory=set)
@@ -94,10 +107,10 @@ class _Totals:
 
 @dataclass
 class _ServerComparison:
-    site: Baseline
+    site: MonitoringBaseline
     before: ServerBaseline
-    after: Snapshot
-    outage: Outage
+    after: MonitorSnapshot
+    outage: OutageTimes
     totals: _Totals
     _not_green: set[str] = field(default_factory=set)
 
@@ -127,20 +140,22 @@ class _ServerComparison:
         if max(self.after.at, due_at) < (deadline or self.outage.deadline):
             self.totals.awaited.append(what)
 
-    def _report(self, expected: Expected, verdict: Verdict, text: str) -> bool:
+    def _report(self, expected: HealthyBaselineCheck, verdict: Verdict, text: str) -> bool:
         """Add an item, and return whether it is neither tolerated nor explained by a loss."""
         machine, tolerate = expected.machine, self.outage.tolerate
         path, today = (
             path_of(machine, expected.name),
             datetime.fromtimestamp(self.after.at, UTC).date(),
         )
-        port = Problem(part="ports", text="", subject=f"{expected.port}/tcp", owner=expected.owner)
+        port = StateRegression(
+            part="ports", text="", subject=f"{expected.port}/tcp", owner=expected.owner
+        )
         entry = find_tolerance(machine, port, tolerate, today) if expected.port else None
         if is_tolerated(path, tolerate, today) or (entry and today <= entry.until):
             verdict = Verdict.PASS
         cause = next((loss.path for loss in self.outage.losses if loss.explains(expected)), "")
         self.totals.items.append(
-            MonitorItem(
+            UnhealthyMonitorItem(
                 machine=machine,
                 name=expected.name,
                 path=path,
@@ -159,14 +174,16 @@ class _ServerComparison:
             self.totals.gaps.append(text)
             return
         self._report(
-            Expected(name=str(server), machine=self.site.affected[0]), Verdict.UNPROVEN, text
+            HealthyBaselineCheck(name=str(server), machine=self.site.affected[0]),
+            Verdict.UNPROVEN,
+            text,
         )
         went_down = server.machine in (*self.site.affected, *self.site.dependents)
         is_recent = self.after.at < self.after.first_read_at + RETRY_S
         if (went_down or is_recent) and not (self.before.problem or self.after.fix):
             self._await(f"{server} to answer")
 
-    def _successor(self, expected: Expected) -> Check | None:
+    def _successor(self, expected: HealthyBaselineCheck) -> MonitorCheck | None:
         """Return a new target of the same job and port; a container's address may change."""
         known, job = {*self.before.expected, *self.before.others}, expected.name.partition(" ")[0]
         successors = [
@@ -178,7 +195,7 @@ class _ServerComparison:
         ]
         return min(successors, key=lambda check: bool(check.green_times), default=None)
 
-    def _compare_check(self, expected: Expected, check: Check | None) -> None:
+    def _compare_check(self, expected: HealthyBaselineCheck, check: MonitorCheck | None) -> None:
         outage, name, server = self.outage, expected.name, self.before.server
         sampled_at, is_green = check.samples[-1] if check and check.samples else (0.0, None)
         if check and is_green and sampled_at >= outage.recovered_at:
@@ -204,7 +221,9 @@ class _ServerComparison:
         else:
             self._report_red(expected, check)
 
-    def _report_stale(self, expected: Expected, check: Check, sampled_at: float) -> None:
+    def _report_stale(
+        self, expected: HealthyBaselineCheck, check: MonitorCheck, sampled_at: float
+    ) -> None:
         name, text = expected.name, f"{self.before.server} has no sample since the recovery"
         if check.samples and not check.green_times:
             self.totals.warnings.append(f"{name} is still red, but {text}")
@@ -222,7 +241,7 @@ class _ServerComparison:
             )
         self._await(f"a new sample of {name}", latest + check.interval_s)
 
-    def _report_red(self, expected: Expected, check: Check) -> None:
+    def _report_red(self, expected: HealthyBaselineCheck, check: MonitorCheck) -> None:
         sampled_at, result = check.samples[-1]
         state = "has no result" if result is None else "is still red"
         elapsed = duration(round(sampled_at - self.outage.recovered_at))
@@ -270,7 +289,7 @@ class _ServerComparison:
         times = (next((at for at in own.green_times if at >= recovered_at), 0.0) for own in checks)
         return min(max([recovered_at, *times]), max(self.outage.deadline, recovered_at))
 
-    def _await_evaluation(self, rule: Rule) -> None:
+    def _await_evaluation(self, rule: AlertRule) -> None:
         """Wait until a rule has seen new samples, and a freshness rule until it can fire."""
         sources = [source for source in rule.sources if source.machine in self.site.affected]
         if not (sources or self.before.expected) or (rule.sources and not sources):
@@ -326,12 +345,12 @@ class _ServerComparison:
             self._await(f"the alert {alert.name} to end")
         else:
             text += f", {duration(round(self.after.at - outage.recovered_at))} after the recovery"
-            subject = Expected(name=alert.name, machine=machine, owner=alert.unit)
+            subject = HealthyBaselineCheck(name=alert.name, machine=machine, owner=alert.unit)
             if self._report(subject, Verdict.FAIL, text):
                 self._await(f"the alert {alert.name} to end")
 
 
-def works_now(path: str, snapshots: Iterable[Snapshot]) -> bool | None:
+def works_now(path: str, snapshots: Iterable[MonitorSnapshot]) -> bool | None:
     """Return whether the probe or alert of a finding is healthy; ``None`` if that is unknown."""
     machine, results = path.split("/")[1], set[bool | None]()
     for snapshot in snapshots:
@@ -350,7 +369,7 @@ def works_now(path: str, snapshots: Iterable[Snapshot]) -> bool | None:
     return True if results == {True} else None
 
 
-def _could_fire(rule: Rule, machine: str, checks: Iterable[Check]) -> bool:
+def _could_fire(rule: AlertRule, machine: str, checks: Iterable[MonitorCheck]) -> bool:
     """Return whether a rule was evaluated on a machine's data; without any, it is silent too."""
     keys = {source.check for source in rule.sources if source.machine == machine}
     if rule.error or not rule.evaluated_at or (rule.is_freshness and not keys):

@@ -14,7 +14,7 @@ from blackstart.model.values.observed import Record
 TITLES = {"prometheus": "Prometheus", "alertmanager": "Alertmanager", "uptime-kuma": "Uptime Kuma"}
 
 
-class Server(Record):
+class MonitoringServer(Record):
     """A monitoring server.
 
     Attributes:
@@ -38,7 +38,7 @@ class Server(Record):
 
 
 @dataclass(kw_only=True)
-class Source:
+class MetricOrigin:
     """What a series is about.
 
     Attributes:
@@ -55,7 +55,7 @@ class Source:
 
 
 @dataclass(kw_only=True)
-class Check(Source):
+class MonitorCheck(MetricOrigin):
     """A probe, or a target that is scraped.
 
     Attributes:
@@ -84,7 +84,7 @@ class Check(Source):
 
 
 @dataclass(kw_only=True)
-class Alert(Source):
+class Alert(MetricOrigin):
     """An alert.
 
     Attributes:
@@ -102,7 +102,7 @@ class Alert(Source):
 
 
 @dataclass(kw_only=True)
-class Rule:
+class AlertRule:
     """An alerting rule.
 
     Attributes:
@@ -120,12 +120,12 @@ class Rule:
     memory_s: float | None = 0.0
     is_freshness: bool = False
     detects_outage: bool = False
-    sources: list[Source] = field(default_factory=list)
+    sources: list[MetricOrigin] = field(default_factory=list)
     error: str = ""
 
 
 @dataclass(frozen=True)
-class Routing:
+class RoutedAlert:
     """An alert that has reached Alertmanager."""
 
     name: str
@@ -135,7 +135,7 @@ class Routing:
 
 
 @dataclass(kw_only=True)
-class Snapshot:
+class MonitorSnapshot:
     """One server at one moment, or the ``error`` from reading it.
 
     Attributes:
@@ -147,19 +147,19 @@ class Snapshot:
         group_wait_s: The longest wait before a first notification; ``group_interval_s`` for others.
     """
 
-    server: Server
+    server: MonitoringServer
     at: float
     first_read_at: float = 0.0
     error: str = ""
     fix: str = ""
     is_excluded: bool = False
     started_at: float = 0.0
-    checks: dict[str, Check] = field(default_factory=dict)
+    checks: dict[str, MonitorCheck] = field(default_factory=dict)
     alerts: list[Alert] = field(default_factory=list)
     fired: list[Alert] = field(default_factory=list)
-    rules: list[Rule] = field(default_factory=list)
+    rules: list[AlertRule] = field(default_factory=list)
     counters: dict[tuple[str, str], int] = field(default_factory=dict)
-    routings: list[Routing] = field(default_factory=list)
+    routings: list[RoutedAlert] = field(default_factory=list)
     integrations: dict[str, tuple[str, ...]] = field(default_factory=dict)
     group_wait_s: float = 30.0
     group_interval_s: float = 300.0
@@ -182,10 +182,10 @@ class Snapshot:
         return machines.pop() if len(machines) == 1 else alert.machine
 
 
-class Client(Protocol):
+class MonitorClientProtocol(Protocol):
     """Sends requests to one server. Both methods raise ``DriverError``."""
 
-    server: Server
+    server: MonitoringServer
 
     def get(self, paths: Mapping[str, str]) -> dict[str, str]:
         """Request these paths in order, in one round trip, and return each body by its key."""
@@ -194,10 +194,12 @@ class Client(Protocol):
         """Send a request that changes something."""
 
 
-class Vendor(Protocol):
+class VendorReader(Protocol):
     """Reads one kind of server."""
 
-    def __call__(self, client: Client, previous: Snapshot | None, since: float, /) -> Snapshot:
+    def __call__(
+        self, client: MonitorClientProtocol, previous: MonitorSnapshot | None, since: float, /
+    ) -> MonitorSnapshot:
         """Return the present state, with the history ``since`` a moment. Raises ``DriverError``."""
 
 

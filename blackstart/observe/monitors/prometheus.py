@@ -23,7 +23,14 @@ from blackstart.observe.monitors.labels import (
     metric_total,
     split_endpoint,
 )
-from blackstart.observe.monitors.model import Alert, Check, Client, Rule, Snapshot, Source
+from blackstart.observe.monitors.model import (
+    Alert,
+    AlertRule,
+    MetricOrigin,
+    MonitorCheck,
+    MonitorClientProtocol,
+    MonitorSnapshot,
+)
 from blackstart.runtime.redaction import without_secrets
 
 Json = dict[str, Any]
@@ -33,7 +40,9 @@ _HOST_LABELS = ("host", "hostname", "node", "nodename", "monitor_hostname", "mon
 _SELECTOR_LABEL = "blackstart_selector"
 
 
-def read(client: Client, _previous: Snapshot | None, since: float) -> Snapshot:
+def read(
+    client: MonitorClientProtocol, _previous: MonitorSnapshot | None, since: float
+) -> MonitorSnapshot:
     """Read the server. Only a range query returns the times at which samples were taken."""
     sent_at = time.time()
     window_s = round(min(max(sent_at - since + 60, MIN_HISTORY_S), MAX_HISTORY_S))
@@ -54,7 +63,7 @@ def read(client: Client, _previous: Snapshot | None, since: float) -> Snapshot:
     data = {key: json.loads(body)["data"] for key, body in bodies.items()}
     server_time = float(data["time"]["result"][0])
     parser = _Parser(data, offset_s=min(max(server_time, sent_at), now) - server_time)
-    return Snapshot(
+    return MonitorSnapshot(
         server=client.server,
         at=now,
         started_at=metric_total(metrics, "process_start_time_seconds") + parser.offset_s,
@@ -89,8 +98,10 @@ class _Parser:
             self._series[_job_and_instance(labels)].append(series)
             if "nodename" in labels:
                 self._nodenames[split_endpoint(labels.get("instance", ""))[0]] = labels["nodename"]
-        self.checks: dict[str, Check] = {}
-        self._targets: dict[tuple[str, str | None], list[tuple[Labels, Check]]] = defaultdict(list)
+        self.checks: dict[str, MonitorCheck] = {}
+        self._targets: dict[tuple[str, str | None], list[tuple[Labels, MonitorCheck]]] = (
+            defaultdict(list)
+        )
         for target in data["targets"]["activeTargets"] or ():
             labels, check = target["labels"], self._check(target)
             self.checks[check.check] = check
@@ -113,7 +124,7 @@ class _Parser:
             for at, value in series.get("values") or [series["value"]]
         }
 
-    def _check(self, target: Json) -> Check:
+    def _check(self, target: Json) -> MonitorCheck:
         labels, (url, _, query) = target["labels"], target["scrapeUrl"].partition("?")
         job, instance = _job_and_instance(labels)
         subject = parse_qs(query).get("target", [url])[0]
@@ -127,7 +138,7 @@ class _Parser:
         if host in LOOPBACK:  # as the exporter sees it
             host = split_endpoint(url)[0]
         named = (*(labels.get(key, "") for key in _HOST_LABELS), self._nodenames.get(host, ""))
-        return Check(
+        return MonitorCheck(
             check=identity(labels),
             name=f"{clean(job)} {clean(instance)}",
             instance=instance,
@@ -145,7 +156,7 @@ class _Parser:
         status = max(self._values(labels, "probe_http_status_code").values(), default=0)
         return f"HTTP {status:.0f}" if status else ""
 
-    def _source(self, labels: Labels) -> Source:
+    def _source(self, labels: Labels) -> MetricOrigin:
         """Find a series' target. One without an instance belongs to its job's only host."""
         instance = labels.get("instance", "")
         key = "instance" if instance else "job"
@@ -158,7 +169,7 @@ class _Parser:
         values = (labels.get(name, "") for name in ("exported_instance", *_HOST_LABELS))
         named = (host for host in hosts_in(*values) if host not in LOOPBACK)
         check = checks[0].check if len(checks) == 1 else ""
-        return Source(hosts=hosts_in(*named, *hosts), check=check, instance=instance)
+        return MetricOrigin(hosts=hosts_in(*named, *hosts), check=check, instance=instance)
 
     def _alert(self, labels: Labels, since: float, *, is_firing: bool) -> Alert:
         hidden = ("__name__", "alertname", "alertstate", "severity", "job")
@@ -190,13 +201,13 @@ class _Parser:
                 if at - earlier > 1.5 * intervals.get(labels["alertname"], 60):
                     yield self._alert(labels, at + self.offset_s, is_firing=True)
 
-    def rules(self, client: Client) -> list[Rule]:
+    def rules(self, client: MonitorClientProtocol) -> list[AlertRule]:
         """Return the alerting rules. What they select is queried, since any rule can be healthy."""
         recorded = {
             own["name"]: own["query"] for _, own in self._rules if own["type"] != "alerting"
         }
-        rules: list[Rule] = []
-        users: dict[str, list[Rule]] = defaultdict(list)
+        rules: list[AlertRule] = []
+        users: dict[str, list[AlertRule]] = defaultdict(list)
         for group, own in self._rules:
             if own["type"] != "alerting":
                 continue
@@ -206,7 +217,7 @@ class _Parser:
                 promql.outage_selectors(query),
             )
             is_known = memory_s is not None and math.isfinite(memory_s)
-            rule = Rule(
+            rule = AlertRule(
                 name=clean(own["name"]),
                 delay_s=float(own["duration"]),
                 interval_s=float(group["interval"]),
@@ -223,7 +234,9 @@ class _Parser:
             self._add_sources(client, [*users.items()])
         return rules
 
-    def _add_sources(self, client: Client, users: list[tuple[str, list[Rule]]]) -> None:
+    def _add_sources(
+        self, client: MonitorClientProtocol, users: list[tuple[str, list[AlertRule]]]
+    ) -> None:
         kept = ",".join(("job", "instance", "exported_instance", *_HOST_LABELS))
         query = " or ".join(
             f'label_replace({selector},"{_SELECTOR_LABEL}","{number}","","")'

@@ -10,7 +10,7 @@ from itertools import takewhile
 from pathlib import Path
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.guest_shell import HypervisorRunner
+from blackstart.drivers.guest_shell import GuestRunnerViaHypervisor
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
@@ -18,14 +18,19 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.cluster_states import states_by_machine
 from blackstart.observe.hoststate.machines import site_map
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.remote import Agent
+from blackstart.observe.hoststate.remote import RemoteAgentRunner
 from blackstart.observe.monitors import alertmanager, prometheus, uptime_kuma
 from blackstart.observe.monitors.client import TIMEOUT_S, MonitorClient, Refused, Relay, parsing
 from blackstart.observe.monitors.labels import LOOPBACK, split_endpoint
-from blackstart.observe.monitors.model import Server, Snapshot, Source, Vendor
+from blackstart.observe.monitors.model import (
+    MetricOrigin,
+    MonitoringServer,
+    MonitorSnapshot,
+    VendorReader,
+)
 from blackstart.observe.monitors.probe.main import LOCAL, PROGRAMS
 
-VENDORS: dict[str, Vendor] = {
+VENDORS: dict[str, VendorReader] = {
     "prometheus": prometheus.read,
     "alertmanager": alertmanager.read,
     "uptime-kuma": uptime_kuma.read,
@@ -51,7 +56,7 @@ class MonitorReader:
     states: Mapping[str, HostState] = field(default_factory=dict)
     skipped: Collection[str] = ()
     confirmed: set[str] = field(default_factory=set)
-    _found: dict[str, list[Server]] = field(default_factory=dict)
+    _found: dict[str, list[MonitoringServer]] = field(default_factory=dict)
     _clients: dict[str, MonitorClient] = field(default_factory=dict)
 
     @property
@@ -60,7 +65,7 @@ class MonitorReader:
         nested = (states_by_machine(self.inventory, *item) for item in self.states.items())
         return {name: state for own in nested for name, state in own.items()}
 
-    def servers(self) -> list[Server]:
+    def servers(self) -> list[MonitoringServer]:
         """Return the declared servers, and those that were found and that no entry describes."""
         found, declared = self._discover(), [*self._declared]
         described = {(server.kind, server.machine) for server in declared}
@@ -72,18 +77,18 @@ class MonitorReader:
         ]
 
     @cached_property
-    def _declared(self) -> list[Server]:
+    def _declared(self) -> list[MonitoringServer]:
         servers = []
         for name, entry in self.inventory.monitors.servers.items():
-            server = Server(kind=entry.kind, machine=entry.host or "", entry=name)
+            server = MonitoringServer(kind=entry.kind, machine=entry.host or "", entry=name)
             if entry.url and (host := split_endpoint(entry.url)[0]) not in LOOPBACK:
-                source = Source(hosts=(host,))
+                source = MetricOrigin(hosts=(host,))
                 self._assign_machines(server, [source])
                 server = server.model_copy(update={"machine": source.machine})
             servers.append(server)
         return servers
 
-    def _discover(self) -> list[Server]:
+    def _discover(self) -> list[MonitoringServer]:
         inventory, states = self.inventory, self.machine_states
         if not (inventory.monitors.discover and inventory.compare.requests):
             return []
@@ -108,7 +113,7 @@ class MonitorReader:
                 self._found[name] = []
         return [server for servers in self._found.values() for server in servers]
 
-    def _find_on(self, machine: str) -> list[Server]:
+    def _find_on(self, machine: str) -> list[MonitoringServer]:
         output = self._runner_of(machine).run(machine, LIST_CANDIDATES, timeout_s=TIMEOUT_S).stdout
         if not (programs := {*output.split()}.intersection(_CANDIDATES)):
             return []
@@ -116,14 +121,16 @@ class MonitorReader:
         if isinstance(report, str):  # reading the server will report the same error
             report = {PROGRAMS[name]: [""] for name in programs if name in PROGRAMS}
         return [
-            Server.model_validate({"kind": kind, "machine": machine, "index": index, "unit": unit})
+            MonitoringServer.model_validate(
+                {"kind": kind, "machine": machine, "index": index, "unit": unit}
+            )
             for kind in VENDORS
             for index, unit in enumerate(report.get(kind, ()))
         ]
 
     @cached_property
     def _guest_runner(self) -> CommandRunner:
-        return HypervisorRunner(self.inventory, self.runner)
+        return GuestRunnerViaHypervisor(self.inventory, self.runner)
 
     def _runner_of(self, machine: str) -> CommandRunner:
         has_login = machine in hosts_with_login(self.inventory)
@@ -136,9 +143,9 @@ class MonitorReader:
     def _relay(self, machine: str) -> Relay:
         if machine in self.skipped:
             return lambda _: f"{machine} does not answer"
-        return partial(Agent(PROBE).run, self._runner_of(machine), machine)
+        return partial(RemoteAgentRunner(PROBE).run, self._runner_of(machine), machine)
 
-    def client(self, server: Server) -> MonitorClient:
+    def client(self, server: MonitoringServer) -> MonitorClient:
         """Return a server's client, which remembers a refusal."""
         key = server.entry or str(server)
         if key not in self._clients:
@@ -151,10 +158,10 @@ class MonitorReader:
 
     def read(
         self,
-        servers: Iterable[Server],
-        previous: Iterable[Snapshot] = (),
+        servers: Iterable[MonitoringServer],
+        previous: Iterable[MonitorSnapshot] = (),
         since: float | None = None,
-    ) -> list[Snapshot]:
+    ) -> list[MonitorSnapshot]:
         """Read servers in parallel, continuing their ``previous`` reads. It raises nothing."""
         earlier = {str(snapshot.server): snapshot for snapshot in previous if not snapshot.error}
         reads = {
@@ -166,7 +173,9 @@ class MonitorReader:
             for server, result in gather(reads, workers=AT_ONCE, timeout_s=6 * TIMEOUT_S).items()
         ]
 
-    def _read(self, server: Server, previous: Snapshot | None, since: float) -> Snapshot:
+    def _read(
+        self, server: MonitoringServer, previous: MonitorSnapshot | None, since: float
+    ) -> MonitorSnapshot:
         with parsing():
             snapshot = VENDORS[server.kind](self.client(server), previous, since)
         snapshot.server = server
@@ -176,7 +185,7 @@ class MonitorReader:
         self._assign_machines(server, sources)
         return snapshot
 
-    def _assign_machines(self, server: Server, sources: Collection[Source]) -> None:
+    def _assign_machines(self, server: MonitoringServer, sources: Collection[MetricOrigin]) -> None:
         """Set each source's machine, resolving unknown names as the server would."""
         addresses, client = site_map(self.inventory, self.states), self.client(server)
         known = dict.fromkeys(LOOPBACK, server.machine) | {
@@ -220,8 +229,8 @@ def _may_run_monitor(state: HostState) -> bool:
     return not programs.isdisjoint((*_CANDIDATES, "rootlesskit"))
 
 
-def _failed(server: Server, error: DriverError) -> Snapshot:
-    snapshot = Snapshot(server=server, at=time.time(), error=str(error))
+def _failed(server: MonitoringServer, error: DriverError) -> MonitorSnapshot:
+    snapshot = MonitorSnapshot(server=server, at=time.time(), error=str(error))
     if isinstance(error, Refused):
         snapshot.fix, snapshot.is_excluded = error.fix, error.is_excluded
     return snapshot

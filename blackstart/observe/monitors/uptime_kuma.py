@@ -17,14 +17,22 @@ from blackstart.observe.monitors.labels import (
     parse_metric,
     split_endpoint,
 )
-from blackstart.observe.monitors.model import Alert, Check, Client, Rule, Snapshot
+from blackstart.observe.monitors.model import (
+    Alert,
+    AlertRule,
+    MonitorCheck,
+    MonitorClientProtocol,
+    MonitorSnapshot,
+)
 
 DEFAULT_INTERVAL_S = 60.0
 _DOWN, _UP, _MAINTENANCE = 0, 1, 3
 _URL_TYPES = ("http", "keyword", "json-query", "real-browser", "websocket-upgrade")
 
 
-def read(client: Client, previous: Snapshot | None, _since: float) -> Snapshot:
+def read(
+    client: MonitorClientProtocol, previous: MonitorSnapshot | None, _since: float
+) -> MonitorSnapshot:
     """Read the server, and continue the samples of the ``previous`` read."""
     sent_at, text = time.time(), client.get({"": "/metrics"})[""]
     if "# TYPE monitor_status " not in text:
@@ -32,7 +40,7 @@ def read(client: Client, previous: Snapshot | None, _since: float) -> Snapshot:
     values: dict[str, list[float]] = defaultdict(list)
     for labels, value in parse_metric(text, r"monitor_(?:status|response_time\w*|uptime_ratio)"):
         values[_monitor_id(labels)].append(value)
-    snapshot = Snapshot(
+    snapshot = MonitorSnapshot(
         server=client.server, at=sent_at, fired=[*previous.fired] if previous else []
     )
     for labels, status in parse_metric(text, "monitor_status"):
@@ -49,7 +57,7 @@ def read(client: Client, previous: Snapshot | None, _since: float) -> Snapshot:
             alert.check, alert.hosts = check.check, check.hosts
             snapshot.fired.append(alert)
         snapshot.checks[check.check] = check
-        snapshot.rules.append(Rule(name=check.name, detects_outage=True, sources=[check]))
+        snapshot.rules.append(AlertRule(name=check.name, detects_outage=True, sources=[check]))
     return snapshot
 
 
@@ -57,14 +65,14 @@ def _monitor_id(labels: Labels) -> str:
     return identity({key: value for key, value in labels.items() if key.startswith("monitor_")})
 
 
-def _check(labels: Labels, status: float, revision: str) -> Check:
+def _check(labels: Labels, status: float, revision: str) -> MonitorCheck:
     # A monitor keeps the fields of the types that it had earlier, and unset ones are "null".
     fields = {key: value for key, value in labels.items() if value not in ("null", "undefined")}
     if labels["monitor_type"] in _URL_TYPES:
         host, port = split_endpoint(fields.get("monitor_url", ""))
     else:
         host, port = fields.get("monitor_hostname", ""), int(fields.get("monitor_port") or 0)
-    return Check(
+    return MonitorCheck(
         check=_monitor_id(labels),
         name=clean(labels["monitor_name"]),
         hosts=hosts_in(host),

@@ -8,9 +8,9 @@ from dataclasses import replace
 from blackstart.drivers.base import Clock
 from blackstart.model.results.monitor_results import MonitorResults
 from blackstart.model.values.durations import format_time_left
-from blackstart.observe.monitors.baseline import Baseline
-from blackstart.observe.monitors.compare import UNTIMED_WAIT_S, Outage, compare
-from blackstart.observe.monitors.model import Snapshot
+from blackstart.observe.monitors.baseline import MonitoringBaseline
+from blackstart.observe.monitors.compare import UNTIMED_WAIT_S, OutageTimes, compare
+from blackstart.observe.monitors.model import MonitorSnapshot
 from blackstart.observe.monitors.reader import MonitorReader
 
 FIRST_PAUSE_S, MAX_PAUSE_S = 1.0, 8.0
@@ -19,13 +19,13 @@ REPORT_S = 30.0
 
 def wait_for_monitors(  # noqa: PLR0913
     reader: MonitorReader,
-    before: Baseline,
-    outage: Outage,
+    before: MonitoringBaseline,
+    outage: OutageTimes,
     *,
     clock: Clock,
     report: Callable[[str], None],
-    previous: Iterable[Snapshot] = (),
-) -> tuple[MonitorResults, list[Snapshot]]:
+    previous: Iterable[MonitorSnapshot] = (),
+) -> tuple[MonitorResults, list[MonitorSnapshot]]:
     """Return the final comparison, and the snapshots from which it was made."""
     if outage.losses:  # the verdict is known, so wait only for the next samples
         limit = max(outage.recovered_at + UNTIMED_WAIT_S, clock.wall())

@@ -36,7 +36,7 @@ OURS = frozenset(
 class ProbeResult:
     """The result of one probe request; ``detail`` says what was wrong.
 
-    ``status`` is an unexpected HTTP status. ``from_cache`` is as in ``Sample``.
+    ``status`` is an unexpected HTTP status. ``from_cache`` is as in ``ProbeSample``.
     """
 
     ok: bool
@@ -92,7 +92,7 @@ class Probe(Protocol):
 
 
 @runtime_checkable
-class QuickProbe(Probe, Protocol):
+class CallbackProbe(Probe, Protocol):
     """A probe that delivers its result to a callback, to avoid the cost of an asyncio task."""
 
     def send(self, on_result: OnAnswer) -> None:

@@ -38,7 +38,7 @@ TICK_S = 0.01
 """The granularity of timeouts, in seconds."""
 
 
-class Bounds:
+class TimeoutWheel:
     """Tracks the timeouts of many numbered requests with a few shared timers (a timer wheel).
 
     ``late`` is called with the number of each request that times out.
@@ -78,7 +78,7 @@ _HEADER = Struct("!BBHHH")
 _IPV6_HEADER = 40
 
 
-class Heard(NamedTuple):
+class IcmpMessage(NamedTuple):
     """A decoded ICMP message about an echo request: its reply, or a delivery error."""
 
     kind: int
@@ -88,7 +88,7 @@ class Heard(NamedTuple):
 
 
 @dataclass(slots=True)
-class Echo:
+class EchoCodec:
     """Encodes and decodes the ICMP echo packets of one socket.
 
     ``headed`` is true if the socket's received packets begin with the IP header.
@@ -113,7 +113,7 @@ class Echo:
         checksum = ~total & 0xFFFF
         return _HEADER.pack(self._request, 0, checksum, self.ident, sequence) + PAYLOAD
 
-    def decode_packet(self, packet: bytes) -> Heard | None:
+    def decode_packet(self, packet: bytes) -> IcmpMessage | None:
         """Decode a packet about an echo request; return ``None`` for any other packet."""
         try:
             start = (packet[0] & 15) * 4 if self.headed else 0
@@ -122,10 +122,12 @@ class Echo:
                 start += _HEADER.size  # the request that failed follows, with its IP header
                 start += (packet[start] & 15) * 4 if self.version == 4 else _IPV6_HEADER
                 request, _, _, ident, sequence = _HEADER.unpack_from(packet, start)
-                return Heard(kind, code, ident, sequence) if request == self._request else None
+                return (
+                    IcmpMessage(kind, code, ident, sequence) if request == self._request else None
+                )
         except (IndexError, error):
             return None
-        return Heard(kind, code, ident, sequence) if kind == REPLIES[self.version] else None
+        return IcmpMessage(kind, code, ident, sequence) if kind == REPLIES[self.version] else None
 
 
 # --- The shared sockets and the probe
@@ -158,7 +160,7 @@ class _OpenSocket:
 
     opened: ICMPv4Socket | ICMPv6Socket
     sock: socket.socket
-    echo: Echo
+    echo: EchoCodec
 
 
 class EchoSocket:
@@ -168,7 +170,7 @@ class EchoSocket:
         self._sockets: dict[int, _OpenSocket] = {}
         self._destinations: dict[str, tuple[_OpenSocket, Any]] = {}
         self._waiting: dict[int, tuple[OnAnswer, float, set[int]]] = {}
-        self._timeouts = Bounds(self._on_timeout)
+        self._timeouts = TimeoutWheel(self._on_timeout)
         self._sequence = count(1)
 
     def send_echo_request(self, address: str, timeout_s: float, on_result: OnAnswer) -> None:
@@ -216,7 +218,7 @@ class EchoSocket:
                 wanted = sum(1 << kind for kind in (REPLIES[4], *FAILURES[4]))
                 mask = (~wanted & 0xFFFFFFFF).to_bytes(4, sys.byteorder)
                 opened.sock.setsockopt(_SOL_RAW, _ICMP_FILTER, mask)
-            echo = Echo(version, ident=secrets.randbelow(1 << 16), headed=headed)
+            echo = EchoCodec(version, ident=secrets.randbelow(1 << 16), headed=headed)
             line = self._sockets[version] = _OpenSocket(opened, opened.sock, echo)
             asyncio.get_running_loop().add_reader(line.sock, self._read_replies, line)
         return self._sockets[version]
@@ -257,7 +259,7 @@ def _enlarge_buffers(sock: socket.socket) -> None:
             sock.setsockopt(socket.SOL_SOCKET, option, BUFFER)
 
 
-def _interpret_message(version: int, heard: Heard) -> ProbeResult | Exception:
+def _interpret_message(version: int, heard: IcmpMessage) -> ProbeResult | Exception:
     """Convert an ICMP message to a ``ProbeResult``, or an exception if this machine is at fault."""
     if heard.kind == REPLIES[version]:
         return ANSWERED

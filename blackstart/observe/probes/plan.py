@@ -12,7 +12,7 @@ from types import MappingProxyType
 from urllib.parse import urlsplit
 
 from blackstart.drivers.base import CommandRunner, Tunnel
-from blackstart.drivers.dhcp.client import Wire
+from blackstart.drivers.dhcp.client import DhcpEndpoints
 from blackstart.model.network.maas_facts import RackController
 from blackstart.model.outages.subjects import MAAS_API, mounts_to_probe, subject
 from blackstart.model.site.inventory import Inventory, SshAccess
@@ -115,7 +115,7 @@ def _dhcp_probes(inventory: Inventory) -> Iterator[Probe]:
         yield DhcpProbe(
             f"dhcp {name}",
             subject("dhcp", name),
-            Wire(server.interface),
+            DhcpEndpoints(server.interface),
             server.address,
             inventory.probing.timeout,
             max_rate_hz=rate_hz / shared_by[server.interface],

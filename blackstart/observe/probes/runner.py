@@ -21,19 +21,19 @@ from typing import Any
 from blackstart.drivers.base import Clock
 from blackstart.errors import ProbeBroken, UsageError
 from blackstart.model.outages.samples import (
-    Sample,
-    Series,
+    ProbeSample,
+    ProbeSeries,
     certain_downtime_periods,
     healthy_since,
     longest_silence_s,
 )
 from blackstart.observe.probes.base import (
+    CallbackProbe,
     CannotSend,
     NotAsked,
     OnAnswer,
     Probe,
     ProbeResult,
-    QuickProbe,
 )
 from blackstart.pace import paced
 
@@ -52,14 +52,14 @@ STALL_S = 0.5
 
 
 @dataclass(slots=True)
-class _Track:
+class _ProbeWithSamples:
     """One probe and its samples. Guarded by the runner's lock."""
 
     probe: Probe
     period_s: float
     most_open: int
     send: Callable[[OnAnswer], None] | None
-    samples: list[Sample] = field(default_factory=list)
+    samples: list[ProbeSample] = field(default_factory=list)
     open: list[float] = field(default_factory=list)
     skipped: int = 0
     asked: int = 0
@@ -71,9 +71,9 @@ class _Track:
     substitute: ProbeResult | None = None
     """The result to record instead of sending a request."""
 
-    def series(self) -> Series:
+    def series(self) -> ProbeSeries:
         probe = self.probe
-        return Series(
+        return ProbeSeries(
             probe=probe.name,
             kind=probe.kind,
             subject=probe.subject,
@@ -84,7 +84,7 @@ class _Track:
             asked=self.asked,
         )
 
-    def add(self, sample: Sample) -> None:
+    def add(self, sample: ProbeSample) -> None:
         """Insert a sample, keeping the samples in the order in which they were requested."""
         self.unsendable = None if sample.at > self.unsendable_at else self.unsendable
         if self.samples and self.samples[-1].at > sample.at:
@@ -92,7 +92,7 @@ class _Track:
         else:
             self.samples.append(sample)
 
-    def finalised_samples(self) -> list[Sample]:
+    def finalised_samples(self) -> list[ProbeSample]:
         """Return the samples that are in their final order: those before any pending request."""
         if not self.open:
             return self.samples
@@ -126,7 +126,7 @@ class _Track:
         return certain_downtime_periods(settled, silence_s)[-1][0] <= since
 
 
-def _sample_time(sample: Sample) -> float:
+def _sample_time(sample: ProbeSample) -> float:
     return sample.at
 
 
@@ -144,7 +144,7 @@ class ProbeRunner:
         self._lock = threading.Lock()
         self._finished = threading.Condition(self._lock)
         self._tracks = [_new_track(probe, rate_hz) for probe in probes]
-        self._by_subject: dict[str, list[_Track]] = {}
+        self._by_subject: dict[str, list[_ProbeWithSamples]] = {}
         for track in self._tracks:
             self._by_subject.setdefault(track.probe.subject, []).append(track)
         self._tasks: list[tuple[float, asyncio.Task[None]]] = []
@@ -163,7 +163,7 @@ class ProbeRunner:
         self._thread.start()
         self._ready.wait()
 
-    def stop(self) -> tuple[Series, ...]:
+    def stop(self) -> tuple[ProbeSeries, ...]:
         """Stop probing, wait up to one timeout for pending requests, and return all samples."""
         if self._loop is not None and self._thread.is_alive():
             self._loop.call_soon_threadsafe(self._ended.set)
@@ -345,7 +345,7 @@ class ProbeRunner:
                     self._dispatch_request(track, now)
         await self._ended.wait()
 
-    def _dispatch_request(self, track: _Track, now: float) -> None:
+    def _dispatch_request(self, track: _ProbeWithSamples, now: float) -> None:
         if len(track.open) >= track.most_open:
             track.skipped += 1
         elif track.send is not None and track.substitute is None:
@@ -353,20 +353,22 @@ class ProbeRunner:
         else:
             self._spawn_task(track, now, self._await_request(track))
 
-    def _spawn_task(self, track: _Track, now: float, work: Coroutine[Any, Any, None]) -> None:
+    def _spawn_task(
+        self, track: _ProbeWithSamples, now: float, work: Coroutine[Any, Any, None]
+    ) -> None:
         until = now + track.probe.timeout_s + OWN_BOUND_S
         self._tasks.append((until, asyncio.create_task(work)))
 
     def _send_without_task(
-        self, track: _Track, send: Callable[[OnAnswer], None], now: float
+        self, track: _ProbeWithSamples, send: Callable[[OnAnswer], None], now: float
     ) -> None:
-        """Send a ``QuickProbe``'s request; an asyncio task is created only if it fails."""
+        """Send a ``CallbackProbe``'s request; an asyncio task is created only if it fails."""
         at = self._register_request(track)
 
         def on_result(outcome: ProbeResult | Exception) -> None:
             latency_s = self._clock.monotonic() - at
             if isinstance(outcome, ProbeResult) and outcome.ok:
-                self._finish_request(track, at, Sample(at=at, ok=True, latency_s=latency_s))
+                self._finish_request(track, at, ProbeSample(at=at, ok=True, latency_s=latency_s))
             else:
                 self._spawn_task(
                     track, now + latency_s, self._record_outcome(track, at, latency_s, outcome)
@@ -377,7 +379,7 @@ class ProbeRunner:
         except Exception as error:
             on_result(error)
 
-    async def _await_request(self, track: _Track) -> None:
+    async def _await_request(self, track: _ProbeWithSamples) -> None:
         at = self._register_request(track)
         outcome: ProbeResult | BaseException
         try:
@@ -386,7 +388,7 @@ class ProbeRunner:
             outcome = error
         await self._record_outcome(track, at, self._clock.monotonic() - at, outcome)
 
-    def _register_request(self, track: _Track) -> float:
+    def _register_request(self, track: _ProbeWithSamples) -> float:
         at = self._clock.monotonic()
         with self._lock:
             track.open.append(at)
@@ -395,7 +397,11 @@ class ProbeRunner:
         return at
 
     def _finish_request(
-        self, track: _Track, at: float, sample: Sample | None = None, trouble: str | None = None
+        self,
+        track: _ProbeWithSamples,
+        at: float,
+        sample: ProbeSample | None = None,
+        trouble: str | None = None,
     ) -> None:
         with self._lock:
             track.open.remove(at)
@@ -405,10 +411,14 @@ class ProbeRunner:
                 track.add(sample)
 
     async def _record_outcome(
-        self, track: _Track, at: float, latency_s: float, outcome: ProbeResult | BaseException
+        self,
+        track: _ProbeWithSamples,
+        at: float,
+        latency_s: float,
+        outcome: ProbeResult | BaseException,
     ) -> None:
         """Record a request's outcome as a sample; an error of the probe itself is not an outage."""
-        sample: Sample | None = None
+        sample: ProbeSample | None = None
         trouble: str | None = None
         bound_s = track.probe.timeout_s
         try:
@@ -417,7 +427,7 @@ class ProbeRunner:
                 if late and (track.unsendable_at >= at or await self._stalled_since(at)):
                     self._count_as_skipped(track)
                 else:
-                    sample = Sample(
+                    sample = ProbeSample(
                         at=at,
                         ok=outcome.ok,
                         latency_s=latency_s,
@@ -446,15 +456,17 @@ class ProbeRunner:
         await asyncio.sleep(0)  # a late heartbeat is processed first
         return self._stalled_at >= at
 
-    def _count_as_skipped(self, track: _Track) -> None:
+    def _count_as_skipped(self, track: _ProbeWithSamples) -> None:
         """Count a request as skipped, because its result says nothing about its target."""
         with self._lock:
             track.asked -= 1
             track.skipped += 1
 
 
-def _new_track(probe: Probe, rate_hz: float) -> _Track:
+def _new_track(probe: Probe, rate_hz: float) -> _ProbeWithSamples:
     rate = rate_hz if probe.max_rate_hz is None else min(rate_hz, probe.max_rate_hz)
     period_s = 1.0 / rate
     most_open = math.ceil(probe.timeout_s / period_s) + 1
-    return _Track(probe, period_s, most_open, probe.send if isinstance(probe, QuickProbe) else None)
+    return _ProbeWithSamples(
+        probe, period_s, most_open, probe.send if isinstance(probe, CallbackProbe) else None
+    )

@@ -17,7 +17,7 @@ from blackstart.observe.services.effects import (
     taken_along,
     why_not_restorable,
 )
-from blackstart.observe.services.model import HostServices, Service, key_of
+from blackstart.observe.services.model import HostService, HostServices, key_of
 from blackstart.observe.services.protected import (
     holds_containers,
     is_database,
@@ -33,7 +33,7 @@ UNLISTED = (NO_PROCESS, names.SYSTEM)
 
 
 @dataclass(slots=True)
-class Choice:
+class ServiceSelection:
     """The services of one host that ``units:`` selects for a fault.
 
     Attributes:
@@ -42,18 +42,18 @@ class Choice:
         unmatched_exclusions: The names in ``exclude_units:`` that match nothing on the host.
     """
 
-    chosen: list[Service] = field(default_factory=list)
-    omitted: dict[Service, str] = field(default_factory=dict)
+    chosen: list[HostService] = field(default_factory=list)
+    omitted: dict[HostService, str] = field(default_factory=dict)
     errors: dict[str, str] = field(default_factory=dict)
     unmatched_exclusions: list[str] = field(default_factory=list)
 
 
 def choose(
     services: HostServices, units: Collection[str], fault: str, excluded: Collection[str] = ()
-) -> Choice:
+) -> ServiceSelection:
     """Return the services that these names, which may include ``all``, select for a fault."""
     unmatched = [name for name in excluded if not find_excluded(services, name)]
-    choice, named = Choice(unmatched_exclusions=unmatched), []
+    choice, named = ServiceSelection(unmatched_exclusions=unmatched), []
     for name in (name for name in units if name != ALL):
         matching = resolve(services, name)
         if not matching:
@@ -74,7 +74,7 @@ def choose(
     return choice
 
 
-def resolve(services: HostServices, name: str) -> list[Service]:
+def resolve(services: HostServices, name: str) -> list[HostService]:
     """Return the running services that a name stands for.
 
     A container's exact name comes before a unit's name without ``.service``. An umbrella such as
@@ -88,7 +88,7 @@ def resolve(services: HostServices, name: str) -> list[Service]:
     return []
 
 
-def _instances(services: HostServices, umbrella: Service) -> list[Service]:
+def _instances(services: HostServices, umbrella: HostService) -> list[HostService]:
     if umbrella.has_main_process:
         return []
     return [
@@ -123,7 +123,7 @@ def _describe_missing(services: HostServices, name: str) -> str:
     return text
 
 
-def _obstacle(service: Service, fault: str) -> str | None:
+def _obstacle(service: HostService, fault: str) -> str | None:
     """Return why a fault cannot be drilled on a service, even if that is named."""
     if service.is_temporary:
         return REMOVED
@@ -139,7 +139,7 @@ def _obstacle(service: Service, fault: str) -> str | None:
 
 
 def why_omitted(
-    services: HostServices, service: Service, fault: str, excluded: Collection[str] = ()
+    services: HostServices, service: HostService, fault: str, excluded: Collection[str] = ()
 ) -> str | None:
     """Return why ``all`` does not include a running service for a fault, or ``None`` if it does."""
     if not service.programs and service.kind == "unit":
@@ -172,7 +172,7 @@ def why_omitted(
     return next((reason for reason, applies in reasons.items() if applies), None)
 
 
-def _why_spared(services: HostServices, service: Service, fault: str) -> str | None:
+def _why_spared(services: HostServices, service: HostService, fault: str) -> str | None:
     """Return why ``all`` does not allow a service to go down together with another."""
     reasons = {
         REMOVED: service.is_temporary and service.manager == "docker",
@@ -188,7 +188,7 @@ def _why_spared(services: HostServices, service: Service, fault: str) -> str | N
 
 
 def _why_excluded(
-    services: HostServices, service: Service, excluded: Collection[str]
+    services: HostServices, service: HostService, excluded: Collection[str]
 ) -> str | None:
     """Return how ``exclude_units:`` spares a service, or one that goes down with it."""
     for name in excluded:
@@ -203,7 +203,7 @@ def _why_excluded(
     return None
 
 
-def find_excluded(services: HostServices, name: str) -> list[Service]:
+def find_excluded(services: HostServices, name: str) -> list[HostService]:
     """Return every unit and container that a name in ``exclude_units:`` could mean."""
     same = (item for item in services.by_key.values() if name in (item.name, item.short_name))
     return [*same, *resolve(services, name), *resolve(services, f"{name}.service")]

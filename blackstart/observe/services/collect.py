@@ -12,19 +12,19 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
-from blackstart.linux.cgroups import Location, locate
+from blackstart.linux.cgroups import CgroupOwner, locate
 from blackstart.linux.systemd import listed_units, parse_blocks, show_arguments
 from blackstart.model.faults.service_target import service_key
 from blackstart.model.faults.undo import ENGINE_RUNS
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.observe.services.containers import (
-    Container,
+    ContainerInspectRow,
     describe_container,
     inspect_template,
     parse_containers,
 )
-from blackstart.observe.services.model import HostServices, Service
-from blackstart.observe.services.processes import Process, login_relays, parse_processes
+from blackstart.observe.services.model import HostService, HostServices
+from blackstart.observe.services.processes import ServiceProcess, login_relays, parse_processes
 from blackstart.pace import paced
 
 READ_S = paced(180.0)
@@ -51,7 +51,7 @@ _UNIT_TYPES = (
 )
 
 
-def script() -> tuple[sections.Section, ...]:
+def script() -> tuple[sections.ScriptSection, ...]:
     """Return the sections that ``parse_services`` understands."""
     containers = _SHELL(
         "containers",
@@ -98,7 +98,7 @@ def parse_services(host: str, output: Mapping[str, Sequence[str]]) -> HostServic
     processes = parse_processes(output["processes"])
     root = units.get("init.scope", {}).get("ControlGroup", "").removesuffix("/init.scope")
     locations = {pid: locate(process.cgroup, root) for pid, process in processes.items()}
-    owned: defaultdict[str, list[Process]] = defaultdict(list)
+    owned: defaultdict[str, list[ServiceProcess]] = defaultdict(list)
     for pid, process in processes.items():
         owned[_owner_of(process, locations[pid], containers)].append(process)
     if not any(owned):
@@ -106,7 +106,7 @@ def parse_services(host: str, output: Mapping[str, Sequence[str]]) -> HostServic
     relays = login_relays(output["connections"])
     monitors = {str(container.conmon) for container in containers}
 
-    def with_processes(service: Service) -> Service:
+    def with_processes(service: HostService) -> HostService:
         own = owned[service.key]
         places = [locations[process.pid] for process in own]
         unlisted = [item for item in own if item.program == "conmon" and item.pid not in monitors]
@@ -132,7 +132,9 @@ def parse_services(host: str, output: Mapping[str, Sequence[str]]) -> HostServic
     return HostServices(host, services)
 
 
-def _owner_of(process: Process, location: Location, containers: Sequence[Container]) -> str:
+def _owner_of(
+    process: ServiceProcess, location: CgroupOwner, containers: Sequence[ContainerInspectRow]
+) -> str:
     """Return the key of the container or unit to which a process belongs, or an empty string."""
     if "libpod-conmon-" not in process.cgroup:
         # The ID also finds a container that has a cgroup parent of its own.
@@ -143,10 +145,10 @@ def _owner_of(process: Process, location: Location, containers: Sequence[Contain
 
 
 def _link_to_unit(
-    services: dict[str, Service],
-    container: Container,
+    services: dict[str, HostService],
+    container: ContainerInspectRow,
     unit: Mapping[str, str],
-    processes: Sequence[Process],
+    processes: Sequence[ServiceProcess],
 ) -> None:
     """Record how a container depends on a unit that has its ``conmon`` or its attached client."""
     name, key = unit["Id"], container.key
@@ -162,12 +164,12 @@ def _link_to_unit(
             services[key] = replace(services[key], is_job=True)
 
 
-def _add_dependent(services: dict[str, Service], key: str, dependent: str) -> None:
+def _add_dependent(services: dict[str, HostService], key: str, dependent: str) -> None:
     dependents = dict.fromkeys((*services[key].dependents, dependent))
     services[key] = replace(services[key], dependents=tuple(dependents))
 
 
-def _unit(properties: Mapping[str, str]) -> Service:
+def _unit(properties: Mapping[str, str]) -> HostService:
     names = partial(listed_units, properties)
     is_oneshot = properties.get("Type") == "oneshot"
     # An active oneshot unit stands for a service if a boot starts it, or if it can be stopped.
@@ -180,7 +182,7 @@ def _unit(properties: Mapping[str, str]) -> Service:
         "dbus",
         "static",
     )
-    return Service(
+    return HostService(
         name=properties["Id"],
         state=properties.get("ActiveState", ""),
         aliases=names("Names"),

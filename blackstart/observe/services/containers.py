@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from blackstart.model.faults.service_target import Manager, Namespace, service_key
-from blackstart.observe.services.model import Service
+from blackstart.observe.services.model import HostService
 
 _FIELDS = (
     *("Id", "Name", "Config.Image", "Config.Labels", "HostConfig.AutoRemove"),
@@ -22,7 +22,7 @@ _ORCHESTRATORS = {
 }
 
 
-class Container(NamedTuple):
+class ContainerInspectRow(NamedTuple):
     """One row of ``inspect_template``. Only Podman reports the PID of a ``conmon``."""
 
     id: str
@@ -66,20 +66,22 @@ def inspect_template(engine: Manager) -> str:
     return "[" + ",".join(f"{{{{json .{name}}}}}" for name in fields) + "]"
 
 
-def parse_containers(lines: Sequence[str]) -> list[Container]:
+def parse_containers(lines: Sequence[str]) -> list[ContainerInspectRow]:
     """Return the containers in the order in which they started. Raises ``ValueError``."""
     containers, text, decoder = [], "".join(lines).strip(), json.JSONDecoder()
     while text:  # some versions of Podman end each value with a newline
         row, end = decoder.raw_decode(text)
         try:
-            containers.append(Container(*row))
+            containers.append(ContainerInspectRow(*row))
         except TypeError:
             raise ValueError("a container engine printed unexpected output") from None
         text = text[end:].lstrip()
     return sorted(containers, key=lambda container: container.started_at)
 
 
-def describe_container(container: Container, others: Sequence[Container]) -> Service:
+def describe_container(
+    container: ContainerInspectRow, others: Sequence[ContainerInspectRow]
+) -> HostService:
     """Return a container as a service, without its processes."""
     labels = container.labels or {}
     capabilities = " ".join(container.capabilities or ())
@@ -94,7 +96,7 @@ def describe_container(container: Container, others: Sequence[Container]) -> Ser
         for prefix, name in _ORCHESTRATORS.items()
         if any(label.startswith(prefix) for label in labels)
     )
-    return Service(
+    return HostService(
         name=container.name,
         manager=container.engine,
         state="active" if container.status == "running" else container.status,

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from blackstart.model.faults.service_target import service_key
 from blackstart.observe.services import names
-from blackstart.observe.services.model import HostServices, Service
+from blackstart.observe.services.model import HostService, HostServices
 from blackstart.observe.services.protected import holds_containers
 
 REMOVED = "removed when it stops"
@@ -14,8 +14,8 @@ JOB = "one-off job"
 
 
 def taken_along(
-    services: HostServices, service: Service, *, worst_case: bool = False
-) -> Iterator[Service]:
+    services: HostServices, service: HostService, *, worst_case: bool = False
+) -> Iterator[HostService]:
     """Yield whatever else runs, and may go down with a service.
 
     With ``worst_case``, every unit with an engine's client counts as able to stop any Docker
@@ -38,22 +38,22 @@ def taken_along(
         waiting += (name for name in dict.fromkeys(further) if name not in waiting)
 
 
-def _has_known_containers(services: HostServices, unit: Service) -> bool:
+def _has_known_containers(services: HostServices, unit: HostService) -> bool:
     is_runner = any(other.runner == unit.key for other in services.by_key.values())
     return is_runner or "podman" in unit.programs
 
 
-def _needs_engine(service: Service) -> bool:
+def _needs_engine(service: HostService) -> bool:
     return service.manager == "docker" or "kubelet" in service.programs
 
 
-def stopped_wants(services: HostServices, restarted: Iterable[Service]) -> list[str]:
+def stopped_wants(services: HostServices, restarted: Iterable[HostService]) -> list[str]:
     """Return the stopped units that systemd would start together with these services."""
     wanted = {name for service in restarted for name in service.wants}
     return [key for key, unit in services.by_key.items() if key in wanted and unit.was_stopped]
 
 
-def why_not_restorable(services: HostServices, service: Service) -> str | None:
+def why_not_restorable(services: HostServices, service: HostService) -> str | None:
     """Return why an undo cannot or must not start a service that went down with another."""
     if service.kind == "unit" and service.name.endswith((".target", ".path")):
         return names.SYSTEM

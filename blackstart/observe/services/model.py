@@ -17,7 +17,7 @@ RUNNING = frozenset({"active", "reloading", "activating"})
 
 
 @dataclass(frozen=True, slots=True)
-class Service:
+class HostService:
     """A systemd unit of any type, or a running container.
 
     Attributes:
@@ -101,15 +101,15 @@ class HostServices:
     """The loaded units and the running containers of one host."""
 
     host: str
-    by_key: Mapping[str, Service]
+    by_key: Mapping[str, HostService]
 
     @classmethod
-    def of(cls, host: str, services: Iterable[Service]) -> HostServices:
+    def of(cls, host: str, services: Iterable[HostService]) -> HostServices:
         """Index the services of a host."""
         return cls(host, {service.key: service for service in services})
 
     @property
-    def running(self) -> list[Service]:
+    def running(self) -> list[HostService]:
         """The running service units and containers, sorted by name."""
         services = (
             service
@@ -119,7 +119,7 @@ class HostServices:
         running = (service for service in services if service.is_running)
         return sorted(running, key=lambda service: (service.short_name, service.key))
 
-    def consent_name(self, service: Service) -> str:
+    def consent_name(self, service: HostService) -> str:
         """Return the shortest name that stands for a service in ``units:``."""
         is_shadowed = key_of(service.short_name, "container") in self.by_key
         return service.name if is_shadowed or service.short_name == "all" else service.short_name

@@ -11,7 +11,7 @@ _BRACKETS = str.maketrans("", "", "[]")
 
 
 @dataclass(slots=True)
-class Process:
+class ServiceProcess:
     """A process, with the evidence of what it is for.
 
     Attributes:
@@ -28,12 +28,12 @@ class Process:
     parent: str = ""
 
 
-def parse_processes(lines: Sequence[str]) -> dict[str, Process]:
+def parse_processes(lines: Sequence[str]) -> dict[str, ServiceProcess]:
     """Return the processes by PID, from lines such as ``812/comm:nginx``."""
-    processes: dict[str, Process] = {}
+    processes: dict[str, ServiceProcess] = {}
     for match in filter(None, (re.match(r"(\d+)/(\w+):(.*)", line) for line in lines)):
         pid, name, value = match.groups()
-        process = processes.setdefault(pid, Process(pid))
+        process = processes.setdefault(pid, ServiceProcess(pid))
         if name == "cgroup":  # a hybrid hierarchy has two, of which one may be the root
             process.cgroup = max(process.cgroup, value.split(":", 2)[-1], key=len)
         elif name == "comm":

@@ -6,7 +6,7 @@ import re
 
 from blackstart.linux.databases import is_database_file, suggests_database
 from blackstart.observe.services import names
-from blackstart.observe.services.model import Service
+from blackstart.observe.services.model import HostService
 
 _PROTECTED_FILES = {
     names.WATCHDOG: r"/dev/watchdog\d*",
@@ -17,13 +17,13 @@ _PROTECTED_FILES = {
 }
 
 
-def names_of(service: Service) -> list[str]:
+def names_of(service: HostService) -> list[str]:
     """Return the names of a service, of its image and of its processes."""
     image = service.image.partition("@")[0].rpartition("/")[2].partition(":")[0]
     return [service.short_name, image, *sorted(service.programs)]
 
 
-def protected_class(service: Service) -> str | None:
+def protected_class(service: HostService) -> str | None:
     """Return the protected class to which a service belongs, if any."""
     if service.name.endswith((".mount", ".automount", ".swap")) and service.kind == "unit":
         return names.STORAGE
@@ -47,12 +47,12 @@ def protected_class(service: Service) -> str | None:
     return next((label for label, applies in evidence.items() if applies), None)
 
 
-def is_database(service: Service) -> bool:
+def is_database(service: HostService) -> bool:
     """Return whether a service is a database server, or has a database file open for writing."""
     has_file = any(map(is_database_file, service.files))
     return has_file or any(map(suggests_database, names_of(service)))
 
 
-def holds_containers(service: Service) -> bool:
+def holds_containers(service: HostService) -> bool:
     """Return whether a unit is a container engine, or runs containers through one."""
     return service.kind == "unit" and names.matches(names.ENGINE, names_of(service))

@@ -8,14 +8,14 @@ from blackstart.model.faults.parameters import ALL
 from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.services import names
-from blackstart.observe.services.choice import UNLISTED, Choice, choose
+from blackstart.observe.services.choice import UNLISTED, ServiceSelection, choose
 from blackstart.observe.services.clients import Clients, count_dependents
-from blackstart.observe.services.model import HostServices, Service
+from blackstart.observe.services.model import HostService, HostServices
 from blackstart.observe.services.protected import protected_class
 
 
 def describe_choice(
-    services: HostServices, fault: str, choice: Choice, clients: Clients
+    services: HostServices, fault: str, choice: ServiceSelection, clients: Clients
 ) -> Iterator[str]:
     """Yield a line with the chosen services, and one with those that ``all`` omits."""
     host = services.host
@@ -37,7 +37,7 @@ def describe_choice(
 
 
 def describe_undrilled(
-    services: HostServices, fault: str, drilled: Collection[Service], clients: Clients
+    services: HostServices, fault: str, drilled: Collection[HostService], clients: Clients
 ) -> Iterator[str]:
     """Yield a line with the services that ``all`` would add to the drilled ones."""
     host = services.host
@@ -73,11 +73,11 @@ def describe_untried(
     return f"{fault} {'; '.join(parts)}" if parts else ""
 
 
-def _ranked(host: str, services: Iterable[Service], clients: Clients) -> list[Service]:
+def _ranked(host: str, services: Iterable[HostService], clients: Clients) -> list[HostService]:
     return sorted(services, key=lambda service: -count_dependents(clients, host, service.key))
 
 
-def _with_clients(host: str, services: Iterable[Service], clients: Clients) -> str:
+def _with_clients(host: str, services: Iterable[HostService], clients: Clients) -> str:
     """List services with their clients, those with the most first."""
     ranked = _ranked(host, services, clients)
     rows = [(service, clients.get((host, service.key), [])) for service in ranked]

@@ -46,7 +46,7 @@ class CommandNotRun(Exception):
 
 
 @dataclass
-class Parent:
+class ParentProcess:
     """The process that started the suite, with the settings that it passed."""
 
     fd: int
@@ -90,7 +90,7 @@ class SshRelay(BaseBackend):  # type: ignore[misc]  # testinfra ships no type hi
     """A testinfra backend whose commands the parent process runs."""
 
     NAME = "ssh"
-    parent: ClassVar[Parent]
+    parent: ClassVar[ParentProcess]
 
     def __init__(self, hostspec: str, **kwargs: Any) -> None:
         spec, aliases = self.parse_hostspec(hostspec), self.parent.aliases
@@ -144,7 +144,7 @@ class AnsibleRelay(SshRelay):
         return list(AnsibleBackend.get_hosts(host, **kwargs))
 
 
-class Unsupported(BaseBackend):  # type: ignore[misc]
+class UnsupportedBackend(BaseBackend):  # type: ignore[misc]
     """The replacement for every backend that would bypass the parent's connections."""
 
     def __init__(self, hostspec: str, **kwargs: Any) -> None:
@@ -155,10 +155,10 @@ class Unsupported(BaseBackend):  # type: ignore[misc]
 
 
 @dataclass(eq=False)
-class Reporter:
+class ResultRelayPlugin:
     """A pytest plugin that supplies the default hosts, and sends each result to the parent."""
 
-    parent: Parent
+    parent: ParentProcess
     _ids: dict[str, str] = field(default_factory=dict)
     _outcomes: dict[str, tuple[str, str]] = field(default_factory=dict)
 
@@ -222,12 +222,12 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     """Replace testinfra's backends before any of the suite's code can connect."""
     end_with_parent()
     file = Path(early_config.known_args_namespace.blackstart_suite)
-    parent = SshRelay.parent = Parent(**json.loads(file.read_bytes()))
+    parent = SshRelay.parent = ParentProcess(**json.loads(file.read_bytes()))
     early_config.add_cleanup(parent.close)
     relays = {it.NAME: it for it in (SshRelay, SafeSshRelay, ParamikoRelay, AnsibleRelay)}
     for scheme in BACKENDS.keys() - {"local"}:
-        BACKENDS[scheme] = f"{__name__}.{relays.get(scheme, Unsupported).__name__}"
-    early_config.pluginmanager.register(Reporter(parent), "blackstart-suite-reporter")
+        BACKENDS[scheme] = f"{__name__}.{relays.get(scheme, UnsupportedBackend).__name__}"
+    early_config.pluginmanager.register(ResultRelayPlugin(parent), "blackstart-suite-reporter")
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from blackstart.model.results.verdict import Judgement, Verdict
-from blackstart.observe.suites.model import Outcome, Result, SuiteRun
+from blackstart.observe.suites.model import SuiteRun, SuiteTestOutcome, SuiteTestResult
 
 NAME = "testinfra"
 
@@ -15,11 +15,11 @@ def steady_state_problems(run: SuiteRun) -> list[str]:
     problems = [
         f"{it.test} does not pass: {it.message}"
         for it in run.results
-        if it.outcome in (Outcome.FAILED, Outcome.UNPROVEN)
+        if it.outcome in (SuiteTestOutcome.FAILED, SuiteTestOutcome.UNPROVEN)
     ]
     if run.error:
         return [f"{run.suite}: {run.error}", *problems]
-    if not problems and not run.count(Outcome.PASSED):
+    if not problems and not run.count(SuiteTestOutcome.PASSED):
         reason = "every test was skipped" if run.results else "no test was collected"
         return [f"{run.suite}: {reason}, so the suite proves nothing"]
     return problems
@@ -48,15 +48,18 @@ def judge_recovery(
 def _compare(before: SuiteRun, after: SuiteRun) -> Iterator[tuple[str, Verdict, str]]:
     if after.error:
         yield after.suite, Verdict.UNPROVEN, after.error
-    passed = {it.test for it in before.results if it.outcome is Outcome.PASSED}
-    missing = {test: Result(test, Outcome.UNPROVEN, "it was not collected") for test in passed}
+    passed = {it.test for it in before.results if it.outcome is SuiteTestOutcome.PASSED}
+    missing = {
+        test: SuiteTestResult(test, SuiteTestOutcome.UNPROVEN, "it was not collected")
+        for test in passed
+    }
     for test, now in sorted((missing | {it.test: it for it in after.results}).items()):
-        if now.outcome is Outcome.PASSED:
+        if now.outcome is SuiteTestOutcome.PASSED:
             yield test, Verdict.PASS, "passes after the fault"
-        elif now.outcome is Outcome.FAILED:
+        elif now.outcome is SuiteTestOutcome.FAILED:
             start = "no longer passes" if test in passed else "fails after the fault"
             yield test, Verdict.FAIL, f"{start}: {now.message}"
-        elif now.outcome is Outcome.UNPROVEN:
+        elif now.outcome is SuiteTestOutcome.UNPROVEN:
             yield test, Verdict.UNPROVEN, f"has no result after the fault: {now.message}"
         elif test in passed:
             yield test, Verdict.UNPROVEN, f"passed before the fault, but is skipped: {now.message}"

@@ -31,7 +31,7 @@ class Suite:
 
 
 @dataclass(frozen=True, slots=True)
-class Hosts:
+class SuiteHosts:
     """The hosts that a suite may reach.
 
     ``aliases`` maps each ``NAME``, ``ADDRESS`` or ``ADDRESS:PORT`` that a suite may use to the
@@ -42,7 +42,7 @@ class Hosts:
     defaults: tuple[str, ...]
 
     @classmethod
-    def from_inventory(cls, inventory: Inventory, targets: Iterable[str]) -> Hosts:
+    def from_inventory(cls, inventory: Inventory, targets: Iterable[str]) -> SuiteHosts:
         """Return the hosts with an ssh login. Those among ``targets`` are the defaults."""
         logins = hosts_with_login(inventory)
         pairs = []
@@ -58,7 +58,7 @@ class Hosts:
         return cls(aliases | {name: name for name in logins}, defaults)
 
 
-class Outcome(StrEnum):
+class SuiteTestOutcome(StrEnum):
     """How one test ended."""
 
     PASSED = "passed"
@@ -71,11 +71,11 @@ class Outcome(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Result:
+class SuiteTestResult:
     """The result of one test. ``test`` is its node ID, relative to the suite's parent directory."""
 
     test: str
-    outcome: Outcome
+    outcome: SuiteTestOutcome
     message: str = ""
 
 
@@ -84,9 +84,9 @@ class SuiteRun:
     """One run of a suite. ``error`` says why it is incomplete, such as a collection error."""
 
     suite: str
-    results: tuple[Result, ...]
+    results: tuple[SuiteTestResult, ...]
     error: str = ""
 
-    def count(self, outcome: Outcome) -> int:
+    def count(self, outcome: SuiteTestOutcome) -> int:
         """Return the number of tests with this outcome."""
         return sum(it.outcome is outcome for it in self.results)

@@ -25,7 +25,13 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, TimedOut
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.printable import printable
-from blackstart.observe.suites.model import Hosts, Outcome, Result, Suite, SuiteRun
+from blackstart.observe.suites.model import (
+    Suite,
+    SuiteHosts,
+    SuiteRun,
+    SuiteTestOutcome,
+    SuiteTestResult,
+)
 from blackstart.pace import paced
 from blackstart.runtime.invocation import module_command
 from blackstart.runtime.redaction import mask
@@ -41,7 +47,7 @@ COMPLETE = (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO
 def run_suite(
     runner: CommandRunner,
     suite: Suite,
-    hosts: Hosts,
+    hosts: SuiteHosts,
     *,
     timeout_s: float = SUITE_TIMEOUT_S,
     poll: Callable[[], None] = lambda: None,
@@ -51,7 +57,7 @@ def run_suite(
     ``poll`` is called between commands, and twice a second while none runs; an exception from it
     ends the suite and propagates. A problem of the suite or of a host raises nothing.
     """
-    session = _Session(runner)
+    session = _ChildSession(runner)
     ours, theirs = socket.socketpair()
     with ours, theirs, TemporaryDirectory(prefix="blackstart-suite-") as scratch:
         output = Path(scratch, "output")
@@ -76,7 +82,7 @@ def run_suite(
 
 
 def _start_pytest(
-    suite: Suite, hosts: Hosts, channel: socket.socket, output: Path
+    suite: Suite, hosts: SuiteHosts, channel: socket.socket, output: Path
 ) -> subprocess.Popen[bytes]:
     paths = [path.absolute() for path in suite.paths]
     base = os.path.commonpath([os.path.normpath(path / "..") for path in paths])
@@ -133,11 +139,11 @@ def _receive(
 
 
 @dataclass
-class _Session:
+class _ChildSession:
     """Answers the child's messages, and collects its results."""
 
     runner: CommandRunner
-    results: dict[str, Result] = field(default_factory=dict)
+    results: dict[str, SuiteTestResult] = field(default_factory=dict)
     errors: list[str] = field(default_factory=list)
     exit_status: int | None = None
     _unreachable: dict[str, str] = field(default_factory=dict)
@@ -150,22 +156,23 @@ class _Session:
                 return self._run_command(host, command)
             case {"collected": tests}:
                 self.results = {
-                    it: Result(it, Outcome.UNPROVEN, "it did not run to its end") for it in tests
+                    it: SuiteTestResult(it, SuiteTestOutcome.UNPROVEN, "it did not run to its end")
+                    for it in tests
                 }
             case {"test": test, "outcome": outcome, "message": text}:
-                self.results[test] = self._result(test, Outcome(outcome), text)
+                self.results[test] = self._result(test, SuiteTestOutcome(outcome), text)
             case {"uncollected": file, "message": text}:
                 self.errors.append(f"{file} could not be collected: {_last_error(text)}")
             case {"exit_status": status}:
                 self.exit_status = status
         return None
 
-    def _result(self, test: str, outcome: Outcome, text: str) -> Result:
+    def _result(self, test: str, outcome: SuiteTestOutcome, text: str) -> SuiteTestResult:
         """Return a test's result. After a lost connection it is unproven, even if it passed."""
         error, self._connection_error = self._connection_error, ""
         if error:
-            return Result(test, Outcome.UNPROVEN, _one_line(error))
-        return Result(test, outcome, _one_line(text))
+            return SuiteTestResult(test, SuiteTestOutcome.UNPROVEN, _one_line(error))
+        return SuiteTestResult(test, outcome, _one_line(text))
 
     def _run_command(self, host: str, command: str) -> dict[str, Any]:
         """Run a command. An unreachable host is not tried again, because each attempt is slow."""

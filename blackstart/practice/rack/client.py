@@ -15,7 +15,7 @@ SHORT_S = 10.0
 LONG_S = 150.0
 
 
-class _Connection(HTTPConnection):
+class _UnixHttpConnection(HTTPConnection):
     """An HTTP connection over the controller's Unix socket."""
 
     def connect(self) -> None:
@@ -36,7 +36,7 @@ def call(method: str, path: str, timeout: float = SHORT_S) -> dict[str, Any]:
     ``timeout`` is in seconds. Raises `RackError` if the controller does not answer in time or
     rejects the command.
     """
-    connection = _Connection("rack", timeout=timeout)
+    connection = _UnixHttpConnection("rack", timeout=timeout)
     try:
         connection.request(method, path)
         answer = connection.getresponse()

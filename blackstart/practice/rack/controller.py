@@ -19,21 +19,21 @@ from pathlib import Path
 from aiohttp import web
 
 from blackstart.practice.rack import ipmi, redfish, ups_ports
-from blackstart.practice.rack.directories import CONTROLLER_SOCKET, Home
+from blackstart.practice.rack.directories import CONTROLLER_SOCKET, RackDirectory
 from blackstart.practice.rack.disks import seed_hash
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.image import Image
+from blackstart.practice.rack.image import RackImage
 from blackstart.practice.rack.power import MachinePower
-from blackstart.practice.rack.qemu_command import Boot
+from blackstart.practice.rack.qemu_command import QemuBootFiles
 from blackstart.practice.rack.reachability import find_listening
-from blackstart.practice.rack.topology import TOPOLOGIES, Topology
-from blackstart.practice.rack.ups import Ups
+from blackstart.practice.rack.topology import TOPOLOGIES, RackTopology
+from blackstart.practice.rack.ups import EmulatedUps
 
 log = logging.getLogger("blackstart.practice.rack.controller")
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
+class ControllerSettings:
     """The controller's settings, which it reads as JSON from its standard input."""
 
     topology: str
@@ -43,15 +43,15 @@ class Settings:
     load: bool
 
 
-class Controller:
+class RackSupervisor:
     """Controls all machines of a topology. ``build`` identifies the image behind their disks."""
 
     def __init__(self, machines: Mapping[str, MachinePower], build: str, *, kvm: bool) -> None:
         self.machines = machines
         self.build = build
         self.kvm = kvm
-        self.ups: Ups | None = None
-        self.cable: ups_ports.Cable | None = None
+        self.ups: EmulatedUps | None = None
+        self.cable: ups_ports.MinimalNutServer | None = None
 
     async def start(self, *, load: bool) -> None:
         """Switch all machines on. With ``load``, resume them together from the saved state."""
@@ -86,7 +86,7 @@ class Controller:
         await self.start(load=True)
 
 
-def command_app(controller: Controller, topology: Topology) -> web.Application:
+def command_app(controller: RackSupervisor, topology: RackTopology) -> web.Application:
     """Build the command API: ``GET /``, ``/doors``; ``POST /save``, ``/restore``, ``/machines``."""
 
     async def get_status(_: web.Request) -> web.Response:
@@ -126,36 +126,36 @@ def command_app(controller: Controller, topology: Topology) -> web.Application:
 
 
 async def _plug_in_ups(
-    controller: Controller, topology: Topology, home: Home
+    controller: RackSupervisor, topology: RackTopology, home: RackDirectory
 ) -> list[web.RouteDef]:
     """Attach the topology's UPS, if it has one, and return the routes of its Redfish resources."""
     if topology.ups is None:
         return []
     names = sorted(controller.machines, key=lambda name: name != topology.ups)
     consoles = {name: home.machine_files(name).serial_log for name in names}
-    controller.ups = Ups(
+    controller.ups = EmulatedUps(
         controller.machines, consoles, partial(ups_ports.restart_nut, home, topology)
     )
-    controller.cable = ups_ports.Cable(controller.ups)
+    controller.cable = ups_ports.MinimalNutServer(controller.ups)
     await controller.cable.start_listening(str(topology.controller))
     return ups_ports.routes(controller.ups)
 
 
-async def serve(settings: Settings) -> None:
+async def serve(settings: ControllerSettings) -> None:
     """Switch the machines on and serve until SIGTERM."""
     topology = TOPOLOGIES[settings.topology]
-    home = Home(Path(settings.home))
-    image = Image(Path(settings.image))
+    home = RackDirectory(Path(settings.home))
+    image = RackImage(Path(settings.image))
     machines = {
         machine.name: MachinePower(
             machine,
-            Boot(
+            QemuBootFiles(
                 image, home, seed_hash(home.machine_files(machine.name).seed_archive), settings.kvm
             ),
         )
         for machine in topology.machines
     }
-    controller = Controller(machines, image.build, kvm=settings.kvm)
+    controller = RackSupervisor(machines, image.build, kvm=settings.kvm)
     ended = asyncio.Event()
     for sign in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(sign, ended.set)
@@ -188,7 +188,7 @@ def main() -> None:
     """Run the controller. This is the entry point of its process."""
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(name)s %(message)s")
     logging.getLogger("qemu").setLevel(logging.CRITICAL)
-    settings = Settings(**json.loads(sys.stdin.read()))
+    settings = ControllerSettings(**json.loads(sys.stdin.read()))
     try:
         asyncio.run(serve(settings))
     except MachineError as error:

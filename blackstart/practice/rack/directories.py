@@ -50,7 +50,7 @@ class MachineFiles:
 
 
 @dataclass(frozen=True, slots=True)
-class Home:
+class RackDirectory:
     """The directory of one rack: its secrets, disks and saved state."""
 
     directory: Path

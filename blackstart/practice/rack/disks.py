@@ -13,18 +13,18 @@ from tempfile import TemporaryDirectory
 
 from blackstart.practice.rack import image, pki, seed
 from blackstart.practice.rack.command import run
-from blackstart.practice.rack.directories import Home
-from blackstart.practice.rack.image import Image
+from blackstart.practice.rack.directories import RackDirectory
+from blackstart.practice.rack.image import RackImage
 from blackstart.practice.rack.phases import Say
 from blackstart.practice.rack.seed.base import data_uuid
-from blackstart.practice.rack.topology import Machine, Topology
+from blackstart.practice.rack.topology import RackMachine, RackTopology
 
 HERE = Path(__file__).parent
 DISK_TIMEOUT_S = 120.0
 PLAIN_DIRECTORY = 0o755
 
 
-def topology_directory_name(topology: Topology) -> str:
+def topology_directory_name(topology: RackTopology) -> str:
     """Return the name of a topology's directory: its name and a hash of everything that
     defines it.
     """
@@ -38,7 +38,9 @@ def topology_directory_name(topology: Topology) -> str:
     return f"{topology.name}-{digest.hexdigest()[:16]}"
 
 
-def create_rack_files(home: Home, topology: Topology, base: Image, say: Say) -> None:
+def create_rack_files(
+    home: RackDirectory, topology: RackTopology, base: RackImage, say: Say
+) -> None:
     """Create the secrets, seeds and disks of a rack, deleting what its directory held before.
 
     Raises `RackError` if a disk cannot be created. An incomplete directory has no saved state, so
@@ -58,7 +60,9 @@ def create_rack_files(home: Home, topology: Topology, base: Image, say: Say) -> 
             future.result()
 
 
-def _create_machine_disks(home: Home, topology: Topology, machine: Machine, base: Image) -> None:
+def _create_machine_disks(
+    home: RackDirectory, topology: RackTopology, machine: RackMachine, base: RackImage
+) -> None:
     files = home.machine_files(machine.name)
     files.directory.mkdir()
     with TemporaryDirectory(dir=files.directory, prefix="seed-") as temporary:

@@ -12,10 +12,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from blackstart.practice.rack import ssh
-from blackstart.practice.rack.directories import Home
+from blackstart.practice.rack.directories import RackDirectory
 from blackstart.practice.rack.errors import MachineError
 from blackstart.practice.rack.phases import Say
-from blackstart.practice.rack.topology import Machine, Topology
+from blackstart.practice.rack.topology import RackMachine, RackTopology
 from blackstart.runtime.invocation import blackstart_command
 
 DEGRADED = "degraded:"
@@ -46,11 +46,11 @@ exit 1
 
 
 @dataclass
-class FailedUnits:
+class FailedUnitRestarter:
     """Restarts failed units, a limited number of times for each machine."""
 
-    home: Home
-    topology: Topology
+    home: RackDirectory
+    topology: RackTopology
     say: Say
     _rounds: Counter[str] = field(default_factory=Counter)
 
@@ -70,7 +70,7 @@ class FailedUnits:
             self._restart(machine, statuses[machine.name].removeprefix(DEGRADED).strip())
         return bool(degraded)
 
-    def _restart(self, machine: Machine, units: str) -> None:
+    def _restart(self, machine: RackMachine, units: str) -> None:
         self.say(f"restarting {units} on {machine.name}")
         self._rounds[machine.name] += 1
         retry = "true" if self._rounds[machine.name] <= ROUNDS else "false"

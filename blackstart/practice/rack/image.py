@@ -78,7 +78,7 @@ NOT_NEEDED = ("doc", "man", "locale", "info", "lintian", "bug")
 
 
 @dataclass(frozen=True, slots=True)
-class Image:
+class RackImage:
     """A complete image: the raw ext4 file system, its kernel and initramfs, and its emulators."""
 
     directory: Path
@@ -172,14 +172,14 @@ def is_built(cache: Path, more: Sequence[str] = ()) -> bool:
     return (cache / "images" / content_hash(more)).exists()
 
 
-def ensure(cache: Path, say: Say, more: Sequence[str] = ()) -> Image:
+def ensure(cache: Path, say: Say, more: Sequence[str] = ()) -> RackImage:
     """Return the image for the current recipe, building it if it is not cached.
 
     ``more`` has the packages that only this topology needs. Raises `RackError` with the log's path
     if the build fails.
     """
     images = cache / "images"
-    image = Image(images / content_hash(more))
+    image = RackImage(images / content_hash(more))
     if image.directory.exists():
         return image
     with exclusive(images):
@@ -188,7 +188,7 @@ def ensure(cache: Path, say: Say, more: Sequence[str] = ()) -> Image:
         if not image.directory.exists():
             partial = images / f"{image.directory.name}.partial"
             partial.mkdir()
-            _build(Image(partial), images / "build.log", say, more)
+            _build(RackImage(partial), images / "build.log", say, more)
             partial.rename(image.directory)
     return image
 
@@ -204,7 +204,7 @@ def discard(partial: Path) -> None:
     shutil.rmtree(partial)
 
 
-def _build(image: Image, log: Path, say: Say, more: Sequence[str]) -> None:
+def _build(image: RackImage, log: Path, say: Say, more: Sequence[str]) -> None:
     root = image.directory / "root"
     environment = {"INITRD": "No", "SOURCE_DATE_EPOCH": EPOCH, "E2FSPROGS_FAKE_TIME": EPOCH}
 

@@ -16,9 +16,9 @@ from functools import partial
 from pathlib import Path
 
 from blackstart.practice.rack import chassis
-from blackstart.practice.rack.directories import CONTROLLER_SOCKET, RUNTIME, Home
+from blackstart.practice.rack.directories import CONTROLLER_SOCKET, RUNTIME, RackDirectory
 from blackstart.practice.rack.redfish import USER
-from blackstart.practice.rack.topology import Machine, Topology
+from blackstart.practice.rack.topology import RackMachine, RackTopology
 
 PORT = 623
 LOOK_S = 0.5
@@ -44,7 +44,7 @@ mc_enable 0x20
 End = Callable[[], Awaitable[None]]
 
 
-async def start_emulators(topology: Topology, home: Home, program: Path) -> list[End]:
+async def start_emulators(topology: RackTopology, home: RackDirectory, program: Path) -> list[End]:
     """Start an emulator at each BMC's address (UDP port 623). Return functions that stop them."""
     password = (home.secrets_directory / "bmc-password").read_text("utf-8")
     ends: list[End] = []
@@ -67,7 +67,7 @@ async def start_emulators(topology: Topology, home: Home, program: Path) -> list
     return ends
 
 
-def write_emulator_files(directory: Path, machine: Machine, password: str, serial: int) -> Path:
+def write_emulator_files(directory: Path, machine: RackMachine, password: str, serial: int) -> Path:
     """Write an emulator's files. ``serial`` is the TCP port that serves the machine's console."""
     (directory / "state").mkdir(mode=0o700, parents=True, exist_ok=True)
     lan = LAN.format(

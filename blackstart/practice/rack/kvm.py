@@ -9,13 +9,13 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from blackstart.practice.rack.image import Image
+from blackstart.practice.rack.image import RackImage
 
 PROOF_LIMIT_S = 10.0
 REACHED = b"Run /init as init process"
 
 
-def works(image: Image, cache: Path) -> bool:
+def works(image: RackImage, cache: Path) -> bool:
     """Return whether KVM can boot the image's kernel into user space.
 
     ``/dev/kvm`` alone proves nothing: with nested virtualisation it may exist and hang after the
@@ -51,7 +51,7 @@ def _boot_id() -> str:
     return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
-def time_test_boot(image: Image, processor: Sequence[str], limit_s: float) -> float | None:
+def time_test_boot(image: RackImage, processor: Sequence[str], limit_s: float) -> float | None:
     """Boot the image's kernel in QEMU as a speed test, and return the CPU seconds that it took.
 
     ``processor`` has QEMU's CPU and accelerator options. Returns ``None`` if the boot does not

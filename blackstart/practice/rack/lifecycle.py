@@ -28,12 +28,12 @@ from blackstart.practice.rack import (
     status,
 )
 from blackstart.practice.rack.command import SYSTEM_PATH
-from blackstart.practice.rack.controller import Settings
-from blackstart.practice.rack.directories import CLONE, RUNTIME, Home, cache
+from blackstart.practice.rack.controller import ControllerSettings
+from blackstart.practice.rack.directories import CLONE, RUNTIME, RackDirectory, cache
 from blackstart.practice.rack.errors import HostError, MachineError, RackError
-from blackstart.practice.rack.phases import Phases
-from blackstart.practice.rack.record import Process, Record
-from blackstart.practice.rack.topology import TOPOLOGIES, Topology
+from blackstart.practice.rack.phases import PhaseProgress
+from blackstart.practice.rack.record import ProcessIdentity, RunningRackRecord
+from blackstart.practice.rack.topology import TOPOLOGIES, RackTopology
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.location import give_to_caller
 
@@ -42,7 +42,9 @@ from blackstart.runtime.location import give_to_caller
 CONTROLLER_START_S = 150.0
 
 
-def start_controller(settings: Settings, home: Home, slowness: float) -> Process:
+def start_controller(
+    settings: ControllerSettings, home: RackDirectory, slowness: float
+) -> ProcessIdentity:
     """Start the controller process inside the rack's network, with timeouts scaled by
     ``slowness``.
     """
@@ -75,13 +77,13 @@ def start_controller(settings: Settings, home: Home, slowness: float) -> Process
     assert process.stdin is not None
     process.stdin.write(json.dumps(asdict(settings)))
     process.stdin.close()
-    started = Process.from_pid(process.pid)
+    started = ProcessIdentity.from_pid(process.pid)
     if started is None:
         raise RackError("the rack's controller exited at once", f"read {home.controller_log}")
     return started
 
 
-def wait_for_controller(entry: Record) -> None:
+def wait_for_controller(entry: RunningRackRecord) -> None:
     """Wait until all machines are switched on and the command socket answers."""
     limit_s = entry.slowness * CONTROLLER_START_S
     deadline = time.monotonic() + limit_s
@@ -130,21 +132,21 @@ def lifecycle_lock() -> Iterator[None]:
         yield
 
 
-def prepare(phases: Phases) -> None:
+def prepare(phases: PhaseProgress) -> None:
     """Install what this computer lacks for a rack."""
     os.umask(0o022)
     with phases.phase("host", "Getting this computer ready") as say:
         host.ensure_packages(say)
 
 
-def build(topology: Topology, phases: Phases) -> image.Image:
+def build(topology: RackTopology, phases: PhaseProgress) -> image.RackImage:
     """Return the disk image for the machines, building it if it is not cached."""
     host.make_directory_for_caller(cache())
     with phases.phase("image", "Building the machines' image, once") as say:
         return image.ensure(cache(), say, topology.packages)
 
 
-def up(topology: Topology, phases: Phases, *, take_over: bool, fresh: bool) -> str:
+def up(topology: RackTopology, phases: PhaseProgress, *, take_over: bool, fresh: bool) -> str:
     """Start the rack, from its saved state if there is one, and return a message about it.
 
     ``fresh`` deletes the disks and the saved state, and boots from scratch. ``take_over`` stops a
@@ -156,7 +158,7 @@ def up(topology: Topology, phases: Phases, *, take_over: bool, fresh: bool) -> s
     """
     prepare(phases)
     with lifecycle_lock():
-        home = Home(cache() / disks.topology_directory_name(topology))
+        home = RackDirectory(cache() / disks.topology_directory_name(topology))
         running = record.read()
         if running is not None and running.is_controller_running:
             if not (fresh or take_over) and _is_current(running, topology, home):
@@ -173,7 +175,9 @@ def up(topology: Topology, phases: Phases, *, take_over: bool, fresh: bool) -> s
             raise
 
 
-def _start_machines(home: Home, topology: Topology, phases: Phases, *, fresh: bool) -> str:
+def _start_machines(
+    home: RackDirectory, topology: RackTopology, phases: PhaseProgress, *, fresh: bool
+) -> str:
     """Boot the machines or load their saved state, and return a message that says which."""
     base = build(topology, phases)
     with phases.phase("virtualisation", "Measuring how fast this computer runs machines"):
@@ -189,7 +193,7 @@ def _start_machines(home: Home, topology: Topology, phases: Phases, *, fresh: bo
             if not (accelerated or speed.has_cpus_for(topology)):
                 home.single_cpu_marker.touch()
             give_to_caller(home.directory)
-    entry = Record(
+    entry = RunningRackRecord(
         topology.name,
         str(CLONE),
         str(home.directory),
@@ -201,7 +205,7 @@ def _start_machines(home: Home, topology: Topology, phases: Phases, *, fresh: bo
     entry.write()
     with phases.phase("machines start", "Switching the machines on"):
         network.create(topology)
-        settings = Settings(
+        settings = ControllerSettings(
             topology.name, str(home.directory), str(base.directory), kvm=accelerated, load=load
         )
         entry = replace(entry, controller=start_controller(settings, home, slowness))
@@ -211,11 +215,11 @@ def _start_machines(home: Home, topology: Topology, phases: Phases, *, fresh: bo
     return "the rack is up" + (" from its saved state" if load else "")
 
 
-def _describe_size(topology: Topology) -> str:
+def _describe_size(topology: RackTopology) -> str:
     return f"{len(topology.machines)} machines with {len(topology.guests)} guests"
 
 
-def _saved_build(home: Home) -> str | None:
+def _saved_build(home: RackDirectory) -> str | None:
     """Return the id of the image build that the saved state belongs to; ``None`` without a state.
 
     A state older than six days is ignored, because its backups would be too old for a drill.
@@ -228,7 +232,7 @@ def _saved_build(home: Home) -> str | None:
     return str(json.loads(home.saved_state_marker.read_text("utf-8"))["build"])
 
 
-def _is_current(running: Record, topology: Topology, home: Home) -> bool:
+def _is_current(running: RunningRackRecord, topology: RackTopology, home: RackDirectory) -> bool:
     """Return whether the running rack can be reused instead of being restarted.
 
     It must belong to this clone and its current code, and every machine must be on. It must also be
@@ -242,7 +246,9 @@ def _is_current(running: Record, topology: Topology, home: Home) -> bool:
     return on and (running.phase == "ready" or not home.saved_state_marker.exists())
 
 
-def _refuse_other_rack(running: Record, topology: Topology, *, take_over: bool) -> None:
+def _refuse_other_rack(
+    running: RunningRackRecord, topology: RackTopology, *, take_over: bool
+) -> None:
     whose = []
     if running.clone != str(CLONE):
         whose.append(f"of the clone {running.clone}")
@@ -255,7 +261,7 @@ def _refuse_other_rack(running: Record, topology: Topology, *, take_over: bool) 
         )
 
 
-def _delete_stale_caches(home: Home, topology: Topology) -> None:
+def _delete_stale_caches(home: RackDirectory, topology: RackTopology) -> None:
     """Delete older rack directories of this topology, and images that no topology needs."""
     keep = {image.content_hash(it.packages) for it in (topology, *TOPOLOGIES.values())}
     for other in cache().glob(f"{topology.name}-*"):
@@ -267,7 +273,7 @@ def _delete_stale_caches(home: Home, topology: Topology) -> None:
 
 
 def _wait_until_ready(
-    entry: Record, topology: Topology, phases: Phases, *, loaded: bool = False
+    entry: RunningRackRecord, topology: RackTopology, phases: PhaseProgress, *, loaded: bool = False
 ) -> None:
     """Wait for the rack to boot and save its state; if it was ``loaded``, only set its clocks."""
     home = entry.home_directory()
@@ -288,7 +294,7 @@ def _wait_until_ready(
     replace(entry, phase="ready").write()
 
 
-def reset(topology: Topology, phases: Phases) -> None:
+def reset(topology: RackTopology, phases: PhaseProgress) -> None:
     """Restore the saved state of every machine, including those that are switched off.
 
     Raises ``HostError`` if no rack of this clone is up, or if it has no saved state.

@@ -9,7 +9,7 @@ from pathlib import Path
 from blackstart.errors import Refusal
 from blackstart.practice.rack import enter, host, record
 from blackstart.runtime.invocation import program_command
-from blackstart.runtime.location import Location, caller_prefix
+from blackstart.runtime.location import SiteAccessLocation, caller_prefix
 from blackstart.runtime.signals import (
     deferring_signals,
     run_forwarding_signals,
@@ -19,7 +19,7 @@ from blackstart.runtime.signals import (
 STAY_ROOT_S = 120.0
 
 
-class RackLocation(Location):
+class RackLocation(SiteAccessLocation):
     """The location of a site that is the built-in rack with a given topology."""
 
     def __init__(self, topology: str) -> None:
@@ -44,7 +44,7 @@ class RackLocation(Location):
         from blackstart.practice.rack.topology import TOPOLOGIES
 
         name = image.content_hash(TOPOLOGIES[self._topology].packages)
-        built = image.Image(cache() / "images" / name)
+        built = image.RackImage(cache() / "images" / name)
         return built.kernel, built.initramfs
 
     @property
@@ -93,7 +93,7 @@ class RackLocation(Location):
         set. A rack that was already running stays up.
         """
         from blackstart.practice.rack import lifecycle
-        from blackstart.practice.rack.phases import Phases
+        from blackstart.practice.rack.phases import PhaseProgress
         from blackstart.practice.rack.topology import TOPOLOGIES
 
         host.require_root()
@@ -102,7 +102,7 @@ class RackLocation(Location):
         with signals_as_interrupts():
             try:
                 topology = TOPOLOGIES[self._topology]
-                done = lifecycle.up(topology, Phases(), take_over=False, fresh=False)
+                done = lifecycle.up(topology, PhaseProgress(), take_over=False, fresh=False)
                 yield
             finally:
                 if not (was_up or keep or done == lifecycle.ALREADY):

@@ -9,8 +9,8 @@ import os
 from pathlib import Path
 
 from blackstart.practice.rack.command import run
-from blackstart.practice.rack.record import Process
-from blackstart.practice.rack.topology import Topology
+from blackstart.practice.rack.record import ProcessIdentity
+from blackstart.practice.rack.topology import RackTopology
 
 NAMESPACE = "blackstart-rack"
 HANDLE = Path("/run/netns") / NAMESPACE
@@ -35,7 +35,7 @@ def exists() -> bool:
     return HANDLE.exists()
 
 
-def create(topology: Topology) -> None:
+def create(topology: RackTopology) -> None:
     """Create the rack's network namespace with its bridge, addresses and tap devices.
 
     Raises ``RackError`` with the message of ip(8) on failure.
@@ -64,13 +64,15 @@ def create(topology: Topology) -> None:
         )
 
 
-def processes() -> list[Process]:
+def processes() -> list[ProcessIdentity]:
     """Return all processes in the rack's namespace, except this one and its ancestors."""
     if not exists():
         return []
     listing = run(["ip", "netns", "pids", NAMESPACE], timeout=60)
     inside = {int(word) for word in listing.split()} - _own_and_ancestor_pids()
-    return [process for pid in sorted(inside) if (process := Process.from_pid(pid)) is not None]
+    return [
+        process for pid in sorted(inside) if (process := ProcessIdentity.from_pid(pid)) is not None
+    ]
 
 
 def _own_and_ancestor_pids() -> set[int]:

@@ -8,7 +8,7 @@ from contextlib import contextmanager, nullcontext
 
 from rich.text import Text
 
-from blackstart.ui.console import Console
+from blackstart.ui.console import EscapingConsole
 from blackstart.ui.heartbeat import SILENCE_S, Heartbeat
 
 Say = Callable[[str], None]
@@ -19,14 +19,14 @@ DETAIL_S = SILENCE_S
 """The seconds between progress lines when the output is not a terminal."""
 
 
-class Phases:
+class PhaseProgress:
     """Shows each phase while it runs and remembers its duration in seconds.
 
     On a terminal one line shows the latest detail; elsewhere a few plain lines show the progress.
     """
 
-    def __init__(self, console: Console | None = None) -> None:
-        self.console = console or Console(stderr=True, highlight=False)
+    def __init__(self, console: EscapingConsole | None = None) -> None:
+        self.console = console or EscapingConsole(stderr=True, highlight=False)
         self.seconds: dict[str, float] = {}
 
     def print_message(self, text: str) -> None:

@@ -25,7 +25,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from blackstart.practice.rack.topology import Topology
+from blackstart.practice.rack.topology import RackTopology
 
 LIFETIME = timedelta(days=825)  # the maximum that Apple's and Mozilla's clients accept
 BACKDATE = timedelta(days=1)  # a restored machine's clock may be behind for a moment
@@ -41,7 +41,7 @@ class _Issuer:
     key: ec.EllipticCurvePrivateKey
 
 
-def generate_secrets(directory: Path, topology: Topology) -> None:
+def generate_secrets(directory: Path, topology: RackTopology) -> None:
     """Write all secrets of a topology into ``directory`` (mode 0700), replacing nothing.
 
     Layout: ``ca.crt ca.key``; ``NAME.crt NAME.key`` of every machine and guest
@@ -94,7 +94,7 @@ def _create_ssh_key(path: Path, comment: str) -> str:
     return public
 
 
-def _create_authority(directory: Path, topology: Topology) -> _Issuer:
+def _create_authority(directory: Path, topology: RackTopology) -> _Issuer:
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"blackstart {topology.site} CA")])
     usage = x509.KeyUsage(

@@ -7,10 +7,10 @@ import logging
 from typing import Literal
 
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.qemu import Qemu
-from blackstart.practice.rack.qemu_command import Boot
+from blackstart.practice.rack.qemu import QemuProcess
+from blackstart.practice.rack.qemu_command import QemuBootFiles
 from blackstart.practice.rack.record import record_machine_process
-from blackstart.practice.rack.topology import Machine
+from blackstart.practice.rack.topology import RackMachine
 
 PowerState = Literal["On", "Off"]
 RestorePolicy = Literal["AlwaysOn", "AlwaysOff", "LastState"]
@@ -28,14 +28,14 @@ class MachinePower:
     power loss.
     """
 
-    def __init__(self, machine: Machine, boot: Boot) -> None:
+    def __init__(self, machine: RackMachine, boot: QemuBootFiles) -> None:
         self.machine = machine
         self.name = machine.name
         self.restore_policy: RestorePolicy = "AlwaysOn"
         self.swallow_next = False
         self.crashes = 0
         self._boot = boot
-        self._qemu: Qemu | None = None
+        self._qemu: QemuProcess | None = None
         self._lock = asyncio.Lock()
         self._timer: asyncio.Task[None] | None = None
         self._watch: asyncio.Task[None] | None = None
@@ -91,7 +91,7 @@ class MachinePower:
         await self._require_running().execute("stop")
 
     async def save(self) -> None:
-        """Save the paused machine's state; see `Qemu.save`."""
+        """Save the paused machine's state; see `QemuProcess.save`."""
         await self._require_running().save()
 
     async def resume(self) -> None:
@@ -108,12 +108,12 @@ class MachinePower:
             return
         if self._qemu is not None:
             await self._qemu.kill()
-        self._qemu = await Qemu.start(self.machine, self._boot, load=load)
+        self._qemu = await QemuProcess.start(self.machine, self._boot, load=load)
         record_machine_process(self.name, self._qemu.pid)
         self._watch = asyncio.create_task(self._restart_after_crash(self._qemu))
         log.info("%s: on, QEMU process %d%s", self.name, self._qemu.pid, " (saved)" * load)
 
-    async def _restart_after_crash(self, qemu: Qemu) -> None:
+    async def _restart_after_crash(self, qemu: QemuProcess) -> None:
         said = await qemu.crash()
         async with self._lock:
             if said is None or self._qemu is not qemu:
@@ -133,7 +133,7 @@ class MachinePower:
             self._qemu = None
             log.info("%s: power cut", self.name)
 
-    def _require_running(self) -> Qemu:
+    def _require_running(self) -> QemuProcess:
         if self._qemu is None or not self._qemu.alive:
             raise MachineError(f"{self.name} is off")
         return self._qemu

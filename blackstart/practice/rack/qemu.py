@@ -12,8 +12,8 @@ from qemu.qmp import ConnectError, ExecInterruptedError, QMPClient, StateError
 
 from blackstart.pace import paced
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.qemu_command import Boot, command_line, qmp_socket
-from blackstart.practice.rack.topology import Machine
+from blackstart.practice.rack.qemu_command import QemuBootFiles, command_line, qmp_socket
+from blackstart.practice.rack.topology import RackMachine
 
 QMP_TIMEOUT_S = paced(20.0)
 SNAPSHOT_TIMEOUT_S = paced(120.0)
@@ -28,7 +28,7 @@ def _last_line(log: Path) -> str:
     return said[-1] if said else "no output"
 
 
-class Qemu:
+class QemuProcess:
     """A running QEMU process with its control connection.
 
     Made by `start`. The process dies with its parent (setpriv ``--pdeathsig``), so that a killed
@@ -44,7 +44,9 @@ class Qemu:
         self._log = log
 
     @classmethod
-    async def start(cls, machine: Machine, boot: Boot, *, load: bool = False) -> Qemu:
+    async def start(
+        cls, machine: RackMachine, boot: QemuBootFiles, *, load: bool = False
+    ) -> QemuProcess:
         """Start QEMU with a cold boot or, with ``load``, paused in the machine's saved state.
 
         Raises ``MachineError`` with QEMU's message if it does not start within 20 s (cold boot) or

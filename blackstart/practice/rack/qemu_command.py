@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.practice.rack.directories import RUNTIME, Home, MachineFiles
-from blackstart.practice.rack.image import Image
+from blackstart.practice.rack.directories import RUNTIME, MachineFiles, RackDirectory
+from blackstart.practice.rack.image import RackImage
 from blackstart.practice.rack.network import tap_name
-from blackstart.practice.rack.topology import Machine
+from blackstart.practice.rack.topology import RackMachine
 
 # MiB of translated code of the emulator; part of the rack's 6 GiB.
 TRANSLATION_CACHE_MIB = {"hypervisor": 256, "libvirt": 256, "nas": 128}
@@ -33,11 +33,11 @@ NIC_SLOT = "0x12"
 
 
 @dataclass(frozen=True, slots=True)
-class Boot:
+class QemuBootFiles:
     """The files from which a machine boots, besides its own disks."""
 
-    image: Image
-    home: Home
+    image: RackImage
+    home: RackDirectory
     seed_hash: str
     kvm: bool
 
@@ -56,7 +56,7 @@ def kernel_arguments(seed_hash: str) -> str:
     )
 
 
-def command_line(machine: Machine, boot: Boot) -> list[str]:
+def command_line(machine: RackMachine, boot: QemuBootFiles) -> list[str]:
     """Return QEMU's arguments for a machine, with its disks in the order root, base, data, seed.
 
     The disks use ``no-flush``, so a flush in the machine reaches only the host's page cache. That
@@ -109,14 +109,14 @@ def command_line(machine: Machine, boot: Boot) -> list[str]:
     return [*words, *_disk_arguments(files, boot.image)]
 
 
-def _accelerator_arguments(machine: Machine, boot: Boot) -> list[str]:
+def _accelerator_arguments(machine: RackMachine, boot: QemuBootFiles) -> list[str]:
     if boot.kvm:
         return ["-accel", "kvm", "-cpu", "host"]
     size = TRANSLATION_CACHE_MIB[machine.role]
     return [word.replace("multi", f"multi,tb-size={size}") for word in EMULATED]
 
 
-def _disk_arguments(files: MachineFiles, image: Image) -> list[str]:
+def _disk_arguments(files: MachineFiles, image: RackImage) -> list[str]:
     words: list[str] = []
     disks: list[tuple[str, str, Path, bool]] = [
         ("root", "qcow2", files.root_disk, False),

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Mapping
 
-from blackstart.practice.rack.topology import Topology
+from blackstart.practice.rack.topology import RackTopology
 
 TRIED_S = 2.0
 PORTS = {
@@ -28,14 +28,14 @@ connect without logging in (sshd_config(5)).
 """
 
 
-def readiness_ports(topology: Topology) -> Mapping[str, tuple[str, int]]:
+def readiness_ports(topology: RackTopology) -> Mapping[str, tuple[str, int]]:
     """Return the address and port to test by name: machines first, then guests in start order."""
     machines = {it.name: (str(it.address), PORTS[it.role]) for it in topology.machines}
     guests = sorted(topology.guests, key=lambda guest: (guest.order, guest.vmid))
     return machines | {it.name: (str(it.address), PORTS[it.role]) for it in guests}
 
 
-async def find_listening(topology: Topology, names: Collection[str]) -> list[str]:
+async def find_listening(topology: RackTopology, names: Collection[str]) -> list[str]:
     """Return those of ``names`` that accept a connection within 2 s."""
     asked = [(name, door) for name, door in readiness_ports(topology).items() if name in names]
     answers = await asyncio.gather(*(_accepts_connection(*door) for _, door in asked))

@@ -18,12 +18,12 @@ from urllib.parse import urlencode
 
 from blackstart.model.values.text import join_first
 from blackstart.practice.rack import client, record, ssh
-from blackstart.practice.rack.directories import Home
+from blackstart.practice.rack.directories import RackDirectory
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.failed_units import FailedUnits
+from blackstart.practice.rack.failed_units import FailedUnitRestarter
 from blackstart.practice.rack.phases import Say
 from blackstart.practice.rack.reachability import readiness_ports
-from blackstart.practice.rack.topology import Guest, Machine, Topology
+from blackstart.practice.rack.topology import RackGuest, RackMachine, RackTopology
 from blackstart.runtime.invocation import blackstart_command
 
 # --- Diagnose why machines and guests of a rack do not answer.
@@ -45,7 +45,7 @@ STATES = {
 
 
 @dataclass(frozen=True, slots=True)
-class Reason:
+class NotReadyReason:
     """Why one machine or guest does not answer, with a command to investigate further."""
 
     name: str
@@ -61,8 +61,8 @@ class Reason:
 
 
 def diagnose_silent_hosts(
-    home: Home, topology: Topology, silent: Collection[str], bound_s: float
-) -> tuple[Reason, ...]:
+    home: RackDirectory, topology: RackTopology, silent: Collection[str], bound_s: float
+) -> tuple[NotReadyReason, ...]:
     """Diagnose each machine and guest that does not answer, the likeliest root causes first.
 
     Guests of a machine that does not answer itself are left out. ``bound_s`` is the timeout for
@@ -83,18 +83,20 @@ def diagnose_silent_hosts(
     return tuple(sorted(found, key=lambda reason: list(STATES).index(reason.state)))
 
 
-def _diagnose_machine(home: Home, machine: Machine) -> Reason:
+def _diagnose_machine(home: RackDirectory, machine: RackMachine) -> NotReadyReason:
     """Diagnose a machine from its serial console, because it accepts no login."""
     log = home.machine_files(machine.name).serial_log
     text = log.read_text("utf-8", errors="replace") if log.exists() else ""
     lines = [line.strip() for line in _CONTROL.sub("", text).split("\n")]
     last = next((line for line in reversed(lines) if line), "")
-    return Reason(machine.name, machine.name, "silent", _one_line(last), f"tail -n 50 {log}")
+    return NotReadyReason(
+        machine.name, machine.name, "silent", _one_line(last), f"tail -n 50 {log}"
+    )
 
 
 def _diagnose_guests(
-    home: Home, machine: Machine, guests: Sequence[Guest], bound_s: float
-) -> list[Reason]:
+    home: RackDirectory, machine: RackMachine, guests: Sequence[RackGuest], bound_s: float
+) -> list[NotReadyReason]:
     numbers = {_guest_id(guest): guest for guest in guests}
     login = blackstart_command(f"rack ssh {machine.name}")
     try:
@@ -103,13 +105,13 @@ def _diagnose_guests(
         )
     except subprocess.TimeoutExpired:
         said = f"no answer within {bound_s + LOGIN_S:.0f} s"
-        return [Reason(machine.name, machine.name, "closed", said, login)]
+        return [NotReadyReason(machine.name, machine.name, "closed", said, login)]
     told = _parse_diagnosis(done.stdout)
     if not told:
         said = _one_line(done.stderr)
-        return [Reason(machine.name, machine.name, "closed", said, login)]
+        return [NotReadyReason(machine.name, machine.name, "closed", said, login)]
     return [
-        Reason(
+        NotReadyReason(
             guest.name,
             machine.name,
             *told[number],
@@ -120,7 +122,7 @@ def _diagnose_guests(
     ]
 
 
-def _guest_id(guest: Guest) -> str:
+def _guest_id(guest: RackGuest) -> str:
     return guest.name if guest.kind == "domain" else str(guest.vmid)
 
 
@@ -141,7 +143,7 @@ def _one_line(text: str) -> str:
     return joined if len(joined) <= SAID_CHARACTERS else f"... {joined[-SAID_CHARACTERS:]}"
 
 
-def _inspect_command(machine: Machine, guest: Guest, state: str) -> str:
+def _inspect_command(machine: RackMachine, guest: RackGuest, state: str) -> str:
     """Return the command that shows a guest's journal, or the log of its start."""
     if state in {"boots", "runs"}:
         return blackstart_command(f"rack ssh {guest.name} -- journalctl -n 50")
@@ -186,7 +188,9 @@ missed since the state was saved does not run during a drill.
 """
 
 
-def wait_until_ready(home: Home, topology: Topology, slowness: float, say: Say) -> None:
+def wait_until_ready(
+    home: RackDirectory, topology: RackTopology, slowness: float, say: Say
+) -> None:
     """Wait until every machine and guest answers, and every machine reports that it is ready.
 
     Raises ``MachineError``, naming what is missing and why, if:
@@ -196,7 +200,10 @@ def wait_until_ready(home: Home, topology: Topology, slowness: float, say: Say) 
     - no further host has answered for 15 minutes (times ``slowness``);
     - a kernel panics, or a unit fails and a restart does not fix it. These end the wait at once.
     """
-    watch, failed = _StartProgress(home, topology, slowness), FailedUnits(home, topology, say)
+    watch, failed = (
+        _StartProgress(home, topology, slowness),
+        FailedUnitRestarter(home, topology, say),
+    )
     waiting = list(readiness_ports(topology))
     count = len(waiting)
     while waiting:
@@ -233,10 +240,12 @@ def wait_until_ready(home: Home, topology: Topology, slowness: float, say: Say) 
     _wait_until_idle(watch)
 
 
-def _query_readiness(home: Home, machines: Sequence[Machine], bound_s: float) -> Mapping[str, str]:
+def _query_readiness(
+    home: RackDirectory, machines: Sequence[RackMachine], bound_s: float
+) -> Mapping[str, str]:
     """Return what each machine that is not ready is still waiting for, by its name."""
 
-    def readiness_problem_of(machine: Machine) -> str:
+    def readiness_problem_of(machine: RackMachine) -> str:
         return _readiness_problem(home, machine, bound_s)
 
     with ThreadPoolExecutor(max_workers=len(machines)) as pool:
@@ -244,7 +253,7 @@ def _query_readiness(home: Home, machines: Sequence[Machine], bound_s: float) ->
     return {machine.name: lacking for machine, lacking in said.items() if lacking}
 
 
-def _readiness_problem(home: Home, machine: Machine, bound_s: float) -> str:
+def _readiness_problem(home: RackDirectory, machine: RackMachine, bound_s: float) -> str:
     asked = f"{ASK} {bound_s:.0f}"
     try:
         done = ssh.run(home, machine.address, asked, timeout=bound_s + LOGIN_S)
@@ -266,15 +275,15 @@ def _wait_until_idle(watch: _StartProgress) -> None:
 class _StartProgress:
     """Tracks the progress of the rack's start, to tell a slow start from a stalled one."""
 
-    home: Home
-    topology: Topology
+    home: RackDirectory
+    topology: RackTopology
     slowness: float
     began: float = field(default_factory=time.monotonic)
     _lacking: object = None
     _news_at: float = 0.0
     _worked_at: float = 0.0
     _wanted: tuple[float, list[float]] | None = None
-    _reasons: tuple[Reason, ...] = ()
+    _reasons: tuple[NotReadyReason, ...] = ()
     _asked_at: float = 0.0
     _off: frozenset[str] = frozenset()
     _lost: bool = False
@@ -294,7 +303,7 @@ class _StartProgress:
             if log.exists() and "Kernel panic" in log.read_text("utf-8", errors="replace"):
                 raise MachineError(f"{machine.name}: its kernel panicked", f"read the end of {log}")
 
-    def restart_failed(self, silent: Collection[str], failed: FailedUnits) -> None:
+    def restart_failed(self, silent: Collection[str], failed: FailedUnitRestarter) -> None:
         """Restart failed units on the hosts of unresponsive guests, once every machine answers."""
         machines = self.topology.machines
         if not silent or any(machine.name in silent for machine in machines):
@@ -377,7 +386,7 @@ class _StartProgress:
         look = found[0].look if found else blackstart_command(f"rack ssh {next(iter(lacking))}")
         return MachineError(f"the rack did not become ready{said}", look)
 
-    def _diagnose(self, silent: Collection[str]) -> tuple[Reason, ...]:
+    def _diagnose(self, silent: Collection[str]) -> tuple[NotReadyReason, ...]:
         return diagnose_silent_hosts(self.home, self.topology, silent, self.slowness * ASK_S)
 
 
@@ -391,7 +400,7 @@ def _demanded_cpu_seconds(pid: int) -> float:
     return total / 1e9
 
 
-def set_clocks(home: Home, topology: Topology, slowness: float) -> None:
+def set_clocks(home: RackDirectory, topology: RackTopology, slowness: float) -> None:
     """Set every machine's system clock from its hardware clock, and verify it.
 
     After a restore, the system clock is behind by the age of the saved state, but the emulated
@@ -403,7 +412,7 @@ def set_clocks(home: Home, topology: Topology, slowness: float) -> None:
             future.result()
 
 
-def _set_clock(home: Home, machine: Machine, slowness: float) -> None:
+def _set_clock(home: RackDirectory, machine: RackMachine, slowness: float) -> None:
     deadline = time.monotonic() + slowness * CLOCK_LIMIT_S
     said = "no answer"
     while time.monotonic() < deadline:

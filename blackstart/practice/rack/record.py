@@ -11,21 +11,21 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Literal
 
-from blackstart.practice.rack.directories import RUNTIME, Home
+from blackstart.practice.rack.directories import RUNTIME, RackDirectory
 from blackstart.practice.rack.errors import RackError
 
 POLL_S = 0.05
 
 
 @dataclass(frozen=True, slots=True)
-class Process:
+class ProcessIdentity:
     """Identifies a process by its id and its start time in clock ticks, since ids are reused."""
 
     pid: int
     started: int
 
     @classmethod
-    def from_pid(cls, pid: int) -> Process | None:
+    def from_pid(cls, pid: int) -> ProcessIdentity | None:
         """Return the running process with this id, or ``None`` if there is none or it
         is a zombie.
         """
@@ -39,7 +39,7 @@ class Process:
     @property
     def is_running(self) -> bool:
         """Whether exactly this process is still running."""
-        return Process.from_pid(self.pid) == self
+        return ProcessIdentity.from_pid(self.pid) == self
 
     def terminate(self, grace: float) -> None:
         """Send SIGTERM, then SIGKILL after ``grace`` seconds, and wait until the process ends.
@@ -62,7 +62,7 @@ class Process:
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class RunningRackRecord:
     """The stored description of the rack that runs on this computer.
 
     - ``phase``: ``starting`` until all machines are ready.
@@ -75,7 +75,7 @@ class Record:
     clone: str
     home: str
     phase: Literal["starting", "ready", "not ready"]
-    controller: Process | None = None
+    controller: ProcessIdentity | None = None
     slowness: float = 1.0
     made_at: float = 0.0
     kvm: bool = False
@@ -92,36 +92,36 @@ class Record:
         partial.write_text(json.dumps(asdict(self), indent=1))
         partial.replace(_record_path())
 
-    def home_directory(self) -> Home:
+    def home_directory(self) -> RackDirectory:
         """Return the directory of this rack's secrets, disks and saved state."""
-        return Home(Path(self.home))
+        return RackDirectory(Path(self.home))
 
 
 def _record_path() -> Path:
     return RUNTIME / "rack.json"
 
 
-def read() -> Record | None:
+def read() -> RunningRackRecord | None:
     """Read the record of this computer's rack; ``None`` if it is missing or unreadable."""
     try:
         fields = json.loads(_record_path().read_text())
         held = fields.pop("controller")
-        return Record(**fields, controller=Process(**held) if held else None)
+        return RunningRackRecord(**fields, controller=ProcessIdentity(**held) if held else None)
     except (FileNotFoundError, ValueError, TypeError, KeyError):
         return None
 
 
 def record_machine_process(name: str, pid: int) -> None:
     """Record a machine's QEMU process, in case the controller is killed."""
-    process = Process.from_pid(pid)
+    process = ProcessIdentity.from_pid(pid)
     if process is not None:
         (RUNTIME / f"{name}.pid").write_text(json.dumps(asdict(process)))
 
 
-def recorded_machine_processes() -> list[Process]:
+def recorded_machine_processes() -> list[ProcessIdentity]:
     """Return all recorded QEMU processes, including those that have exited."""
     found = []
     for path in RUNTIME.glob("*.pid"):
         with contextlib.suppress(ValueError, TypeError):
-            found.append(Process(**json.loads(path.read_text())))
+            found.append(ProcessIdentity(**json.loads(path.read_text())))
     return found

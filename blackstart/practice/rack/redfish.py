@@ -19,7 +19,7 @@ from aiohttp import web
 
 from blackstart.practice.rack.errors import MachineError
 from blackstart.practice.rack.power import PowerState, RestorePolicy
-from blackstart.practice.rack.topology import Topology
+from blackstart.practice.rack.topology import RackTopology
 
 # --- The readable resources of a BMC (DMTF DSP8010) that power drills need.
 
@@ -27,7 +27,7 @@ ROOT = "/redfish/v1"
 Resource = dict[str, Any]
 
 
-class PowerSwitch(Protocol):
+class BmcPowerOperations(Protocol):
     """The operations of a BMC on its machine. `MachinePower` implements them."""
 
     name: str
@@ -57,10 +57,10 @@ class PowerSwitch(Protocol):
         """Cut the power, and restore it after ``seconds`` without a further command."""
 
 
-class Resources:
+class RedfishResources:
     """Builds the readable Redfish resources of one machine's BMC from its current state."""
 
-    def __init__(self, machine: PowerSwitch, resets: Sequence[str]) -> None:
+    def __init__(self, machine: BmcPowerOperations, resets: Sequence[str]) -> None:
         self._machine = machine
         self._resets = resets
         self.system_path = f"{ROOT}/Systems/{machine.name}"
@@ -218,7 +218,7 @@ Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 # For each ResetType (DSP8010, Resource.ResetType): the power state it needs, and its action.
-RESETS: dict[str, tuple[PowerState, Callable[[PowerSwitch], Awaitable[None]]]] = {
+RESETS: dict[str, tuple[PowerState, Callable[[BmcPowerOperations], Awaitable[None]]]] = {
     "On": ("Off", lambda machine: machine.on()),
     "ForceOff": ("On", lambda machine: machine.off()),
     "ForceRestart": ("On", lambda machine: machine.reset()),
@@ -230,9 +230,9 @@ RESETS: dict[str, tuple[PowerState, Callable[[PowerSwitch], Awaitable[None]]]] =
 class ManagementController:
     """Handles the Redfish requests to one machine's BMC."""
 
-    def __init__(self, machine: PowerSwitch) -> None:
+    def __init__(self, machine: BmcPowerOperations) -> None:
         self.machine = machine
-        self.shown = Resources(machine, tuple(RESETS))
+        self.shown = RedfishResources(machine, tuple(RESETS))
 
     async def handle_get(self, request: web.Request) -> web.Response:
         """Handle a GET of any resource."""
@@ -286,7 +286,7 @@ class ManagementController:
         return web.Response(status=204)
 
     async def _run_power_command(
-        self, kind: str, needed: PowerState, act: Callable[[PowerSwitch], Awaitable[None]]
+        self, kind: str, needed: PowerState, act: Callable[[BmcPowerOperations], Awaitable[None]]
     ) -> web.Response:
         if self.machine.state != needed:
             raise RedfishError(
@@ -318,7 +318,7 @@ async def _read_json_body(request: web.Request) -> dict[str, Any]:
 
 
 def make_bmc_app(
-    machine: PowerSwitch, password: str, more: Sequence[web.RouteDef] = ()
+    machine: BmcPowerOperations, password: str, more: Sequence[web.RouteDef] = ()
 ) -> web.Application:
     """Build the web application of one machine's BMC, with the extra routes in ``more``."""
     controller = ManagementController(machine)
@@ -351,8 +351,8 @@ def make_bmc_app(
 
 
 async def serve(
-    topology: Topology,
-    machines: Mapping[str, PowerSwitch],
+    topology: RackTopology,
+    machines: Mapping[str, BmcPowerOperations],
     secrets: Path,
     of_ups: Sequence[web.RouteDef] = (),
 ) -> list[web.AppRunner]:

@@ -15,9 +15,9 @@ from pathlib import Path
 from blackstart import pace
 from blackstart.pace import VARIABLE
 from blackstart.practice.rack import kvm
-from blackstart.practice.rack.image import Image
+from blackstart.practice.rack.image import RackImage
 from blackstart.practice.rack.qemu_command import EMULATED
-from blackstart.practice.rack.topology import Topology
+from blackstart.practice.rack.topology import RackTopology
 
 USUAL_S = 3.5
 """The CPU seconds of the test boot on the reference computer, for which all timeouts were chosen.
@@ -27,7 +27,7 @@ SPIN_S = 0.5
 LEAST_CPU_SHARE = 0.625
 
 
-def slowness(image: Image, cache: Path, *, accelerated: bool) -> float:
+def slowness(image: RackImage, cache: Path, *, accelerated: bool) -> float:
     """Return how many times slower than the reference computer this one runs a machine; at least 1.
 
     ``BLACKSTART_SLOWNESS`` in the caller's environment overrides the measurement.
@@ -38,7 +38,7 @@ def slowness(image: Image, cache: Path, *, accelerated: bool) -> float:
     return own * measure_contention()
 
 
-def _emulated_boot_seconds(image: Image, cache: Path) -> float:
+def _emulated_boot_seconds(image: RackImage, cache: Path) -> float:
     file = cache / "emulation.json"
     known = kvm.load_measurement(file)
     if known is None:
@@ -63,7 +63,7 @@ def measure_contention() -> float:
     return max(count * (time.monotonic() - begun) / max(given, 0.01), 1.0)
 
 
-def has_cpus_for(topology: Topology) -> bool:
+def has_cpus_for(topology: RackTopology) -> bool:
     """Return whether the hypervisors' emulated CPUs can mostly run at the same time.
 
     Otherwise those of one machine spend more time waiting for each other than working.

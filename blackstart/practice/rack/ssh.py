@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from ipaddress import IPv4Address
 
 from blackstart.practice.rack import enter, record
-from blackstart.practice.rack.directories import Home
-from blackstart.practice.rack.topology import Guest
+from blackstart.practice.rack.directories import RackDirectory
+from blackstart.practice.rack.topology import RackGuest
 
 CONNECT_TIMEOUT_S = 10
 ALIVE_S = 5
@@ -18,7 +18,7 @@ ALIVE_COUNT = 4
 
 
 def ssh_command_line(
-    home: Home, address: IPv4Address, command: Sequence[str], *, terminal: bool = False
+    home: RackDirectory, address: IPv4Address, command: Sequence[str], *, terminal: bool = False
 ) -> list[str]:
     """Build the ssh command line for a machine, entering the rack's network if necessary.
 
@@ -52,7 +52,7 @@ def ssh_command_line(
     return [*words, f"root@{address}", *(["--", *command] if command else [])]
 
 
-def guest_command(guest: Guest, command: Sequence[str]) -> list[str]:
+def guest_command(guest: RackGuest, command: Sequence[str]) -> list[str]:
     """Build the command that a hypervisor runs to execute a command inside one of its guests.
 
     Without a command it opens a login shell. Arguments are joined by spaces and passed to a shell,
@@ -83,7 +83,7 @@ def _read_init_pid_command(group: str) -> str:
 
 
 def run(
-    home: Home, address: IPv4Address, script: str, timeout: float
+    home: RackDirectory, address: IPv4Address, script: str, timeout: float
 ) -> subprocess.CompletedProcess[str]:
     """Run a shell script on a machine, given on standard input.
 

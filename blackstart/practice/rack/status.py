@@ -15,8 +15,8 @@ from blackstart.model.faults.drift_mark import MARK, print_marker_command
 from blackstart.practice.rack import client, record, ssh
 from blackstart.practice.rack.errors import HostError, RackError
 from blackstart.practice.rack.reachability import readiness_ports
-from blackstart.practice.rack.record import Record
-from blackstart.practice.rack.topology import TOPOLOGIES, Guest, Machine
+from blackstart.practice.rack.record import RunningRackRecord
+from blackstart.practice.rack.topology import TOPOLOGIES, RackGuest, RackMachine
 from blackstart.runtime.invocation import blackstart_command
 
 DRIFT_S = 15.0
@@ -25,7 +25,7 @@ REPEATED = "cat /run/blackstart-rack/guests/*/repeated 2>/dev/null; true"
 
 
 @dataclass(frozen=True, slots=True)
-class Status:
+class RackStatus:
     """The state of the rack, for ``blackstart rack status``.
 
     - ``machines``: empty if the controller does not answer.
@@ -35,7 +35,7 @@ class Status:
     - ``silent``: the machines and guests that do not answer yet, while the rack is not ready.
     """
 
-    record: Record | None
+    record: RunningRackRecord | None
     machines: dict[str, dict[str, Any]]
     kvm: bool
     problem: str
@@ -106,17 +106,17 @@ class Status:
         return "\n".join([*lines, self.problem] if self.problem else lines)
 
 
-def read_status() -> Status:
+def read_status() -> RackStatus:
     """Return the status from the run-time record and the controller, without raising for a broken
     rack.
     """
     entry = record.read()
     if entry is None:
-        return Status(None, {}, kvm=False, problem="")
+        return RackStatus(None, {}, kvm=False, problem="")
     try:
         answer = client.call("GET", "/")
     except RackError as error:
-        return Status(entry, {}, kvm=entry.kvm, problem=str(error))
+        return RackStatus(entry, {}, kvm=entry.kvm, problem=str(error))
     machines = {
         machine.name: {
             **answer["machines"][machine.name],
@@ -125,10 +125,10 @@ def read_status() -> Status:
         }
         for machine in TOPOLOGIES[entry.topology].machines
     }
-    return Status(entry, machines, kvm=bool(answer["kvm"]), problem="")
+    return RackStatus(entry, machines, kvm=bool(answer["kvm"]), problem="")
 
 
-def add_machine_details(now: Status) -> Status:
+def add_machine_details(now: RackStatus) -> RackStatus:
     """Add what only the machines know to a status: the applied drift and retried guest starts."""
     with ThreadPoolExecutor(max_workers=1) as beside:
         starts = beside.submit(add_retried_starts, now)
@@ -136,7 +136,7 @@ def add_machine_details(now: Status) -> Status:
     return replace(told, repeated=starts.result().repeated, silent=starts.result().silent)
 
 
-def add_applied_drift(now: Status) -> Status:
+def add_applied_drift(now: RackStatus) -> RackStatus:
     """Add to a status which misconfiguration an incident replay has applied, if any.
 
     The marker file is on the last machine, and is read only if the rack is ready and that machine
@@ -161,7 +161,7 @@ def add_applied_drift(now: Status) -> Status:
     return replace(now, drift=done.stdout.strip())
 
 
-def add_retried_starts(now: Status) -> Status:
+def add_retried_starts(now: RackStatus) -> RackStatus:
     """Add to a status how often each guest's start was retried.
 
     If the rack is not ready, add the hosts that do not answer instead. Takes at most 15 s, and does
@@ -180,7 +180,7 @@ def add_retried_starts(now: Status) -> Status:
             return now
         return replace(now, silent=tuple(name for name in names if name not in opened))
 
-    def retried_units_of(machine: Machine) -> list[str]:
+    def retried_units_of(machine: RackMachine) -> list[str]:
         try:
             done = ssh.run(entry.home_directory(), machine.address, REPEATED, timeout=DRIFT_S)
         except subprocess.TimeoutExpired:
@@ -196,7 +196,7 @@ def add_retried_starts(now: Status) -> Status:
         return replace(now, repeated=Counter(chain(*pool.map(retried_units_of, hosts))))
 
 
-def running_host(name: str) -> tuple[Record, Machine, Guest | None]:
+def running_host(name: str) -> tuple[RunningRackRecord, RackMachine, RackGuest | None]:
     """Return the rack's record and the named machine, or the named guest with its machine.
 
     Raises `HostError` if no rack is up or it has no such machine or guest.

@@ -21,7 +21,7 @@ UPS = "rackups"
 
 
 @dataclass(frozen=True, slots=True)
-class Machine:
+class RackMachine:
     """A QEMU virtual machine. Memory in MiB, disk sizes in GiB."""
 
     name: str
@@ -35,7 +35,7 @@ class Machine:
 
 
 @dataclass(frozen=True, slots=True)
-class Guest:
+class RackGuest:
     """A guest of the rack.
 
     It is really a systemd container, which the Proxmox VE stand-in presents as a QEMU or LXC guest,
@@ -66,7 +66,7 @@ class Guest:
 
 
 @dataclass(frozen=True, slots=True)
-class Topology:
+class RackTopology:
     """A named set of rack machines and guests on one network.
 
     - ``lease_s``: the DHCP lease time in seconds (MAAS's default is 600). Clients renew at half
@@ -86,26 +86,26 @@ class Topology:
     network: IPv4Network
     controller: IPv4Address
     bridge_mac: str
-    machines: tuple[Machine, ...]
-    guests: tuple[Guest, ...]
+    machines: tuple[RackMachine, ...]
+    guests: tuple[RackGuest, ...]
     lease_s: int = 240
     shared: IPv4Address | None = None
     packages: tuple[str, ...] = ()
     ups: str | None = None
     has_node_exporter: bool = True
 
-    def machine(self, name: str) -> Machine:
+    def machine(self, name: str) -> RackMachine:
         """Return the machine with this name. Raises ``KeyError``."""
         for machine in self.machines:
             if machine.name == name:
                 return machine
         raise KeyError(name)
 
-    def with_scaled_leases(self, slowness: float) -> Topology:
+    def with_scaled_leases(self, slowness: float) -> RackTopology:
         """Return a copy whose DHCP leases last ``slowness`` times as long."""
         return replace(self, lease_s=self.lease_s * math.ceil(slowness))
 
-    def guests_of(self, node: str) -> tuple[Guest, ...]:
+    def guests_of(self, node: str) -> tuple[RackGuest, ...]:
         """Return the guests of a hypervisor in start order."""
         homed = (guest for guest in self.guests if guest.node == node)
         return tuple(sorted(homed, key=lambda guest: (guest.order, guest.vmid)))
@@ -117,13 +117,15 @@ def _ip(last: int) -> IPv4Address:
 
 def _libvirt_guest(
     name: str, role: GuestRole, node: str, last: int, *, store: Store = "local"
-) -> Guest:
+) -> RackGuest:
     """Create a libvirt guest; libvirt itself has no guest ids and no start order."""
     mac = f"52:54:00:77:01:{last:02x}"
-    return Guest(last, name, "domain", role, node, _ip(last), mac, 160, 1, static=True, store=store)
+    return RackGuest(
+        last, name, "domain", role, node, _ip(last), mac, 160, 1, static=True, store=store
+    )
 
 
-PVE = Topology(
+PVE = RackTopology(
     name="pve",
     site="rack",
     domain="rack.test",
@@ -131,23 +133,25 @@ PVE = Topology(
     controller=_ip(1),
     bridge_mac="52:54:00:77:00:01",
     machines=(
-        Machine("pve1", "hypervisor", _ip(11), "52:54:00:77:00:0b", _ip(111), 2176),
-        Machine("pve2", "hypervisor", _ip(12), "52:54:00:77:00:0c", _ip(112), 2176),
-        Machine("nas1", "nas", _ip(20), "52:54:00:77:00:14", _ip(120), 640),
+        RackMachine("pve1", "hypervisor", _ip(11), "52:54:00:77:00:0b", _ip(111), 2176),
+        RackMachine("pve2", "hypervisor", _ip(12), "52:54:00:77:00:0c", _ip(112), 2176),
+        RackMachine("nas1", "nas", _ip(20), "52:54:00:77:00:14", _ip(120), 640),
     ),
     guests=(
-        Guest(102, "maas", "qemu", "maas", "pve1", _ip(53), "bc:24:11:77:00:35", 384, 1, 5, True),
-        Guest(110, "docker1", "qemu", "docker", "pve1", _ip(60), "bc:24:11:77:00:3c", 512, 2),
-        Guest(114, "k3s1", "qemu", "k3s", "pve1", _ip(71), "bc:24:11:77:00:47", 192, 3),
-        Guest(103, "dns2", "lxc", "dns2", "pve2", _ip(54), "bc:24:11:77:00:36", 192, 1),
-        Guest(115, "k3s2", "qemu", "k3s", "pve2", _ip(72), "bc:24:11:77:00:48", 192, 2),
-        Guest(116, "k3s3", "qemu", "k3s", "pve2", _ip(73), "bc:24:11:77:00:49", 192, 3),
-        Guest(120, "app1", "lxc", "app", "pve2", _ip(80), "bc:24:11:77:00:50", 192, 4),
+        RackGuest(
+            102, "maas", "qemu", "maas", "pve1", _ip(53), "bc:24:11:77:00:35", 384, 1, 5, True
+        ),
+        RackGuest(110, "docker1", "qemu", "docker", "pve1", _ip(60), "bc:24:11:77:00:3c", 512, 2),
+        RackGuest(114, "k3s1", "qemu", "k3s", "pve1", _ip(71), "bc:24:11:77:00:47", 192, 3),
+        RackGuest(103, "dns2", "lxc", "dns2", "pve2", _ip(54), "bc:24:11:77:00:36", 192, 1),
+        RackGuest(115, "k3s2", "qemu", "k3s", "pve2", _ip(72), "bc:24:11:77:00:48", 192, 2),
+        RackGuest(116, "k3s3", "qemu", "k3s", "pve2", _ip(73), "bc:24:11:77:00:49", 192, 3),
+        RackGuest(120, "app1", "lxc", "app", "pve2", _ip(80), "bc:24:11:77:00:50", 192, 4),
     ),
     ups="nas1",
 )
 
-LIBVIRT = Topology(
+LIBVIRT = RackTopology(
     name="libvirt",
     site="rack-libvirt",
     domain="rack.test",
@@ -155,9 +159,9 @@ LIBVIRT = Topology(
     controller=_ip(1),
     bridge_mac="52:54:00:77:00:01",
     machines=(
-        Machine("kvm1", "libvirt", _ip(11), "52:54:00:77:00:0b", _ip(111), 1280),
-        Machine("kvm2", "libvirt", _ip(12), "52:54:00:77:00:0c", _ip(112), 1280),
-        Machine("nas1", "nas", _ip(20), "52:54:00:77:00:14", _ip(120), 640),
+        RackMachine("kvm1", "libvirt", _ip(11), "52:54:00:77:00:0b", _ip(111), 1280),
+        RackMachine("kvm2", "libvirt", _ip(12), "52:54:00:77:00:0c", _ip(112), 1280),
+        RackMachine("nas1", "nas", _ip(20), "52:54:00:77:00:14", _ip(120), 640),
     ),
     guests=(
         _libvirt_guest("dns1", "dns1", "kvm1", 53),
@@ -194,5 +198,5 @@ DEMO = replace(
 
 MAIN = PVE.name
 """The name of the default topology."""
-TOPOLOGIES: dict[str, Topology] = {PVE.name: PVE, LIBVIRT.name: LIBVIRT, DEMO.name: DEMO}
+TOPOLOGIES: dict[str, RackTopology] = {PVE.name: PVE, LIBVIRT.name: LIBVIRT, DEMO.name: DEMO}
 """The topologies that the command line offers, by name."""

@@ -14,11 +14,15 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from blackstart.model.faults.practice_ups import Course, Order, Traits
-from blackstart.model.outages.power_history import Change, PowerStep
+from blackstart.model.faults.practice_ups import (
+    EmulatedUpsSettings,
+    PowerSequenceProgress,
+    PowerSequenceRequest,
+)
+from blackstart.model.outages.power_history import PowerEvent, PowerStateChange
 from blackstart.pace import paced
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.redfish import PowerSwitch
+from blackstart.practice.rack.redfish import BmcPowerOperations
 from blackstart.practice.rack.topology import UPS
 
 SUPPLY = f"ups/{UPS}"
@@ -37,7 +41,7 @@ Rearm = Callable[[str], Awaitable[None]]
 log = logging.getLogger(__name__)
 
 
-class _Console:
+class _UpsConsoleReader:
     """Reads the messages for the emulated UPS that a machine prints on its serial console."""
 
     def __init__(self, file: Path) -> None:
@@ -54,15 +58,18 @@ class _Console:
         return []
 
 
-class Outage:
+class EmulatedOutage:
     """A simulated outage in progress; ``now`` is always the seconds since it began."""
 
     def __init__(
-        self, order: Order, machines: Mapping[str, PowerSwitch], consoles: Mapping[str, Path]
+        self,
+        order: PowerSequenceRequest,
+        machines: Mapping[str, BmcPowerOperations],
+        consoles: Mapping[str, Path],
     ) -> None:
         self.order = order
         self.steps = list(order.history)
-        self.changes: list[Change] = []
+        self.changes: list[PowerStateChange] = []
         self.states = {
             name: "running" if machine.state == "On" else "off"
             for name, machine in machines.items()
@@ -71,7 +78,7 @@ class Outage:
         self.mains = self.lit = True
         self.left_s = order.traits.runtime_s
         self._machines = machines
-        self._consoles = {name: _Console(file) for name, file in consoles.items()}
+        self._consoles = {name: _UpsConsoleReader(file) for name, file in consoles.items()}
         self._now = self._stepped_at = self._light_at = 0.0
         self._ordered_at: float | None = None
         self._counts_from: float | None = None
@@ -130,7 +137,7 @@ class Outage:
             return self.seconds_since_change() >= self.order.quiet_s
         return "running" not in self.states.values() or self.seconds_since_change() >= POLLS_S
 
-    def _is_due(self, step: PowerStep) -> bool:
+    def _is_due(self, step: PowerEvent) -> bool:
         if self._counts_from is None:
             runs = self.states.get(step.while_stopping or "") in {"running", "booting"}
             if runs or (step.once_dark and self.lit):
@@ -140,7 +147,7 @@ class Outage:
             self._counts_from = max(self._stepped_at, began_at)
         return self._now >= self._counts_from + step.after_s
 
-    def _apply_step(self, step: PowerStep) -> None:
+    def _apply_step(self, step: PowerEvent) -> None:
         self._stepped_at, self._counts_from = self._now, None
         if step.what == "battery-low":
             self.left_s = min(self.left_s, self.order.traits.low_s)
@@ -182,26 +189,26 @@ class Outage:
                 self.record_machine_state(name, "booting" if starts else "off")
 
     def _record_change(self, who: str, state: str) -> None:
-        self.changes.append(Change(at_s=round(self._now, 1), who=who, state=state))
+        self.changes.append(PowerStateChange(at_s=round(self._now, 1), who=who, state=state))
         log.info("%6.1f s: %s %s", self._now, who, state)
 
 
-class Ups:
+class EmulatedUps:
     """The UPS of all machines. ``consoles`` names the primary first."""
 
     def __init__(
-        self, machines: Mapping[str, PowerSwitch], consoles: Mapping[str, Path], rearm: Rearm
+        self, machines: Mapping[str, BmcPowerOperations], consoles: Mapping[str, Path], rearm: Rearm
     ) -> None:
         self._machines = {name: machines[name] for name in consoles}
         self._consoles = consoles
         self._rearm = rearm
-        self._course = Course()
-        self._outage: Outage | None = None
+        self._course = PowerSequenceProgress()
+        self._outage: EmulatedOutage | None = None
         self._asked = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
 
     @property
-    def outage_progress(self) -> Course:
+    def outage_progress(self) -> PowerSequenceProgress:
         """The progress of the latest simulated outage."""
         if self._course.phase == "playing" and self._outage is not None:
             return self._course.model_copy(update={"changes": tuple(self._outage.changes)})
@@ -210,7 +217,7 @@ class Ups:
     def nut_variables(self) -> Mapping[str, object]:
         """Return the variables that NUT's driver reads from the UPS (nut-names.txt)."""
         outage = self._outage if self._course.phase == "playing" else None
-        traits = outage.order.traits if outage else Traits()
+        traits = outage.order.traits if outage else EmulatedUpsSettings()
         left_s = outage.left_s if outage else traits.runtime_s
         status = (
             "OL" if outage is None or outage.mains else "OB LB" if outage.is_battery_low else "OB"
@@ -227,14 +234,14 @@ class Ups:
             "ups.status": status,
         }
 
-    def start_outage(self, order: Order) -> None:
+    def start_outage(self, order: PowerSequenceRequest) -> None:
         """Start a simulated outage. Raises `MachineError` until the previous one is over and
         restored.
         """
         if self._course.phase != "idle":
             raise MachineError(f"the UPS is still {self._course.phase}")
-        self._outage = Outage(order, self._machines, self._consoles)
-        self._course, self._asked = Course(phase="playing"), asyncio.Event()
+        self._outage = EmulatedOutage(order, self._machines, self._consoles)
+        self._course, self._asked = PowerSequenceProgress(phase="playing"), asyncio.Event()
         self._task = asyncio.create_task(self._run(self._outage))
 
     def end_outage(self) -> None:
@@ -248,9 +255,9 @@ class Ups:
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait([self._task])
-        self._course, self._task = Course(), None
+        self._course, self._task = PowerSequenceProgress(), None
 
-    async def _run(self, outage: Outage) -> None:
+    async def _run(self, outage: EmulatedOutage) -> None:
         time = asyncio.get_running_loop().time
         began, trouble = time(), ""
         try:
@@ -262,7 +269,7 @@ class Ups:
                 await asyncio.sleep(TICK_S)
         except MachineError as error:
             trouble = error.problem
-        self._course = Course(
+        self._course = PowerSequenceProgress(
             phase="over",
             changes=tuple(outage.changes),
             ended=dict(outage.states),
@@ -280,7 +287,7 @@ class Ups:
         finally:
             self._update_progress(phase="idle")
 
-    async def _restore_site(self, outage: Outage, now: Callable[[], float]) -> None:
+    async def _restore_site(self, outage: EmulatedOutage, now: Callable[[], float]) -> None:
         """Restore the site as a person would: cancel a pending shutdown, and switch machines on."""
         outage.update_machine_states(now())
         untouched = [name for name in self._machines if name not in outage.restarted]
@@ -299,7 +306,7 @@ class Ups:
             await asyncio.sleep(TICK_S)
             outage.update_machine_states(now())
 
-    async def _power_cycle_if_down(self, outage: Outage, name: str) -> None:
+    async def _power_cycle_if_down(self, outage: EmulatedOutage, name: str) -> None:
         """Power-cycle a machine that is off or hangs."""
         machine = self._machines[name]
         hangs = outage.states[name] != "running" and outage.seconds_since_change(name) > STOP_S

@@ -13,15 +13,15 @@ from contextlib import suppress
 from aiohttp import web
 from pydantic import ValidationError
 
-from blackstart.model.faults.practice_ups import PATH, Order
+from blackstart.model.faults.practice_ups import PATH, PowerSequenceRequest
 from blackstart.model.outages.power_history import check_history
 from blackstart.pace import paced
 from blackstart.practice.rack import ssh
-from blackstart.practice.rack.directories import Home
+from blackstart.practice.rack.directories import RackDirectory
 from blackstart.practice.rack.errors import MachineError
 from blackstart.practice.rack.redfish import RedfishError
-from blackstart.practice.rack.topology import UPS, Topology
-from blackstart.practice.rack.ups import Ups
+from blackstart.practice.rack.topology import UPS, RackTopology
+from blackstart.practice.rack.ups import EmulatedUps
 
 PORT = 3493
 SILENT_S = paced(60.0)
@@ -30,10 +30,10 @@ REARM_S = paced(60.0)
 REARM = "systemctl restart nut-server.service nut-monitor.service"
 
 
-class Cable:
+class MinimalNutServer:
     """A minimal NUT server that stands in for the UPS's USB cable."""
 
-    def __init__(self, ups: Ups) -> None:
+    def __init__(self, ups: EmulatedUps) -> None:
         self._ups = ups
         self._server: asyncio.Server | None = None
         self._open: set[asyncio.StreamWriter] = set()
@@ -74,7 +74,7 @@ class Cable:
         return f"BEGIN LIST VAR {UPS}\n{''.join(rows)}END LIST VAR {UPS}\n"
 
 
-def routes(ups: Ups) -> list[web.RouteDef]:
+def routes(ups: EmulatedUps) -> list[web.RouteDef]:
     """Return the HTTP routes through which the harness controls the UPS on the NAS's BMC."""
 
     async def get_outage_progress(_: web.Request) -> web.Response:
@@ -84,7 +84,7 @@ def routes(ups: Ups) -> list[web.RouteDef]:
 
     async def start_outage(request: web.Request) -> web.Response:
         try:
-            order = Order.model_validate_json(await request.read())
+            order = PowerSequenceRequest.model_validate_json(await request.read())
             check_history(order.history)
             ups.start_outage(order)
         except (ValidationError, ValueError) as error:
@@ -104,7 +104,7 @@ def routes(ups: Ups) -> list[web.RouteDef]:
     ]
 
 
-async def restart_nut(home: Home, topology: Topology, name: str) -> None:
+async def restart_nut(home: RackDirectory, topology: RackTopology, name: str) -> None:
     """Restart NUT on a machine. Raises `MachineError`."""
     address = topology.machine(name).address
     try:

@@ -11,9 +11,9 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
 from blackstart.practice.replay.known_names import CLUSTER
-from blackstart.practice.replay.loading import Case
-from blackstart.practice.replay.model import Claim, Drift, Key
-from blackstart.practice.replay.records import Drilled, Replayed, Verified
+from blackstart.practice.replay.loading import ReplayCase
+from blackstart.practice.replay.model import ConfigDrift, ExpectedCheckFinding, Key
+from blackstart.practice.replay.records import ReplayDrillResult, ReplayRecord, ReplayVerifyResult
 
 # --- Compares the prediction of ``verify`` with the result of the drill.
 #
@@ -30,7 +30,7 @@ missing from the boot order.
 """
 
 
-class Foresight(Record):
+class PredictionAccuracy(Record):
     """How well the blocking findings of ``verify`` predicted the failures of a drill.
 
     Each blocker is in ``came_true`` or ``did_not``. Each failure is in ``foreseen`` or
@@ -44,7 +44,9 @@ class Foresight(Record):
     unknown: tuple[str, ...]
 
 
-def compare_prediction(act: str, seen: Verified, drill: Drilled, inventory: Inventory) -> Foresight:
+def compare_prediction(
+    act: str, seen: ReplayVerifyResult, drill: ReplayDrillResult, inventory: Inventory
+) -> PredictionAccuracy:
     """Compare the blockers that concern the operation ``act`` with the failures of its drill."""
     scope = scope_of(parse_act(act, inventory), inventory)
     blockers = [
@@ -62,7 +64,7 @@ def compare_prediction(act: str, seen: Verified, drill: Drilled, inventory: Inve
     known = [any(names & parts for names in named) for parts in lost.values()]
     words = [f"{item.check} [{item.target}]" for item in blockers]
     losses = [f"{promise} [{target}]" for promise, target in lost]
-    return Foresight(
+    return PredictionAccuracy(
         came_true=tuple(word for word, it in zip(words, true, strict=True) if it),
         did_not=tuple(word for word, it in zip(words, true, strict=True) if not it),
         foreseen=tuple(word for word, it in zip(losses, known, strict=True) if it),
@@ -111,7 +113,7 @@ OF_THE_FAULT = ("fault-bit", "fault-lasted")
 """The judgements in which a drill proves that its fault took effect and lasted."""
 
 
-class Findings(Record):
+class FindingsComparison(Record):
     """The findings of ``verify`` on the misconfigured rack, compared with the expected ones.
 
     - ``found``: had to fail, and did.
@@ -128,7 +130,7 @@ class Findings(Record):
     unread: tuple[str, ...] = ()
 
 
-class Outcome(Record):
+class ReplayOutcome(Record):
     """The result of one drift. ``reasons`` are unexpected results, ``gaps`` unknown ones."""
 
     incident: str
@@ -137,16 +139,16 @@ class Outcome(Record):
     reasons: tuple[str, ...]
     gaps: tuple[str, ...]
     decision: str
-    findings: Findings
-    foresight: Foresight | None
+    findings: FindingsComparison
+    foresight: PredictionAccuracy | None
     took_s: float
 
 
 def evaluate_replay(
-    case: Case, record: Replayed, healthy: Verified | None, inventory: Inventory
-) -> Outcome:
+    case: ReplayCase, record: ReplayRecord, healthy: ReplayVerifyResult | None, inventory: Inventory
+) -> ReplayOutcome:
     """Evaluate a recorded replay against the drift's current expectations, without any I/O."""
-    judging = _Judging(case.drift, healthy, inventory)
+    judging = _MismatchCollector(case.drift, healthy, inventory)
     judging.check_record(record)
     before, drill = record.before, record.drill
     told = None
@@ -155,7 +157,7 @@ def evaluate_replay(
     verdict = Verdict.FAIL if judging.reasons else Verdict.PASS
     if judging.gaps and verdict is Verdict.PASS:
         verdict = Verdict.UNPROVEN
-    return Outcome(
+    return ReplayOutcome(
         incident=case.incident,
         drift=case.name,
         verdict=verdict,
@@ -168,19 +170,21 @@ def evaluate_replay(
     )
 
 
-class _Judging:
+class _MismatchCollector:
     """Collects unexpected and unknown results."""
 
-    def __init__(self, drift: Drift, healthy: Verified | None, inventory: Inventory) -> None:
+    def __init__(
+        self, drift: ConfigDrift, healthy: ReplayVerifyResult | None, inventory: Inventory
+    ) -> None:
         self.drift = drift
         self.inventory = inventory
         self.reasons: list[str] = []
         self.gaps: list[str] = []
-        self.findings = Findings()
+        self.findings = FindingsComparison()
         if healthy is None:
             self.gaps.append("the healthy site was not verified")
 
-    def check_record(self, record: Replayed) -> None:
+    def check_record(self, record: ReplayRecord) -> None:
         self.gaps += record.trouble
         self._check_findings(record.before)
         if self.drift.drill is not None:
@@ -188,18 +192,18 @@ class _Judging:
         if self.drift.fix:
             self._check_after_fix(record.before, record.after)
 
-    def _check_findings(self, before: Verified | None) -> None:
+    def _check_findings(self, before: ReplayVerifyResult | None) -> None:
         drift = self.drift
         if before is None:
             self.gaps.append(
                 "the site with the drift was not verified (the drift is a deliberate "
                 "misconfiguration)"
             )
-            self.findings = Findings(unread=_labels(_keys(drift.red)))
+            self.findings = FindingsComparison(unread=_labels(_keys(drift.red)))
             return
         red, unread = before.findings_with(Verdict.FAIL), before.findings_with(Verdict.UNPROVEN)
         named, also, hidden = _keys(drift.red), _keys(drift.follows), _keys(drift.unseen)
-        self.findings = Findings(
+        self.findings = FindingsComparison(
             found=_labels(red.keys() & named),
             followed=_labels(red.keys() & also),
             wrong=_labels(red.keys() - named - also - hidden),
@@ -227,7 +231,7 @@ class _Judging:
                 f"{drift.decision}"
             )
 
-    def _check_drill(self, drill: Drilled | None) -> None:
+    def _check_drill(self, drill: ReplayDrillResult | None) -> None:
         expected = self.drift.drill
         assert expected is not None
         if drill is None:
@@ -259,7 +263,9 @@ class _Judging:
                 said = failed[key].reason
                 self.reasons.append(f"in the drill, check {label(key)} failed unexpectedly: {said}")
 
-    def _check_after_fix(self, before: Verified | None, after: Verified | None) -> None:
+    def _check_after_fix(
+        self, before: ReplayVerifyResult | None, after: ReplayVerifyResult | None
+    ) -> None:
         if after is None:
             self.gaps.append("the site was not verified after the fix")
             return
@@ -279,7 +285,7 @@ class _Judging:
         if after.decision != GO:
             self.reasons.append(f"after the fix the decision is {after.decision}, not {GO}")
 
-    def _report_missing_pass(self, key: Key, after: Verified) -> None:
+    def _report_missing_pass(self, key: Key, after: ReplayVerifyResult) -> None:
         """Report why a check that should pass after the fix has no pass, failure or unproven."""
         if key in after.not_applicable:  # its subject is gone, so nothing is fixed
             self.reasons.append(f"after the fix, check {label(key)} does not apply any more")
@@ -300,5 +306,5 @@ def _labels(keys: Iterable[Key]) -> tuple[str, ...]:
     return tuple(label(key) for key in sorted(keys))
 
 
-def _keys(claims: Iterable[Claim]) -> set[Key]:
+def _keys(claims: Iterable[ExpectedCheckFinding]) -> set[Key]:
     return {claim.key for claim in claims}

@@ -26,7 +26,7 @@ CLUSTER = "k3s"
 
 
 @dataclass(frozen=True)
-class Known:
+class ValidIncidentNames:
     """The names that an incident file may refer to; any other name is an error."""
 
     checks: frozenset[str]
@@ -38,7 +38,9 @@ class Known:
     inventory: Inventory
 
     @classmethod
-    def collect_names(cls, checks: Path, scenarios: Path, inventory: Inventory) -> Known:
+    def collect_names(
+        cls, checks: Path, scenarios: Path, inventory: Inventory
+    ) -> ValidIncidentNames:
         """Collect the names from the directories of checks and scenarios, and from an inventory."""
         promised = (*default_invariants(inventory), no_oom_kills(), dns_stays_available())
         return cls(

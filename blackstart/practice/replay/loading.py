@@ -15,8 +15,8 @@ from blackstart.loader.file import (
     with_line_numbers,
 )
 from blackstart.model.site.document import did_you_mean
-from blackstart.practice.replay.known_names import Known
-from blackstart.practice.replay.model import Drift, Incident
+from blackstart.practice.replay.known_names import ValidIncidentNames
+from blackstart.practice.replay.model import ConfigDrift, Incident
 from blackstart.practice.replay.rules import problems
 
 FILE = "incident.yaml"
@@ -24,12 +24,12 @@ FORMAT = "docs/how-to/incidents.md describes the format"
 
 
 @dataclass(frozen=True)
-class Case:
+class ReplayCase:
     """One replayable misconfiguration (``drift``), with its name and that of its incident."""
 
     incident: str
     name: str
-    drift: Drift
+    drift: ConfigDrift
 
     @property
     def id(self) -> str:
@@ -37,7 +37,7 @@ class Case:
         return f"{self.incident}@{self.name}"
 
 
-def load(directory: Path, known: Known) -> Incident:
+def load(directory: Path, known: ValidIncidentNames) -> Incident:
     """Load the incident in a directory. Raises ``IncidentError`` with one line for each problem.
 
     Names are validated only for an incident of this rack's topology.
@@ -59,7 +59,7 @@ def load(directory: Path, known: Known) -> Incident:
     return incident
 
 
-def load_all(root: Path, known: Known) -> Mapping[str, Incident]:
+def load_all(root: Path, known: ValidIncidentNames) -> Mapping[str, Incident]:
     """Load every incident for this rack's topology below a directory, by name.
 
     Raises ``IncidentError`` with all problems, or ``UsageError`` if there is no incident.
@@ -81,16 +81,18 @@ def load_all(root: Path, known: Known) -> Mapping[str, Incident]:
     return found
 
 
-def cases(incidents: Mapping[str, Incident]) -> tuple[Case, ...]:
+def cases(incidents: Mapping[str, Incident]) -> tuple[ReplayCase, ...]:
     """Return every drift of every incident, in order."""
     return tuple(
-        Case(incident, name, drift)
+        ReplayCase(incident, name, drift)
         for incident, whole in incidents.items()
         for name, drift in whole.drifts.items()
     )
 
 
-def select_cases(found: tuple[Case, ...], incident: str, drift: str | None) -> tuple[Case, ...]:
+def select_cases(
+    found: tuple[ReplayCase, ...], incident: str, drift: str | None
+) -> tuple[ReplayCase, ...]:
     """Select all drifts of one incident, or a single one. Raises ``UsageError``."""
     of_it = tuple(case for case in found if case.incident == incident)
     if not of_it:

@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.site.sections import Hostname, Label, Part
+from blackstart.model.site.sections import Hostname, InventorySection, Label
 from blackstart.model.values.durations import duration_range_validator
 
 Key = tuple[str, str]
@@ -19,7 +19,7 @@ Changes = dict[str, str | bool]
 StepTime = Annotated[float, duration_range_validator("1s", "10m")]
 
 
-class Step(Part):
+class ScriptStep(InventorySection):
     """A POSIX shell script for one machine or guest; it must exit with 0 within its time limit."""
 
     host: Hostname
@@ -27,7 +27,7 @@ class Step(Part):
     timeout: StepTime = 60.0
 
 
-class Claim(Part):
+class ExpectedCheckFinding(InventorySection):
     """A check and its target, as named by ``blackstart verify``."""
 
     check: Text
@@ -39,7 +39,7 @@ class Claim(Part):
         return self.check, self.target
 
 
-class Promise(Part):
+class InvariantReference(InventorySection):
     """An invariant and its target, as named in a drill's summary."""
 
     promise: Text
@@ -51,13 +51,13 @@ class Promise(Part):
         return self.promise, self.target
 
 
-class Remainder(Claim):
+class AllowedRemainingFinding(ExpectedCheckFinding):
     """A finding that may remain after the fix, and why."""
 
     reason: Text
 
 
-class DrillOf(Part):
+class IncidentDrill(InventorySection):
     """The drill that shows whether a misconfiguration causes the predicted failure.
 
     - ``scenario``: ``FILE::FUNCTION[TARGET]``, below ``scenarios/``.
@@ -68,13 +68,13 @@ class DrillOf(Part):
     """
 
     scenario: Text
-    red: Annotated[tuple[Promise, ...], Field(min_length=1)]
-    follows: tuple[Promise, ...] = ()
+    red: Annotated[tuple[InvariantReference, ...], Field(min_length=1)]
+    follows: tuple[InvariantReference, ...] = ()
     declares: Changes = Field(default_factory=dict)
     waive: Mapping[str, Text] = Field(default_factory=dict)
 
 
-class Drift(Part):
+class ConfigDrift(InventorySection):
     """A drift: a misconfiguration that has no visible effect until a restart.
 
     - ``apply``: the steps that make the change.
@@ -88,18 +88,18 @@ class Drift(Part):
     """
 
     changes: Text
-    apply: Annotated[tuple[Step, ...], Field(min_length=1)]
+    apply: Annotated[tuple[ScriptStep, ...], Field(min_length=1)]
     before: Text
     decision: Literal["go", "no-go", "unproven"]
-    red: tuple[Claim, ...] = ()
-    follows: tuple[Claim, ...] = ()
-    unseen: tuple[Claim, ...] = ()
+    red: tuple[ExpectedCheckFinding, ...] = ()
+    follows: tuple[ExpectedCheckFinding, ...] = ()
+    unseen: tuple[ExpectedCheckFinding, ...] = ()
     shows: bool = False
     declares: Changes = Field(default_factory=dict)
-    drill: DrillOf | None = None
+    drill: IncidentDrill | None = None
     predict_only: Text | None = None
-    fix: tuple[Step, ...] = ()
-    stays: tuple[Remainder, ...] = ()
+    fix: tuple[ScriptStep, ...] = ()
+    stays: tuple[AllowedRemainingFinding, ...] = ()
 
     @property
     def harmless(self) -> bool:
@@ -107,7 +107,7 @@ class Drift(Part):
         return not self.red and not self.unseen
 
 
-class Incident(Part):
+class Incident(InventorySection):
     """What happened, in one sentence, and the drifts that caused it, by name.
 
     ``rack`` is the topology on which they are replayed.
@@ -116,4 +116,4 @@ class Incident(Part):
     title: Text
     seen: date | None = None
     rack: Literal["pve", "libvirt"] = "pve"
-    drifts: Annotated[dict[Label, Drift], Field(min_length=1)]
+    drifts: Annotated[dict[Label, ConfigDrift], Field(min_length=1)]

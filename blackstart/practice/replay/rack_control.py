@@ -26,8 +26,8 @@ from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.encodings import decode
-from blackstart.practice.replay.model import Changes, DrillOf, Step
-from blackstart.practice.replay.records import Drilled, Verified
+from blackstart.practice.replay.model import Changes, IncidentDrill, ScriptStep
+from blackstart.practice.replay.records import ReplayDrillResult, ReplayVerifyResult
 from blackstart.runtime.invocation import module_command, pytest_command
 from blackstart.runtime.shipped import shipped_argument
 from blackstart.runtime.signals import child_environment, deferring_signals
@@ -179,7 +179,7 @@ REPLAYED = "this drill demonstrates the effect of the deliberate misconfiguratio
 
 
 @dataclass(frozen=True)
-class RackBench:
+class RackReplayEnvironment:
     """The real rack as a replay uses it; commands run in ``checkout`` and write to ``log``."""
 
     file: Path
@@ -201,7 +201,7 @@ class RackBench:
         """Return the content of the drift marker file. Raises ``Unproven``."""
         return self._run_on_host(self._marker_host, print_marker_command(MARK), LOGIN_S).strip()
 
-    def run(self, step: Step) -> None:
+    def run(self, step: ScriptStep) -> None:
         """Run a step in root's shell. Raises ``Unproven``."""
         self._run_on_host(step.host, step.run, step.timeout)
 
@@ -218,7 +218,7 @@ class RackBench:
                 return wrong
             time.sleep(PAUSE_S)
 
-    def verify(self, act: str | None, declares: Changes) -> Verified:
+    def verify(self, act: str | None, declares: Changes) -> ReplayVerifyResult:
         """Run ``blackstart verify`` and return its result. Raises ``Unproven`` without
         a decision.
         """
@@ -233,7 +233,7 @@ class RackBench:
                 raise Unproven(f"verify gave no decision: {_output_tail(done)}")
             return parse_verify_result(json.loads(output.read_text("utf-8")))
 
-    def drill(self, drill: DrillOf, declares: Changes, directory: Path) -> Drilled:
+    def drill(self, drill: IncidentDrill, declares: Changes, directory: Path) -> ReplayDrillResult:
         """Run a drill on the rack, and return its result.
 
         Raises ``Unproven`` if it wrote no summary. The files of an earlier replay in ``directory``
@@ -290,7 +290,7 @@ class RackBench:
         return run(module, words, directory=self.checkout, log=self.log, timeout_s=timeout_s)
 
 
-def parse_verify_result(document: Mapping[str, Any]) -> Verified:
+def parse_verify_result(document: Mapping[str, Any]) -> ReplayVerifyResult:
     """Parse the output of ``verify --json``. Raises ``pydantic.ValidationError``."""
     found = [
         (
@@ -300,7 +300,7 @@ def parse_verify_result(document: Mapping[str, Any]) -> Verified:
         for it in document["findings"]
     ]
     holding = [it for it, _ in found if it.verdict is Verdict.PASS]
-    return Verified(
+    return ReplayVerifyResult(
         decision=document["decision"],
         wrong=tuple(it for it, leave in found if it.verdict is not Verdict.PASS and not leave),
         accepted=tuple(it.key for it, leave in found if leave),
@@ -309,9 +309,9 @@ def parse_verify_result(document: Mapping[str, Any]) -> Verified:
     )
 
 
-def parse_drill_summary(summary: Mapping[str, Any]) -> Drilled:
+def parse_drill_summary(summary: Mapping[str, Any]) -> ReplayDrillResult:
     """Parse a drill's ``summary.json``."""
-    return Drilled(
+    return ReplayDrillResult(
         verdict=Verdict(summary["verdict"]),
         reason=summary["reason"],
         refused=tuple(summary["refused"]),

@@ -15,7 +15,7 @@ from blackstart.model.results.finding import Finding
 from blackstart.model.results.questions import repeats_comparison
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.observed import Record
-from blackstart.practice.replay.loading import Case
+from blackstart.practice.replay.loading import ReplayCase
 from blackstart.practice.replay.model import Key
 
 R = TypeVar("R", bound=Record)
@@ -27,7 +27,7 @@ EXPECTED = {"changes", "decision", "red", "follows", "unseen", "stays", "predict
 """Fields of a drift that are expectations: they may change without a new replay."""
 
 
-class Verified(Record):
+class ReplayVerifyResult(Record):
     """The result of ``blackstart verify`` during a replay.
 
     ``wrong`` has the findings that neither pass nor are accepted, ``good`` the checks that passed,
@@ -45,7 +45,7 @@ class Verified(Record):
         return {item.key: item for item in self.wrong if item.verdict is verdict}
 
 
-class Drilled(Record):
+class ReplayDrillResult(Record):
     """The result of a drill; ``refused`` has the reasons of guards: then nothing was touched."""
 
     verdict: Verdict
@@ -62,20 +62,20 @@ class Drilled(Record):
         }
 
 
-class _Healthy(Record):
+class _BaselineFindings(Record):
     """The findings of the unchanged site, with a digest of the code that produced them."""
 
     code: str
-    seen: Verified
+    seen: ReplayVerifyResult
 
 
-class _Applied(Record):
+class _AppliedDrift(Record):
     """The drift that is being replayed, ``INCIDENT@DRIFT``."""
 
     case: str
 
 
-class Replayed(Record):
+class ReplayRecord(Record):
     """The record of one replay: the findings ``before`` the drill, the drill, and those ``after``.
 
     - ``trouble``: errors of the replay itself, such as a failed command.
@@ -87,9 +87,9 @@ class Replayed(Record):
     drift: str
     done: str
     took_s: float
-    before: Verified | None = None
-    drill: Drilled | None = None
-    after: Verified | None = None
+    before: ReplayVerifyResult | None = None
+    drill: ReplayDrillResult | None = None
+    after: ReplayVerifyResult | None = None
     trouble: tuple[str, ...] = ()
 
 
@@ -104,7 +104,7 @@ def digest(*paths: Path) -> str:
     return whole.hexdigest()
 
 
-def replay_digest(code: str, case: Case) -> str:
+def replay_digest(code: str, case: ReplayCase) -> str:
     """Hash a replay's code and commands, leaving out its expectations."""
     text = case.drift.model_dump_json(exclude=EXPECTED | {"drill"})
     drill = case.drift.drill
@@ -113,7 +113,7 @@ def replay_digest(code: str, case: Case) -> str:
 
 
 @dataclass
-class Records:
+class ReplayRecordStore:
     """A directory with a file for each drift, the healthy site's findings and the applied drift."""
 
     directory: Path
@@ -124,28 +124,28 @@ class Records:
         """Return the path of a drift's record."""
         return self.directory / f"{name}.json"
 
-    def keep(self, record: Replayed) -> None:
+    def keep(self, record: ReplayRecord) -> None:
         """Save the record of a replay atomically."""
         self.write(self.path(f"{record.incident}@{record.drift}"), record.model_dump_json(indent=1))
 
-    def load_current_record(self, case: Case) -> Replayed | None:
+    def load_current_record(self, case: ReplayCase) -> ReplayRecord | None:
         """Load a drift's record if the current code and commands produced it, else return ``None``.
 
         Raises ``UsageError`` for an invalid file.
         """
-        found = self._read(self.path(case.id), Replayed)
+        found = self._read(self.path(case.id), ReplayRecord)
         return found if found is not None and found.done == replay_digest(self.code, case) else None
 
-    def save_baseline(self, seen: Verified) -> None:
+    def save_baseline(self, seen: ReplayVerifyResult) -> None:
         """Write the findings of the site before any change."""
-        kept = _Healthy(code=self.code, seen=seen)
+        kept = _BaselineFindings(code=self.code, seen=seen)
         self.write(self.path(HEALTHY), kept.model_dump_json(indent=1))
 
-    def load_baseline(self) -> Verified | None:
+    def load_baseline(self) -> ReplayVerifyResult | None:
         """Load the unchanged site's findings if the current code produced them. Raises
         ``UsageError``.
         """
-        kept = self._read(self.path(HEALTHY), _Healthy)
+        kept = self._read(self.path(HEALTHY), _BaselineFindings)
         return kept.seen if kept is not None and kept.code == self.code else None
 
     def applied_drift(self) -> str | None:
@@ -153,12 +153,12 @@ class Records:
 
         Raises ``UsageError`` for an invalid file.
         """
-        kept = self._read(self.directory / self._applied, _Applied)
+        kept = self._read(self.directory / self._applied, _AppliedDrift)
         return kept.case if kept is not None else None
 
-    def mark_drift_applied(self, case: Case) -> None:
+    def mark_drift_applied(self, case: ReplayCase) -> None:
         """Record the drift on disk, before anything is changed."""
-        self.write(self.directory / self._applied, _Applied(case=case.id).model_dump_json())
+        self.write(self.directory / self._applied, _AppliedDrift(case=case.id).model_dump_json())
 
     def clear_applied_drift(self) -> None:
         """Record that no drift is applied any more, after a reset of the rack."""

@@ -14,9 +14,9 @@ from rich.text import Text
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
-from blackstart.practice.replay.judging import Foresight, Outcome
-from blackstart.practice.replay.loading import Case
-from blackstart.practice.replay.scoring import Score
+from blackstart.practice.replay.judging import PredictionAccuracy, ReplayOutcome
+from blackstart.practice.replay.loading import ReplayCase
+from blackstart.practice.replay.scoring import ReplayScore
 
 _STYLES = {Verdict.PASS: "green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
 _WORDS = {Verdict.PASS: "as expected", Verdict.FAIL: "OTHERWISE", Verdict.UNPROVEN: "UNPROVEN"}
@@ -24,7 +24,7 @@ COLUMNS = ("", "incident", "drift", "decision", "found", "wrong", "unproven", "p
 LABEL_WIDTH = 14
 
 
-def cases_as_json(cases: Iterable[Case]) -> list[Mapping[str, Any]]:
+def cases_as_json(cases: Iterable[ReplayCase]) -> list[Mapping[str, Any]]:
     """Return each drift as JSON data."""
     return [
         {
@@ -41,7 +41,7 @@ def cases_as_json(cases: Iterable[Case]) -> list[Mapping[str, Any]]:
     ]
 
 
-def show_list(console: Console, cases: Iterable[Case]) -> None:
+def show_list(console: Console, cases: Iterable[ReplayCase]) -> None:
     """Print each drift in two lines: what it changes, and the drill that demonstrates it."""
     for item in cases_as_json(cases):
         console.print(
@@ -54,7 +54,7 @@ def show_list(console: Console, cases: Iterable[Case]) -> None:
         console.print(Text(told), soft_wrap=True)
 
 
-def print_score(console: Console, score: Score) -> None:
+def print_score(console: Console, score: ReplayScore) -> None:
     """Print the table, then unexpected results, then precision and recall."""
     console.print(results_table(score.outcomes))
     for label, text, style in score_lines(score):
@@ -63,7 +63,7 @@ def print_score(console: Console, score: Score) -> None:
         )
 
 
-def results_table(outcomes: Iterable[Outcome]) -> Table:
+def results_table(outcomes: Iterable[ReplayOutcome]) -> Table:
     """Build the table of results, with one row for each drift."""
     found = Table(box=None, pad_edge=False)
     for name in COLUMNS:
@@ -86,14 +86,14 @@ def results_table(outcomes: Iterable[Outcome]) -> Table:
     return found
 
 
-def _format_predicted(told: Foresight | None) -> str:
+def _format_predicted(told: PredictionAccuracy | None) -> str:
     if told is None:
         return "no drill"
     lost = len(told.foreseen) + len(told.surprised)
     return f"{len(told.foreseen)}/{lost}"
 
 
-def score_lines(score: Score) -> Iterator[tuple[str, str, str]]:
+def score_lines(score: ReplayScore) -> Iterator[tuple[str, str, str]]:
     """Yield the label, text and style of each line below the table of results."""
     for item in score.outcomes:
         for reason in item.reasons:

@@ -16,9 +16,15 @@ from typing import Protocol
 from blackstart.errors import BlackstartError, Refusal, Unproven
 from blackstart.model.results.verdict import Verdict
 from blackstart.practice.replay.judging import GO, label
-from blackstart.practice.replay.loading import Case
-from blackstart.practice.replay.model import Changes, DrillOf, Step
-from blackstart.practice.replay.records import Drilled, Records, Replayed, Verified, replay_digest
+from blackstart.practice.replay.loading import ReplayCase
+from blackstart.practice.replay.model import Changes, IncidentDrill, ScriptStep
+from blackstart.practice.replay.records import (
+    ReplayDrillResult,
+    ReplayRecord,
+    ReplayRecordStore,
+    ReplayVerifyResult,
+    replay_digest,
+)
 from blackstart.runtime.invocation import blackstart_command
 
 WELL_S = 300.0
@@ -27,7 +33,7 @@ TOLD = 10
 """The maximum number of an unhealthy rack's findings that an error lists."""
 
 
-class Bench(Protocol):
+class ReplayEnvironment(Protocol):
     """The operations on the rack that a replay needs. Each has a timeout and raises
     ``BlackstartError``.
     """
@@ -41,7 +47,7 @@ class Bench(Protocol):
     def marked(self) -> str:
         """Return the content of the drift marker file, or an empty string if there is none."""
 
-    def run(self, step: Step) -> None:
+    def run(self, step: ScriptStep) -> None:
         """Run a step to its end."""
 
     def wait_until_healthy(self, bound_s: float) -> str:
@@ -49,10 +55,10 @@ class Bench(Protocol):
         that remain.
         """
 
-    def verify(self, act: str | None, declares: Changes) -> Verified:
+    def verify(self, act: str | None, declares: Changes) -> ReplayVerifyResult:
         """Run ``blackstart verify --before ACT`` with these values changed in the inventory."""
 
-    def drill(self, drill: DrillOf, declares: Changes, directory: Path) -> Drilled:
+    def drill(self, drill: IncidentDrill, declares: Changes, directory: Path) -> ReplayDrillResult:
         """Run the scenario, with its files below ``directory``."""
 
 
@@ -60,18 +66,18 @@ class Bench(Protocol):
 class _PartialResult:
     """The results of a replay so far."""
 
-    before: Verified | None = None
-    drill: Drilled | None = None
-    after: Verified | None = None
+    before: ReplayVerifyResult | None = None
+    drill: ReplayDrillResult | None = None
+    after: ReplayVerifyResult | None = None
     trouble: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
-class Replay:
+class ReplayRunner:
     """Replays drifts on a rack, one after the other; ``say`` reports progress."""
 
-    bench: Bench
-    records: Records
+    bench: ReplayEnvironment
+    records: ReplayRecordStore
     say: Callable[[str], None]
 
     def reset_and_record_baseline(self) -> None:
@@ -92,7 +98,7 @@ class Replay:
             _require_clean_baseline(seen)
             self.records.save_baseline(seen)
 
-    def replay_case(self, case: Case) -> Replayed:
+    def replay_case(self, case: ReplayCase) -> ReplayRecord:
         """Replay one misconfiguration, save the record, and reset the rack.
 
         Raises ``Refusal`` if an earlier misconfiguration may still be applied. Raises
@@ -114,8 +120,8 @@ class Replay:
                 self.records.clear_applied_drift()
         return record
 
-    def _save_record(self, case: Case, taken: _PartialResult, took_s: float) -> Replayed:
-        record = Replayed(
+    def _save_record(self, case: ReplayCase, taken: _PartialResult, took_s: float) -> ReplayRecord:
+        record = ReplayRecord(
             incident=case.incident,
             drift=case.name,
             done=replay_digest(self.records.code, case),
@@ -128,7 +134,7 @@ class Replay:
         self.records.keep(record)
         return record
 
-    def _run_with_fix(self, case: Case, taken: _PartialResult) -> None:
+    def _run_with_fix(self, case: ReplayCase, taken: _PartialResult) -> None:
         drift = case.drift
         try:
             self._apply_and_drill(case, taken)
@@ -151,7 +157,7 @@ class Replay:
             except BlackstartError as error:
                 taken.trouble.append(str(error))
 
-    def _verify_with_retry(self, act: str | None, declares: Changes) -> Verified:
+    def _verify_with_retry(self, act: str | None, declares: Changes) -> ReplayVerifyResult:
         """Run ``verify``, and once more if anything is unproven: caches are cold just
         after a boot.
         """
@@ -160,7 +166,7 @@ class Replay:
             seen = self.bench.verify(act, declares)
         return seen
 
-    def _apply_and_drill(self, case: Case, taken: _PartialResult) -> None:
+    def _apply_and_drill(self, case: ReplayCase, taken: _PartialResult) -> None:
         """Apply the drift, run ``verify``, and run the drill. Raises ``BlackstartError``."""
         drift = case.drift
         self.say(f"{case.id}: {drift.changes}")
@@ -181,7 +187,7 @@ class Replay:
             directory = self.records.directory / "drills" / case.id
             taken.drill = self.bench.drill(drift.drill, drift.declares, directory)
 
-    def _apply_fix(self, case: Case, taken: _PartialResult) -> None:
+    def _apply_fix(self, case: ReplayCase, taken: _PartialResult) -> None:
         """Run every step of the fix; a failure does not stop the next one."""
         for step in case.drift.fix:
             try:
@@ -213,7 +219,7 @@ class Replay:
         self.records.clear_applied_drift()
 
 
-def _require_clean_baseline(seen: Verified) -> None:
+def _require_clean_baseline(seen: ReplayVerifyResult) -> None:
     """Raise ``Unproven`` if the unchanged rack has any failing or unproven finding.
 
     Warnings count too: an existing one would hide that a drift causes it.

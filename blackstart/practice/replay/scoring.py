@@ -6,10 +6,10 @@ from collections.abc import Iterable
 
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.values.observed import Record
-from blackstart.practice.replay.judging import Outcome
+from blackstart.practice.replay.judging import ReplayOutcome
 
 
-class Rate(Record):
+class Ratio(Record):
     """A share, such as 3 of 4; without a total there is none."""
 
     of: int
@@ -24,7 +24,7 @@ class Rate(Record):
         return f"{self.share:.2f} ({self.hits} of {self.of})" if self.of else "none to count"
 
 
-class Score(Record):
+class ReplayScore(Record):
     """Precision and recall over all replays. Unproven results never count as correct.
 
     - For checks: precision is the share of failing checks that were expected to fail, and recall is
@@ -34,17 +34,17 @@ class Score(Record):
     """
 
     verdict: Verdict
-    outcomes: tuple[Outcome, ...]
+    outcomes: tuple[ReplayOutcome, ...]
     missing: tuple[str, ...]
-    checks_precision: Rate
-    checks_recall: Rate
+    checks_precision: Ratio
+    checks_recall: Ratio
     unread: int
-    prediction_precision: Rate
-    prediction_recall: Rate
+    prediction_precision: Ratio
+    prediction_recall: Ratio
     unjudged: int
 
 
-def score(outcomes: Iterable[Outcome], missing: Iterable[str] = ()) -> Score:
+def score(outcomes: Iterable[ReplayOutcome], missing: Iterable[str] = ()) -> ReplayScore:
     """Add up the outcomes.
 
     ``missing`` are drifts without a record, which make the total unproven.
@@ -59,15 +59,15 @@ def score(outcomes: Iterable[Outcome], missing: Iterable[str] = ()) -> Score:
     told = [item.foresight for item in every if item.foresight is not None]
     true = sum(len(item.came_true) for item in told)
     foreseen = sum(len(item.foreseen) for item in told)
-    return Score(
+    return ReplayScore(
         verdict=worst([*(item.verdict for item in every), *(Verdict.UNPROVEN for _ in absent)]),
         outcomes=every,
         missing=absent,
-        checks_precision=Rate(of=right + wrong, hits=right),
-        checks_recall=Rate(of=found + missed + unread, hits=found),
+        checks_precision=Ratio(of=right + wrong, hits=right),
+        checks_recall=Ratio(of=found + missed + unread, hits=found),
         unread=unread,
-        prediction_precision=Rate(of=true + sum(len(item.did_not) for item in told), hits=true),
-        prediction_recall=Rate(
+        prediction_precision=Ratio(of=true + sum(len(item.did_not) for item in told), hits=true),
+        prediction_recall=Ratio(
             of=foreseen + sum(len(item.surprised) for item in told), hits=foreseen
         ),
         unjudged=sum(len(item.unknown) for item in told),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 
 TICK_S = 0.5
 BEGAN_AT = 1000.0
@@ -20,7 +20,7 @@ class SimulatedClock:
     but the callbacks do not run. The clock counts that time, like ``CLOCK_BOOTTIME``.
     """
 
-    lies: Lies
+    lies: SimulatedFailures
     now: float = BEGAN_AT
     epoch: float = EPOCH
     world: Callable[[], None] = lambda: None

@@ -22,9 +22,9 @@ from blackstart.copies.rehearsal.file_restore import (
 )
 from blackstart.drills.faults.steps import example_steps, simulated_answers
 from blackstart.drills.faults.units import unit_state_command as units_question
-from blackstart.model.faults.changes import RestartUnit, RunOwn, StopGuest, StopUnit
-from blackstart.model.faults.deadman import RUN, DeadMan
-from blackstart.model.faults.steps import ANY, Change, Simulated, Step, Undo
+from blackstart.model.faults.changes import RestartUnit, RunCustomCommand, StopGuest, StopUnit
+from blackstart.model.faults.deadman import RUN, DeadManTimer
+from blackstart.model.faults.steps import ANY, FaultStep, HostStep, SimulatedHostProtocol, UndoStep
 from blackstart.model.faults.table import faults
 from blackstart.model.faults.undo import StartGuest, StartUnit
 from blackstart.model.hosts.mount_probe import mount_probe_command
@@ -58,7 +58,7 @@ def command_pattern(line: str, samples: Samples = SAMPLES) -> re.Pattern[str]:
     return re.compile(text)
 
 
-def patterns_of(steps: Iterable[Step], samples: Samples = SAMPLES) -> Patterns:
+def patterns_of(steps: Iterable[HostStep], samples: Samples = SAMPLES) -> Patterns:
     """Return a labelled regex for every command that these steps can send."""
     found: list[tuple[str, re.Pattern[str]]] = []
     for step in steps:
@@ -131,7 +131,7 @@ def _custom_fault_commands(_: tuple[str, ...]) -> Mapping[str, Meaning]:
     for name, row in faults().items():
         if not row.runs:
             continue
-        step = RunOwn.model_validate_json(row.runs)
+        step = RunCustomCommand.model_validate_json(row.runs)
         lines = {step.command(): "run-own command", step.active(): "run-own active"}
         for action in step.undo():
             lines |= {action.command(): "undo-own command", action.proof(): "undo-own proof"}
@@ -176,7 +176,7 @@ def split_deadman_guard(line: str) -> tuple[str, str] | None:
     match = re.match(rf"if \[ -e {re.escape(RUN)}/([a-z0-9-]+)/", line)
     if match is None:
         return None
-    before, after = DeadMan(match[1], "any", 1).guarding("\0").split("\0")
+    before, after = DeadManTimer(match[1], "any", 1).guarding("\0").split("\0")
     if not (line.startswith(before) and line.endswith(after)):
         return None
     return match[1], line[len(before) : len(line) - len(after)]
@@ -202,7 +202,7 @@ def parse_invocation_query(line: str) -> str | None:
 
 
 @cache
-def example_patterns() -> tuple[tuple[Change | Undo, str, re.Pattern[str]], ...]:
+def example_patterns() -> tuple[tuple[FaultStep | UndoStep, str, re.Pattern[str]], ...]:
     """Return a regex for each command of each example step, with a group for each field."""
     return tuple(
         (step, role, _pattern_with_field_groups(line, step))
@@ -212,7 +212,7 @@ def example_patterns() -> tuple[tuple[Change | Undo, str, re.Pattern[str]], ...]
     )
 
 
-def _pattern_with_field_groups(line: str, step: Step) -> re.Pattern[str]:
+def _pattern_with_field_groups(line: str, step: HostStep) -> re.Pattern[str]:
     """Compile a step's command into a regex with a group per field; other numbers match freely."""
     fields = step.model_dump(exclude={"kind"})
     names = {str(value): name for name, value in fields.items() if value not in ("", 0)}
@@ -228,7 +228,7 @@ def _pattern_with_field_groups(line: str, step: Step) -> re.Pattern[str]:
 
 
 @cache
-def recognise_step(line: str) -> tuple[Change | Undo, str] | None:
+def recognise_step(line: str) -> tuple[FaultStep | UndoStep, str] | None:
     """Return the step that generates exactly this command and its method's name, or ``None``."""
     for example, role, wanted in example_patterns():
         if (match := wanted.fullmatch(line)) is not None:
@@ -240,7 +240,7 @@ def recognise_step(line: str) -> tuple[Change | Undo, str] | None:
 
 
 @cache
-def find_simulated_answer(line: str) -> Callable[[Simulated], str] | None:
+def find_simulated_answer(line: str) -> Callable[[SimulatedHostProtocol], str] | None:
     """Return the function that simulates the output of a fault's query, or ``None``."""
     for asked, answer in simulated_answers().items():
         if re.fullmatch(r"\S+".join(map(re.escape, asked.split(ANY))), line):

@@ -16,7 +16,7 @@ from blackstart.drills.faults.redeploying import (
     parse_container,
 )
 from blackstart.drivers.base import CommandResult
-from blackstart.model.faults.undo import Redeploy
+from blackstart.model.faults.undo import RedeployComposeProject
 from blackstart.model.site.inventory import ComposeProject
 from blackstart.practice.simulation.world import SERVING, World
 
@@ -75,8 +75,8 @@ def project_commands(name: str, project: ComposeProject) -> Mapping[str, str]:
     }
 
 
-def _redeploy_action(name: str, project: ComposeProject) -> Redeploy:
-    return Redeploy(
+def _redeploy_action(name: str, project: ComposeProject) -> RedeployComposeProject:
+    return RedeployComposeProject(
         guest=project.guest,
         directory=project.directory,
         services=tuple(sorted(project.services)),
@@ -91,7 +91,7 @@ def _inspect_lines(name: str, project: ComposeProject) -> tuple[str, ...]:
     return tuple(_inspect_line(again, service) for service in again.services)
 
 
-def _inspect_line(again: Redeploy, service: str) -> str:
+def _inspect_line(again: RedeployComposeProject, service: str) -> str:
     labels = {
         "project": again.project,
         "service": service,

@@ -11,29 +11,29 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from blackstart.drivers.base import BackOn, CommandResult, PowerState, Site
+from blackstart.drivers.base import BackOn, CommandResult, PowerState, SiteDrivers
 from blackstart.drivers.null_drivers import WHY, NoClusterView
-from blackstart.drivers.power import PreferredPower
+from blackstart.drivers.power import PowerDriverSelector
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.faults.deadman import DeadMan
-from blackstart.model.faults.undo import Undo
+from blackstart.model.faults.deadman import DeadManTimer
+from blackstart.model.faults.undo import UndoStep
 from blackstart.model.hypervisors.guest_ids import has_queryable_hypervisor, proxmox_cluster_members
 from blackstart.model.hypervisors.proxmox_facts import Volume
 from blackstart.model.outages.samples import (
-    Sample,
-    Series,
+    ProbeSample,
+    ProbeSeries,
     certain_downtime_periods,
     longest_silence_s,
 )
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.snapshots.facts import CertificateFacts, GuestFacts, Observed, unknown_record
-from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from blackstart.practice.simulation.imports import IDLE_MIB
-from blackstart.practice.simulation.shell import Shell, answer_libvirt_hooks_script
+from blackstart.practice.simulation.shell import SimulatedShell, answer_libvirt_hooks_script
 from blackstart.practice.simulation.snapshot import (
     DAY_S,
-    QuietCluster,
-    SimulatedCircumstances,
+    IdleClusterView,
+    SimulatedGuardFacts,
     host_boot_facts,
     readiness,
     simulated_lease_trials,
@@ -42,7 +42,7 @@ from blackstart.practice.simulation.snapshot import (
 )
 from blackstart.practice.simulation.switches import SimulatedSwitch
 from blackstart.practice.simulation.ups import SimulatedUps
-from blackstart.practice.simulation.world import TICK_S, ArmedUndo, SimulatedClock, World
+from blackstart.practice.simulation.world import TICK_S, ArmedDeadManTimer, SimulatedClock, World
 
 NOT_SIMULATED = "cannot be simulated"
 
@@ -134,17 +134,17 @@ class SimulatedGuests:
         self._require_api_up(self.world.guests[guest].node)
         return "running" if self.world.guests[guest].up_at is not None else "stopped"
 
-    def uptime_and_memory(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> GuestRuntimeStatus:
         world, up_at = self.world, self.world.guests[guest].up_at
         self._require_api_up(world.guests[guest].node)
         if up_at is None:
-            return Vitals(running=False, uptime_s=0.0, memory=0)
+            return GuestRuntimeStatus(running=False, uptime_s=0.0, memory=0)
         mib = IDLE_MIB
         if guest == world.image_import.guest:
             mib = world.image_import.memory_mib(world.clock.now)
         # A guest's uptime counts from its start, but it is only up once it has booted.
         uptime_s = max(world.clock.now - up_at + world.GUEST_S, 0.0)
-        return Vitals(running=True, uptime_s=float(int(uptime_s)), memory=mib << 20)
+        return GuestRuntimeStatus(running=True, uptime_s=float(int(uptime_s)), memory=mib << 20)
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
         self._require_api_up(self.world.guests[guest].node)
@@ -165,7 +165,7 @@ class SimulatedGuests:
 
 
 @dataclass
-class SimulatedCluster(QuietCluster):
+class SimulatedCluster(IdleClusterView):
     """Reports the quorum and the online nodes of the simulated cluster."""
 
     world: World
@@ -187,7 +187,7 @@ class SimulatedProbes:
 
     world: World
     blind: frozenset[str] = frozenset()
-    _samples: dict[str, list[Sample]] = field(default_factory=dict)
+    _samples: dict[str, list[ProbeSample]] = field(default_factory=dict)
     _held_since: dict[str, float | None] = field(default_factory=dict)
 
     def start(self) -> None:
@@ -198,7 +198,7 @@ class SimulatedProbes:
 
     def _sample_all(self) -> None:
         now = self.world.clock.monotonic()
-        good, failed = Sample(at=now, ok=True), Sample(at=now, ok=False)
+        good, failed = ProbeSample(at=now, ok=True), ProbeSample(at=now, ok=False)
         for name, samples in self._samples.items():
             samples.append(good if self.world.probe_succeeds(name) else failed)
             since = self._held_since.get(name)
@@ -223,10 +223,10 @@ class SimulatedProbes:
     def subjects(self) -> frozenset[str]:
         return frozenset(self._samples)
 
-    def stop(self) -> tuple[Series, ...]:
+    def stop(self) -> tuple[ProbeSeries, ...]:
         self.world.clock.on_tick.remove(self._sample_all)
         return tuple(
-            Series(
+            ProbeSeries(
                 probe=f"{self._probe_kind(name)} {name.partition('/')[2]}",
                 kind=self._probe_kind(name),
                 subject=name,
@@ -239,7 +239,7 @@ class SimulatedProbes:
 
 @dataclass
 class SimulatedImages:
-    """The ``ImageSync`` driver of a simulated MAAS."""
+    """The ``ImageImportControl`` driver of a simulated MAAS."""
 
     world: World
 
@@ -276,7 +276,7 @@ class SimulatedImages:
             raise Unreachable("MAAS: Connection refused")
 
 
-class NoNames:
+class NullNameLookup:
     """A DNS driver that supports no queries; simulated DNS facts come from the snapshot."""
 
     def ask(self, server: str, name: str, kind: str = "A") -> Observed[tuple[str, ...]]:
@@ -286,7 +286,7 @@ class NoNames:
         return unavailable(NOT_SIMULATED)
 
 
-class NoCertificates:
+class NullCertificateReader:
     """A TLS driver that supports no queries; simulated certificate facts come from the snapshot."""
 
     def look(self, host: str, port: int, ca: Path | None) -> CertificateFacts:
@@ -294,13 +294,13 @@ class NoCertificates:
 
 
 @dataclass
-class SimulatedDeadMen:
+class SimulatedDeadManTimers:
     """Manages dead-man timers on simulated hosts. A lock protects the clock from threads."""
 
     world: World
     looking: threading.Lock = field(default_factory=threading.Lock)
 
-    def arm(self, deadman: DeadMan, actions: Sequence[Undo]) -> None:
+    def arm(self, deadman: DeadManTimer, actions: Sequence[UndoStep]) -> None:
         self._require_reachable(deadman.host)
         if self.world.lies.arm_refused:
             raise Rejected(
@@ -309,7 +309,7 @@ class SimulatedDeadMen:
             )
         if self.world.lies.arm_swallowed:
             return
-        armed = self.world.deadmen[deadman.id] = ArmedUndo(
+        armed = self.world.deadmen[deadman.id] = ArmedDeadManTimer(
             deadman.host,
             deadman.lease_s,
             tuple(actions),
@@ -319,12 +319,12 @@ class SimulatedDeadMen:
         self.world.halfway("arming")
         armed.ticking = True
 
-    def renew(self, deadman: DeadMan) -> None:
+    def renew(self, deadman: DeadManTimer) -> None:
         self._require_reachable(deadman.host)
         if not self.world.run(deadman.host, deadman.guarding("true")).ok:
             raise Rejected(f"{deadman.host}: the dead-man timer {deadman.id} has fired")
 
-    def disarm(self, deadman: DeadMan) -> tuple[str, ...]:
+    def disarm(self, deadman: DeadManTimer) -> tuple[str, ...]:
         self._require_reachable(deadman.host)
         self.world.deadmen.pop(deadman.id, None)
         return tuple(name for name in self.traces(deadman.host) if name == deadman.id)
@@ -381,26 +381,26 @@ def simulated_backups(world: World) -> dict[str, Observed[tuple[Volume, ...]]]:
     return {"simulation/nas": Observed(source="simulation", value=(other, *found))}
 
 
-def simulated_site(world: World, *, blind: frozenset[str] = frozenset()) -> Site:
-    """Build a ``Site`` with simulated drivers; the subjects in ``blind`` get no probe."""
+def simulated_site(world: World, *, blind: frozenset[str] = frozenset()) -> SiteDrivers:
+    """Build a ``SiteDrivers`` with simulated drivers; the subjects in ``blind`` get no probe."""
     inventory = world.inventory
-    world.run = Shell(world).run
+    world.run = SimulatedShell(world).run
     switches = [SimulatedSwitch(world, n) for n, it in inventory.nodes.items() if it.power_switch]
     bmcs = SimulatedPower(world)
-    return Site(
+    return SiteDrivers(
         inventory=inventory,
         clock=world.clock,
         runner=SimulatedRunner(world),
-        power=PreferredPower([bmcs], switches) if switches else bmcs,
+        power=PowerDriverSelector([bmcs], switches) if switches else bmcs,
         guests=SimulatedGuests(world),
         cluster=SimulatedCluster(world) if proxmox_cluster_members(inventory) else NoClusterView(),
-        names=NoNames(),
-        certificates=NoCertificates(),
+        names=NullNameLookup(),
+        certificates=NullCertificateReader(),
         facts=lambda: snapshot(world),
         probes=lambda: SimulatedProbes(world, blind),
         leases=lambda: simulated_lease_trials(world),
-        deadmen=SimulatedDeadMen(world),
-        circumstances=SimulatedCircumstances.for_healthy_site(inventory),
+        deadmen=SimulatedDeadManTimers(world),
+        circumstances=SimulatedGuardFacts.for_healthy_site(inventory),
         every=partial(repeat_on_simulated_clock, world.clock),
         images=SimulatedImages(world) if inventory.maas else None,
         host_boots=lambda: host_boot_facts(world),

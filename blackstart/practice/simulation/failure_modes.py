@@ -19,10 +19,10 @@ from blackstart.loader.file import (
     validate_document,
     with_line_numbers,
 )
-from blackstart.model.faults.steps import Change, Undo
+from blackstart.model.faults.steps import FaultStep, UndoStep
 from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.site.document import InventoryProblem, did_you_mean
 from blackstart.model.site.document import Path as Place
-from blackstart.model.site.document import Problem, did_you_mean
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.sections import NoAddress
 from blackstart.model.values.durations import parse_duration
@@ -56,22 +56,22 @@ EXAMPLE = "scenarios/worlds/a-guest-stays-off.yaml"
 
 
 @dataclass(frozen=True, slots=True)
-class Named:
+class NameFieldMarker:
     """Marks a field whose values must be names in the inventory, or names of journal steps."""
 
     kind: Literal["node", "guest", "host", "subject", "DHCP server", "change", "undo"]
 
 
-Node = Annotated[str, Named("node")]
-Guest = Annotated[str, Named("guest")]
-Host = Annotated[str, Named("host")]
-Subject = Annotated[str, Named("subject")]
-DhcpServer = Annotated[str, Named("DHCP server")]
-ChangeKind = Annotated[str, Named("change")]
-UndoKind = Annotated[str, Named("undo")]
+Node = Annotated[str, NameFieldMarker("node")]
+Guest = Annotated[str, NameFieldMarker("guest")]
+Host = Annotated[str, NameFieldMarker("host")]
+Subject = Annotated[str, NameFieldMarker("subject")]
+DhcpServer = Annotated[str, NameFieldMarker("DHCP server")]
+ChangeKind = Annotated[str, NameFieldMarker("change")]
+UndoKind = Annotated[str, NameFieldMarker("undo")]
 
 
-class Lies(BaseModel):
+class SimulatedFailures(BaseModel):
     """The failures of a simulated site; by default it has none.
 
     Times are seconds since the drill began. The field docstrings appear in
@@ -197,7 +197,7 @@ class Lies(BaseModel):
     """When the machine running the drill is suspended, and for how many seconds."""
 
 
-def load_world_file(path: Path, inventory: Inventory) -> Lies:
+def load_world_file(path: Path, inventory: Inventory) -> SimulatedFailures:
     """Load the failures of a simulated site from a ``--world`` file.
 
     Raises ``DocumentError`` with a line ``FILE:LINE: problem; fix`` for each problem.
@@ -207,7 +207,7 @@ def load_world_file(path: Path, inventory: Inventory) -> Lies:
     except NotReadable as error:
         raise DocumentError(format_problems(str(path), [error.problem])) from None
     document.data = {} if document.data is None else document.data
-    lies, found = validate_document(document, Lies)
+    lies, found = validate_document(document, SimulatedFailures)
     if isinstance(document.data, dict):
         found += (
             with_line_numbers(document, it)
@@ -218,11 +218,13 @@ def load_world_file(path: Path, inventory: Inventory) -> Lies:
     return lies
 
 
-def _unknown_name_problems(document: Mapping[str, Any], inventory: Inventory) -> Iterator[Problem]:
+def _unknown_name_problems(
+    document: Mapping[str, Any], inventory: Inventory
+) -> Iterator[InventoryProblem]:
     """Yield a problem for each name in a world file that the site does not have."""
     known = _valid_names_by_kind(inventory)
     for key, given in document.items():
-        field = Lies.model_fields.get(key)
+        field = SimulatedFailures.model_fields.get(key)
         kind = _name_kind_of_field(field.annotation) if field is not None else None
         if kind is None or not isinstance(given, dict | list):
             continue
@@ -230,7 +232,7 @@ def _unknown_name_problems(document: Mapping[str, Any], inventory: Inventory) ->
             if isinstance(name, str) and name not in known[kind]:
                 place: Place = (key, name if isinstance(given, dict) else number)
                 what = f"there is no {kind} '{name}'"
-                yield Problem(place, what, did_you_mean(name, known[kind]))
+                yield InventoryProblem(place, what, did_you_mean(name, known[kind]))
 
 
 def _valid_names_by_kind(inventory: Inventory) -> Mapping[str, tuple[str, ...]]:
@@ -240,12 +242,12 @@ def _valid_names_by_kind(inventory: Inventory) -> Mapping[str, tuple[str, ...]]:
         "host": (*inventory.nodes, *inventory.guests),
         "subject": tuple(item.name for item in subjects_of(inventory)),
         "DHCP server": tuple(inventory.dhcp),
-        "change": tuple(step_classes_by_kind(Change)),
-        "undo": tuple(step_classes_by_kind(Undo)),
+        "change": tuple(step_classes_by_kind(FaultStep)),
+        "undo": tuple(step_classes_by_kind(UndoStep)),
     }
 
 
 def _name_kind_of_field(annotation: Any) -> str | None:
     """Return the kind of name that a set holds, or that a mapping uses as keys."""
     first = next(iter(get_args(annotation)), None)
-    return next((it.kind for it in get_args(first) if isinstance(it, Named)), None)
+    return next((it.kind for it in get_args(first) if isinstance(it, NameFieldMarker)), None)

@@ -9,7 +9,7 @@ PEAK_MIB, IDLE_MIB = 900, 300
 
 
 @dataclass
-class Import:
+class SimulatedImageImport:
     """A simulated image import on the MAAS guest.
 
     ``began_at`` is its start time while it runs, ``whole`` is false while the images are

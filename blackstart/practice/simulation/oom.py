@@ -12,7 +12,7 @@ from blackstart.drills.faults.oom_kill import (
     obstacles_script,
 )
 from blackstart.drills.faults.oom_restart import restart_script
-from blackstart.drills.faults.oom_victims import RUNNING, StartKilled
+from blackstart.drills.faults.oom_victims import RUNNING, StartKilledServices
 from blackstart.drills.faults.service_processes import with_process_list
 from blackstart.drivers.base import CommandResult
 from blackstart.practice.simulation.host import SimulatedHost
@@ -89,7 +89,7 @@ def _run_start_killed(host: SimulatedHost, line: str) -> CommandResult | None:
     if not units:
         return None
     undo, failed = (
-        StartKilled(units=tuple(units)),
+        StartKilledServices(units=tuple(units)),
         [unit for unit in units if not host.active(unit)],
     )
     if line == undo.command():

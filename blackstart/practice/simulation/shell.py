@@ -33,7 +33,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError
 from blackstart.model.faults.deadman import FIRED
 from blackstart.model.faults.drift_mark import MARK, print_marker_command
-from blackstart.model.faults.steps import Change, Undo
+from blackstart.model.faults.steps import FaultStep, UndoStep
 from blackstart.model.hosts.mount_probe import KILLED, MountState
 from blackstart.model.hosts.service_units import (
     COROSYNC_UNITS,
@@ -127,7 +127,7 @@ def _exit_status(held: bool) -> CommandResult:
 
 
 @dataclass(frozen=True)
-class Shell:
+class SimulatedShell:
     """Executes commands on the hosts of one world, for blackstart and for dead-man timers."""
 
     world: World
@@ -336,7 +336,7 @@ class Shell:
         """Call ``carry_out``, unless the world file makes this step's command fail or a no-op."""
         if role != "command":
             return carry_out()
-        lies, is_change = self.world.lies, kind in step_classes_by_kind(Change)
+        lies, is_change = self.world.lies, kind in step_classes_by_kind(FaultStep)
         if not is_change and lies.undo_fails.get(kind, 0) > 0:
             lies.undo_fails[kind] -= 1
             return CommandResult(1, "", "Device or resource busy")
@@ -347,7 +347,7 @@ class Shell:
             self.world.bitten.append(f"{kind} {host}")
         return answer
 
-    def _simulate_step(self, host: str, step: Change | Undo, role: str) -> CommandResult:
+    def _simulate_step(self, host: str, step: FaultStep | UndoStep, role: str) -> CommandResult:
         """Execute a command of a step that implements its own simulation."""
         machine = self.world.hosts[host]
         if role == "command":
@@ -355,7 +355,7 @@ class Shell:
             return OK
         if role == "under_way":
             return NO
-        undo = step.undo() if isinstance(step, Change) else (step,)
+        undo = step.undo() if isinstance(step, FaultStep) else (step,)
         return _exit_status(all(action.simulate_proof(machine) for action in undo))
 
     def simulate_builtin_step(

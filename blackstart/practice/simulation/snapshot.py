@@ -13,7 +13,7 @@ from blackstart.drivers.null_drivers import WHY
 from blackstart.model.hosts.boot import FstabLine, HostBootFacts
 from blackstart.model.hosts.mount_probe import MountState
 from blackstart.model.hosts.open_writes import HostWrites, ServerQuery
-from blackstart.model.hosts.power import HostPower, ShutdownHook, UpsSoftware, WatchedUps
+from blackstart.model.hosts.power import HostPowerConfig, ShutdownHook, UpsSoftware, WatchedUps
 from blackstart.model.hypervisors.guest_ids import (
     guest_id_and_tool,
     has_queryable_hypervisor,
@@ -21,21 +21,21 @@ from blackstart.model.hypervisors.guest_ids import (
 )
 from blackstart.model.hypervisors.proxmox_facts import (
     ClusterVotes,
-    GuestPlan,
+    GuestNextStartConfig,
     ProxmoxFacts,
     ProxmoxGuest,
     QuorumDevice,
     unknown_proxmox_facts,
 )
 from blackstart.model.network.address_rows import non_maas_dhcp_servers
-from blackstart.model.network.dhcp_facts import DhcpFacts, HostEntry, LeaseTrial
+from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpHostEntry, LeaseTestResult
 from blackstart.model.network.maas_facts import MaasFacts, MaasVersion
 from blackstart.model.outages.subjects import hosts_with_ssh_login, mounts_to_probe
 from blackstart.model.site.inventory import Inventory, NfsMount
 from blackstart.model.snapshots.facts import (
     CertificateFacts,
+    ComposeContainer,
     ComposeFacts,
-    Container,
     GuestFacts,
     HostFacts,
     Mount,
@@ -46,17 +46,17 @@ from blackstart.model.snapshots.facts import (
 )
 from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.model.snapshots.precondition_facts import (
-    Capacity,
-    Here,
-    HighAvailability,
+    ClusterMemory,
+    HaManagerState,
+    LocalMachine,
     LocalMount,
-    Memory,
+    LocalRoute,
+    MemoryCapacity,
     NewestFile,
-    Route,
+    NodeStorage,
+    RunningJob,
     RunningTask,
     StorageHealth,
-    Store,
-    Work,
 )
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.ip_addresses import bracket_ipv6
@@ -69,10 +69,10 @@ T = TypeVar("T")
 GIB = 1 << 30
 DAY_S = 86_400.0
 EVERYWHERE = (IPv4Network("0.0.0.0/0"), IPv6Network("::/0"))
-HERE = Here(
+HERE = LocalMachine(
     boot_id="the harness",
     addresses=(),
-    routes=tuple(Route(network=network, gateway=None, metric=0) for network in EVERYWHERE),
+    routes=tuple(LocalRoute(network=network, gateway=None, metric=0) for network in EVERYWHERE),
     resolvers=(),
     mounts=(LocalMount(path="/", server=None),),
 )
@@ -89,7 +89,7 @@ def unavailable(error: str = "no response") -> Observed[T]:
     return Observed[T](source="simulation", error=error)
 
 
-class QuietCluster:
+class IdleClusterView:
     """The ``ClusterView`` methods that guards use, for an idle and healthy cluster."""
 
     world: World
@@ -100,12 +100,12 @@ class QuietCluster:
     def tasks_of_online_nodes(self) -> Observed[tuple[RunningTask, ...]]:
         return self.running_tasks()
 
-    def stores(self) -> Observed[tuple[Store, ...]]:
+    def stores(self) -> Observed[tuple[NodeStorage, ...]]:
         members = proxmox_cluster_members(self.world.inventory)
-        return observed(tuple(Store(node=it, name="local", active=True) for it in members))
+        return observed(tuple(NodeStorage(node=it, name="local", active=True) for it in members))
 
-    def high_availability(self) -> Observed[HighAvailability]:
-        return observed(HighAvailability(managed=(), maintenance=(), disarmed=False))
+    def high_availability(self) -> Observed[HaManagerState]:
+        return observed(HaManagerState(managed=(), maintenance=(), disarmed=False))
 
     def votes(self) -> Observed[ClusterVotes]:
         nodes, host = self.world.votes_by_node(), str(self.world.lies.quorum_device)
@@ -113,18 +113,18 @@ class QuietCluster:
         has_device = self.world.total_votes > sum(nodes.values())
         return observed(ClusterVotes(nodes=nodes, device=device if has_device else None, links={}))
 
-    def memory(self) -> Observed[Memory]:
-        capacity = Capacity(total=16 * GIB, used=4 * GIB)
+    def memory(self) -> Observed[ClusterMemory]:
+        capacity = MemoryCapacity(total=16 * GIB, used=4 * GIB)
         guests = {f"vm:{g.vmid}": GIB for g in self.world.inventory.guests.values()}
         members = proxmox_cluster_members(self.world.inventory)
-        return observed(Memory(nodes=dict.fromkeys(members, capacity), guests=guests))
+        return observed(ClusterMemory(nodes=dict.fromkeys(members, capacity), guests=guests))
 
 
 @dataclass(frozen=True)
-class SimulatedCircumstances:
-    """A ``Circumstances`` driver with fixed answers; hosts without an entry are healthy."""
+class SimulatedGuardFacts:
+    """A ``GuardFactsSource`` driver with fixed answers; hosts without an entry are healthy."""
 
-    at_work: Mapping[str, Observed[tuple[Work, ...]]] = field(default_factory=dict)
+    at_work: Mapping[str, Observed[tuple[RunningJob, ...]]] = field(default_factory=dict)
     arrays: Mapping[str, Observed[StorageHealth]] = field(default_factory=dict)
     mounted: Mapping[str, Observed[tuple[Mount, ...]]] = field(default_factory=dict)
     writes: Mapping[str, Observed[HostWrites]] = field(default_factory=dict)
@@ -132,13 +132,13 @@ class SimulatedCircumstances:
         default_factory=lambda: observed(NewestFile(path="./etc-pve.tar", age_s=DAY_S))
     )
     supply: Observed[str] = field(default_factory=lambda: observed("OL CHRG"))
-    machine: Observed[Here] = field(default_factory=lambda: observed(HERE))
+    machine: Observed[LocalMachine] = field(default_factory=lambda: observed(HERE))
     notes: Mapping[str, Observed[str]] = field(default_factory=dict)
     sources: Mapping[str, Observed[str]] = field(default_factory=dict)
     carrying: Mapping[str, Observed[tuple[str, ...]]] = field(default_factory=dict)
 
     @classmethod
-    def for_healthy_site(cls, inventory: Inventory) -> SimulatedCircumstances:
+    def for_healthy_site(cls, inventory: Inventory) -> SimulatedGuardFacts:
         """Return the answers of a healthy site, in which nodes without a login are unreadable."""
         closed = [name for name in inventory.nodes if inventory.ssh_of(name) is None]
         declared = inventory.backups.etc_pve
@@ -150,7 +150,7 @@ class SimulatedCircumstances:
             backup=observed(NewestFile(path="./etc-pve.tar", age_s=age_s)),
         )
 
-    def describe_local_machine(self) -> Observed[Here]:
+    def describe_local_machine(self) -> Observed[LocalMachine]:
         return self.machine
 
     def login_sources(self, hosts: Iterable[str]) -> Mapping[str, Observed[str]]:
@@ -163,10 +163,12 @@ class SimulatedCircumstances:
     ) -> Mapping[str, Observed[tuple[str, ...]]]:
         return {host: self.carrying.get(host, observed(())) for host in hosts}
 
-    def running_maintenance(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[Work, ...]]]:
+    def running_maintenance(
+        self, hosts: Iterable[str]
+    ) -> Mapping[str, Observed[tuple[RunningJob, ...]]]:
         return {host: self.at_work.get(host, observed(())) for host in hosts}
 
-    def lasting_work(self, host: str, clock: Clock) -> Observed[tuple[Work, ...]]:
+    def lasting_work(self, host: str, clock: Clock) -> Observed[tuple[RunningJob, ...]]:
         return self.running_maintenance([host])[host]
 
     def storage_health(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
@@ -295,7 +297,9 @@ def _compose_facts(world: World, name: str) -> ComposeFacts:
     host = world.hosts[project.guest]
     runs = host.active("docker.service") and project.directory not in host.wiped
     containers = tuple(
-        Container(service=service, state="running", image="web", restart_policy="unless-stopped")
+        ComposeContainer(
+            service=service, state="running", image="web", restart_policy="unless-stopped"
+        )
         for service in (project.services if runs else ())
     )
     return ComposeFacts(
@@ -387,7 +391,7 @@ def _dhcp_server_facts(world: World, guest: str) -> DhcpFacts:
     inventory = world.inventory
     has_restarted = world.hosts[guest].units[SERVER].invocation > 1
     dynamic = tuple(
-        HostEntry(
+        DhcpHostEntry(
             name=name,
             mac=inventory.guests[name].mac,
             addresses=(world.declared_address(name),),
@@ -417,22 +421,22 @@ def _dhcp_offers_by_interface(world: World) -> dict[str, Observed[tuple[str, ...
     return {interface: _observed(tuple(sorted(servers))) for interface, servers in found.items()}
 
 
-def simulated_lease_trials(world: World) -> dict[str, Observed[LeaseTrial]]:
+def simulated_lease_trials(world: World) -> dict[str, Observed[LeaseTestResult]]:
     """Return the result of a test lease from each DHCP server that allows one."""
     offers = _dhcp_offers_by_interface(world)
-    found: dict[str, Observed[LeaseTrial]] = {}
+    found: dict[str, Observed[LeaseTestResult]] = {}
     for name, server in world.inventory.dhcp.items():
         if not server.lease:
             continue
         begins = world.lies.gives_no_lease.get(name)
         if str(server.address) not in (offers[server.interface].value or ()):
-            trial = LeaseTrial(refused="made no offer")
+            trial = LeaseTestResult(refused="made no offer")
         elif begins is not None and world.elapsed_s >= begins:
-            trial = LeaseTrial(
+            trial = LeaseTestResult(
                 address="10.0.0.200", refused="offered an address but granted no lease"
             )
         else:
-            trial = LeaseTrial(address="10.0.0.200", lease_s=600)
+            trial = LeaseTestResult(address="10.0.0.200", lease_s=600)
         found[name] = _observed(trial)
     return found
 
@@ -505,13 +509,13 @@ _UPS_VALUES = {
 }
 
 
-def _power_facts(inventory: Inventory, name: str) -> HostPower:
+def _power_facts(inventory: Inventory, name: str) -> HostPowerConfig:
     """Return a correct NUT setup if the host is a UPS primary or secondary, else an empty one."""
     supply = next(
         (it for it in inventory.supplies.values() if name in (it.host, *it.secondaries)), None
     )
     if supply is None:
-        return HostPower()
+        return HostPowerConfig()
     primary = name == supply.host
     watched = WatchedUps(
         name=supply.name,
@@ -534,7 +538,7 @@ def _power_facts(inventory: Inventory, name: str) -> HostPower:
         flag="/etc/killpower",
         hooks=(hook,),
     )
-    return HostPower(software=(nut,))
+    return HostPowerConfig(software=(nut,))
 
 
 def readiness(world: World) -> HypervisorAndBmcFacts:
@@ -555,9 +559,11 @@ def readiness(world: World) -> HypervisorAndBmcFacts:
             template=False,
         )
         rows.append(row)
-        plans[row.path] = GuestPlan(config=facts.guests[name].config, pending=_observed(()))
+        plans[row.path] = GuestNextStartConfig(
+            config=facts.guests[name].config, pending=_observed(())
+        )
     unknown = unknown_proxmox_facts("simulation", facts.taken_at, "simulation", NOBODY)
-    quiet = HighAvailability(managed=(), maintenance=(), disarmed=False)
+    quiet = HaManagerState(managed=(), maintenance=(), disarmed=False)
     known = {
         "guests": _observed(tuple(rows)),
         "next_start_configs": plans,

@@ -6,7 +6,7 @@ import math
 from typing import TYPE_CHECKING
 
 from blackstart.drivers.base import BackOn, PowerState
-from blackstart.drivers.switches.base import Switch
+from blackstart.drivers.switches.base import OutletSwitch
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.snapshots.readiness import PowerOnSetting
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from blackstart.practice.simulation.world import World
 
 
-class SimulatedSwitch(Switch):
+class SimulatedSwitch(OutletSwitch):
     """A node's power switch, with the failure modes that its world declares."""
 
     kind = "simulated"

@@ -9,24 +9,24 @@ import math
 from dataclasses import dataclass
 
 from blackstart.errors import Rejected
-from blackstart.model.faults.practice_ups import Course, Order
-from blackstart.model.outages.power_history import Change
+from blackstart.model.faults.practice_ups import PowerSequenceProgress, PowerSequenceRequest
+from blackstart.model.outages.power_history import PowerStateChange
 from blackstart.practice.simulation.snapshot import host_boot_facts, observed
 from blackstart.practice.simulation.world import TICK_S, World
 from blackstart.predict.power.setup import build_power_setup
 from blackstart.predict.power.simulate import play
-from blackstart.predict.power.topology import Machine, PowerSetup
+from blackstart.predict.power.topology import PoweredMachine, PowerSetup
 
 
 @dataclass
-class Outage:
+class UpsOutagePlayback:
     """A power outage being played. ``over_at`` and ``restores_at`` are in simulated seconds."""
 
-    waiting: list[Change]
+    waiting: list[PowerStateChange]
     began_at: float
     over_at: float
     restores_at: float
-    course: Course
+    course: PowerSequenceProgress
 
     def tick(self, world: World) -> None:
         """Apply every event that is due, and restore power once the outage is over."""
@@ -53,7 +53,7 @@ class Outage:
         self.over_at = self.restores_at = world.clock.now
         self.tick(world)
 
-    def _apply_event(self, world: World, change: Change) -> None:
+    def _apply_event(self, world: World, change: PowerStateChange) -> None:
         self._update_course(changes=(*self.course.changes, change))
         node = world.nodes.get(change.who)
         if node is None or change.state == "running":
@@ -70,16 +70,16 @@ class Outage:
 
 @dataclass
 class SimulatedUps:
-    """The ``PracticeUps`` driver of a simulated site."""
+    """The ``EmulatedUpsControl`` driver of a simulated site."""
 
     world: World
 
-    def outage_progress(self) -> Course:
+    def outage_progress(self) -> PowerSequenceProgress:
         self.world.clock.sleep(TICK_S)
         outage = self.world.outage
-        return Course() if outage is None else outage.course
+        return PowerSequenceProgress() if outage is None else outage.course
 
-    def start_outage(self, order: Order) -> None:
+    def start_outage(self, order: PowerSequenceRequest) -> None:
         if (phase := self.outage_progress().phase) != "idle":
             raise Rejected(f"the UPS is still {phase}")
         if self.world.lies.history_swallowed:
@@ -95,7 +95,9 @@ class SimulatedUps:
         now = self.world.clock.now
         over_at = now + changes[-1].at_s
         restores_at = over_at + order.restore_after_s
-        self.world.outage = Outage([*changes], now, over_at, restores_at, Course(phase="playing"))
+        self.world.outage = UpsOutagePlayback(
+            [*changes], now, over_at, restores_at, PowerSequenceProgress(phase="playing")
+        )
 
     def end_outage(self) -> None:
         if self.world.outage is not None:
@@ -115,7 +117,7 @@ class SimulatedUps:
         supplies = {name: it.model_copy(update=traits) for name, it in setup.supplies.items()}
         return setup.model_copy(update={"machines": machines, "supplies": supplies})
 
-    def _with_simulated_timings(self, name: str, machine: Machine) -> Machine:
+    def _with_simulated_timings(self, name: str, machine: PoweredMachine) -> PoweredMachine:
         stop_s = self.world.lies.stops_in.get(name, machine.stop_s.value or World.STOP_S)
         times = {"stop_s": observed(stop_s), "boot_s": observed(self.world.boot_s(name))}
         return machine.model_copy(update=times)

@@ -1,7 +1,7 @@
 """The state of a simulated site, on a clock that only advances when something sleeps.
 
-The production drill code runs on it unchanged. ``Lies`` lists the failures that it can be given.
-Dead-man timers are part of the world, so they keep running when the drill has died.
+The production drill code runs on it unchanged. ``SimulatedFailures`` lists the failures that it can
+be given. Dead-man timers are part of the world, so they keep running when the drill has died.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from urllib.parse import urlsplit
 
 from blackstart.drills.safety.deadman import TICK_S as LOOKS_EVERY_S
 from blackstart.drivers.base import CommandResult
-from blackstart.model.faults.practice_ups import Course
-from blackstart.model.faults.undo import Undo
+from blackstart.model.faults.practice_ups import PowerSequenceProgress
+from blackstart.model.faults.undo import UndoStep
 from blackstart.model.hosts.mount_probe import PORTS, MountState
 from blackstart.model.hypervisors.guest_ids import (
     guest_id_and_tool,
@@ -28,12 +28,17 @@ from blackstart.model.site.hosting import docker_hosts, has_guests, maas_hosts
 from blackstart.model.site.inventory import Guest, Inventory, NfsMount, Node
 from blackstart.model.values.ip_addresses import endpoint_parts
 from blackstart.practice.simulation.clock import BEGAN_AT, TICK_S, SimulatedClock
-from blackstart.practice.simulation.failure_modes import Lies
-from blackstart.practice.simulation.host import SimulatedHost, Unit
-from blackstart.practice.simulation.imports import KILLED_AFTER_S, PEAK_MIB, TAKES_S, Import
-from blackstart.practice.simulation.leases import CLIENT, SERVER, Leases
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
+from blackstart.practice.simulation.host import SimulatedHost, SimulatedUnit
+from blackstart.practice.simulation.imports import (
+    KILLED_AFTER_S,
+    PEAK_MIB,
+    TAKES_S,
+    SimulatedImageImport,
+)
+from blackstart.practice.simulation.leases import CLIENT, SERVER, SimulatedLeases
 
-__all__ = ["TICK_S", "ArmedUndo", "Lies", "SimulatedClock", "World"]
+__all__ = ["TICK_S", "ArmedDeadManTimer", "SimulatedClock", "SimulatedFailures", "World"]
 
 GUEST_UNITS = (
     *("snap.maas.pebble.service", "named.service", "isc-dhcp-server.service"),
@@ -87,7 +92,7 @@ class SimulatedGuest:
 
 
 @dataclass
-class ArmedUndo:
+class ArmedDeadManTimer:
     """A dead-man timer on a simulated host; ``renewed_at`` is in simulated seconds.
 
     ``ticking`` is false while the timer is installed but not yet started. A boot starts it too,
@@ -96,7 +101,7 @@ class ArmedUndo:
 
     host: str
     lease_s: int
-    actions: tuple[Undo, ...]
+    actions: tuple[UndoStep, ...]
     renewed_at: float
     boot: int
     ticking: bool = False
@@ -107,7 +112,7 @@ class ArmedUndo:
 class PowerOutage(Protocol):
     """A sequence of mains power events that the simulated UPS is playing."""
 
-    course: Course
+    course: PowerSequenceProgress
 
     def tick(self, world: World) -> None:
         """Apply every event that is due to the world."""
@@ -123,9 +128,9 @@ class World:
     GUEST_S = 10.0
     STOP_S = 20.0
 
-    def __init__(self, inventory: Inventory, lies: Lies | None = None) -> None:
+    def __init__(self, inventory: Inventory, lies: SimulatedFailures | None = None) -> None:
         self.inventory = inventory
-        self._given = lies or Lies()
+        self._given = lies or SimulatedFailures()
         machines: dict[str, Node | Guest] = {**inventory.guests, **inventory.nodes}
         self._declared = {name: str(it.address) for name, it in machines.items()}
         self._behind: dict[str, str | None] = {}
@@ -143,7 +148,7 @@ class World:
         self.clock.on_tick.clear()
         self._reset_state(self.clock.lies)
 
-    def _reset_state(self, lies: Lies) -> None:
+    def _reset_state(self, lies: SimulatedFailures) -> None:
         inventory, self.lies = self.inventory, lies
         self.nodes = {
             name: SimulatedNode(str(node.address)) for name, node in inventory.nodes.items()
@@ -153,12 +158,12 @@ class World:
             for name, guest in inventory.guests.items()
         }
         self.hosts = {name: self._create_host(name) for name in (*self.nodes, *self.guests)}
-        self.leases = Leases.from_inventory(inventory, BEGAN_AT)
-        self.image_import = Import(inventory.maas.guest if inventory.maas else None)
+        self.leases = SimulatedLeases.from_inventory(inventory, BEGAN_AT)
+        self.image_import = SimulatedImageImport(inventory.maas.guest if inventory.maas else None)
         self.outage: PowerOutage | None = None
         """The latest outage that the simulated UPS was told to play."""
         self.commands: list[tuple[str, str]] = []
-        self.deadmen: dict[str, ArmedUndo] = {}
+        self.deadmen: dict[str, ArmedDeadManTimer] = {}
         self.outlet_on_at: dict[str, float] = {}
         """When the power switch of each node is on again, in the clock's seconds."""
         self.bitten: list[str] = []
@@ -182,7 +187,7 @@ class World:
             ),
         )
         units = GUEST_UNITS if node is None else tuple(self._units_of(name, node))
-        host.units = {unit: Unit(part_of=PART_OF.get(unit)) for unit in units}
+        host.units = {unit: SimulatedUnit(part_of=PART_OF.get(unit)) for unit in units}
         host.exported = set(host.declared_exports)
         return host
 
@@ -571,7 +576,7 @@ class World:
         elif ran_s >= TAKES_S:
             running.began_at, running.whole = None, True
 
-    def _should_fire(self, armed: ArmedUndo) -> bool:
+    def _should_fire(self, armed: ArmedDeadManTimer) -> bool:
         now = self.clock.now
         if not self.host_up(armed.host) or now < armed.looks_at:
             return False
@@ -581,7 +586,7 @@ class World:
         rebooted = self.boot_counter(armed.host) != armed.boot
         return rebooted or armed.fired or now - armed.renewed_at > armed.lease_s
 
-    def _run_deadman_undo(self, armed: ArmedUndo) -> bool:
+    def _run_deadman_undo(self, armed: ArmedDeadManTimer) -> bool:
         armed.fired = True
         if self.lies.deadman_idle:
             return False

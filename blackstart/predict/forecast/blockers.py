@@ -9,7 +9,7 @@ from blackstart.model.hypervisors.guest_volumes import volumes_opened_at_start
 from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind
 from blackstart.model.results.finding import Finding, Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.predict.graph.builder import BootInputs
+from blackstart.predict.graph.builder import BootGraphInputs
 
 START_CHECKS = frozenset(
     {
@@ -49,7 +49,7 @@ MOUNT_CHECKS = frozenset(
 """The checks whose items are mount points that would be missing after a boot."""
 
 
-def blocked_guests(findings: Iterable[Finding], given: BootInputs) -> dict[str, str]:
+def blocked_guests(findings: Iterable[Finding], given: BootGraphInputs) -> dict[str, str]:
     """Return the reason why each guest would not start, by name."""
     guests = given.inventory.guests
     reasons: dict[str, str] = {}
@@ -67,7 +67,7 @@ def blocked_guests(findings: Iterable[Finding], given: BootInputs) -> dict[str, 
     return reasons
 
 
-def _guests_stored_below(mount: str, node: str, given: BootInputs) -> Iterator[str]:
+def _guests_stored_below(mount: str, node: str, given: BootGraphInputs) -> Iterator[str]:
     """Yield the node's guests that open a volume or a path below a mount point."""
     directories = {storage.name: storage.path for storage in given.stores.value or ()}
     for name, facts in given.facts.guests.items():

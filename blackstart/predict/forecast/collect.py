@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import call_with_timeout, gather
 from blackstart.errors import DriverError, describe_error
 from blackstart.model.hypervisors.guest_ids import find_declared_guest, proxmox_cluster_members
@@ -23,13 +23,13 @@ from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.pace import paced
 from blackstart.predict.forecast.blockers import blocked_guests, with_blocked_guests
 from blackstart.predict.forecast.critical_path import longest_chain, suggest_speedups
-from blackstart.predict.forecast.expectation import Expectation
-from blackstart.predict.forecast.model import Occasion, PastDrill
+from blackstart.predict.forecast.expectation import ExplainedForecast
+from blackstart.predict.forecast.model import ForecastOperation, PastDrill
 from blackstart.predict.forecast.past_boots import PastBoots
-from blackstart.predict.forecast.predict import Sources, forecast
+from blackstart.predict.forecast.predict import ForecastInputs, forecast
 from blackstart.predict.forecast.read_boots import past_boots
 from blackstart.predict.graph.build import boot_graph
-from blackstart.predict.graph.builder import BootInputs
+from blackstart.predict.graph.builder import BootGraphInputs
 from blackstart.runtime.redaction import mask
 
 READ_S = paced(20.0)
@@ -40,7 +40,7 @@ Boots = Mapping[str, Observed[PastBoots]]
 
 
 def hosts_that_boot(
-    inventory: Inventory, occasion: Occasion, facts: SiteFacts | None = None
+    inventory: Inventory, occasion: ForecastOperation, facts: SiteFacts | None = None
 ) -> tuple[str, ...]:
     """Return the hosts with a login that boot during this operation."""
     nodes = set(occasion.nodes_down)
@@ -55,7 +55,7 @@ def hosts_that_boot(
     return tuple(host for host in hosts_with_login(inventory) if host in wanted)
 
 
-def read_boots(site: Site, facts: SiteFacts, occasion: Occasion) -> Boots:
+def read_boots(site: SiteDrivers, facts: SiteFacts, occasion: ForecastOperation) -> Boots:
     """Read the past boots of the hosts that will boot during this operation.
 
     Hosts that did not answer for ``facts`` are skipped, and a slow host does not block the others.
@@ -78,7 +78,7 @@ def read_boots(site: Site, facts: SiteFacts, occasion: Occasion) -> Boots:
     }
 
 
-def _migrating_guests(given: BootInputs) -> frozenset[str]:
+def _migrating_guests(given: BootGraphInputs) -> frozenset[str]:
     """Return the guests that HA moves to another node before their own node shuts down."""
     ha = given.high_availability.value if given.high_availability else None
     if ha is None or ha.shutdown_policy != "migrate" or ha.disarmed:
@@ -93,21 +93,21 @@ def _migrating_guests(given: BootInputs) -> frozenset[str]:
 
 
 def calculate_expectation(  # noqa: PLR0913 - a keyword each
-    given: BootInputs,
-    occasion: Occasion,
+    given: BootGraphInputs,
+    occasion: ForecastOperation,
     earlier: Callable[[], Sequence[PastDrill]],
     boots: Boots,
     *,
     findings: Sequence[Finding] = (),
     advise: bool = True,
     bound_s: float = CALCULATE_S,
-) -> Expectation:
+) -> ExplainedForecast:
     """Calculate the forecast and, with ``advise``, its critical path and suggested changes.
 
     ``findings`` show which guests cannot start. A finished forecast is kept even if the advice
     fails or times out.
     """
-    made = Expectation(
+    made = ExplainedForecast(
         unread={host: mask(it.error or "no answer") for host, it in boots.items() if not it.known}
     )
 
@@ -116,7 +116,7 @@ def calculate_expectation(  # noqa: PLR0913 - a keyword each
         known = {host: it.value for host, it in boots.items() if it.value is not None}
         blocked = blocked_guests(findings, given)
         graph = with_blocked_guests(boot_graph(given), blocked)
-        sources = Sources(
+        sources = ForecastInputs(
             given.inventory,
             graph,
             given.facts,

@@ -16,22 +16,26 @@ from typing import cast
 
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
 from blackstart.model.hypervisors.incus_guests import DELAY, PRIORITY, instance_cli_arguments
-from blackstart.model.outages.boot_graph import BootGraphPartKind, Part
+from blackstart.model.outages.boot_graph import BootComponent, BootGraphPartKind
 from blackstart.model.site.inventory import Guest, Node
 from blackstart.model.values.durations import format_duration_compact
 from blackstart.predict.forecast.drill_times import reached_shutdown_timeout
 from blackstart.predict.forecast.journal_times import seconds_until_guests_start
 from blackstart.predict.forecast.model import (
-    Basis,
-    Chain,
-    Occasion,
-    Proposal,
+    CriticalPath,
+    CriticalPathStep,
+    ForecastBasis,
+    ForecastOperation,
     ProposalKind,
-    Return,
-    Step,
+    RecoveryForecast,
+    SpeedupSuggestion,
 )
-from blackstart.predict.forecast.past_boots import Boot
-from blackstart.predict.forecast.predict import Calculation, Sources, calculations_per_reboot
+from blackstart.predict.forecast.past_boots import BootTimings
+from blackstart.predict.forecast.predict import (
+    ForecastCalculation,
+    ForecastInputs,
+    calculations_per_reboot,
+)
 from blackstart.predict.forecast.timing import (
     STOP,
     Settings,
@@ -56,7 +60,9 @@ WAITS_ONLINE = {
 # --- The critical path.
 
 
-def longest_chain(sources: Sources, occasion: Occasion, subject: str | None = None) -> Chain | None:
+def longest_chain(
+    sources: ForecastInputs, occasion: ForecastOperation, subject: str | None = None
+) -> CriticalPath | None:
     """Return the critical path of ``subject``, or of the longest outage; ``None`` if unknown."""
     away = (
         (item, calculation)
@@ -68,19 +74,19 @@ def longest_chain(sources: Sources, occasion: Occasion, subject: str | None = No
     return _build_critical_path(*longest) if longest else None
 
 
-def _recoveries_with_interval(calculation: Calculation) -> list[Return]:
+def _recoveries_with_interval(calculation: ForecastCalculation) -> list[RecoveryForecast]:
     """Return the recoveries that have an interval and a known path, longest outage first."""
     timed = (
         item
         for item in calculation.subject_forecasts
         if item.likely_downtime_s
         and item.subject in calculation.reliability_by_part
-        and calculation.reliability_by_part[item.subject].basis is not Basis.BUDGET
+        and calculation.reliability_by_part[item.subject].basis is not ForecastBasis.BUDGET
     )
     return sorted(timed, key=lambda item: -(item.likely_downtime_s or 0.0))
 
 
-def _wait_chain(calculation: Calculation, subject: str) -> list[str]:
+def _wait_chain(calculation: ForecastCalculation, subject: str) -> list[str]:
     """Return the critical path to a subject: each part's slowest dependency, earliest first."""
     path = [subject]
     while (before := calculation.likely_times[path[-1]].by) is not None:
@@ -88,7 +94,7 @@ def _wait_chain(calculation: Calculation, subject: str) -> list[str]:
     return path[::-1]
 
 
-def _build_critical_path(item: Return, calculation: Calculation) -> Chain:
+def _build_critical_path(item: RecoveryForecast, calculation: ForecastCalculation) -> CriticalPath:
     """Break a subject's outage down into the steps of its critical path.
 
     Configured delays keep their exact length. The other steps are scaled so that all add up to the
@@ -121,14 +127,16 @@ def _build_critical_path(item: Return, calculation: Calculation) -> Chain:
     rest_s = sum(seconds for _, seconds in steps.values()) - fixed_s
     scale = max(0.0, away_s - fixed_s) / rest_s if rest_s > 0 else 0.0
     every = [
-        Step(part=part, seconds=round(seconds if fixed else seconds * scale, 1), what=what)
+        CriticalPathStep(
+            part=part, seconds=round(seconds if fixed else seconds * scale, 1), what=what
+        )
         for (what, fixed), (part, seconds) in steps.items()
     ]
     kept = tuple(step for step in every if step.seconds) or (every[-1],)
-    return Chain(subject=item.subject, away_s=round(away_s, 1), steps=kept)
+    return CriticalPath(subject=item.subject, away_s=round(away_s, 1), steps=kept)
 
 
-def _describe_step(calculation: Calculation, name: str) -> str:
+def _describe_step(calculation: ForecastCalculation, name: str) -> str:
     if name.startswith(STOP):
         return f"while {name_of(name.removeprefix(STOP))} shuts down"
     part, by = calculation.scene.down[name], calculation.likely_times[name].by or ""
@@ -147,7 +155,7 @@ def _describe_step(calculation: Calculation, name: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _Change:
+class _CandidateChange:
     """A configuration change that might shorten an outage, before its gain is calculated.
 
     Its effect is given as new ``settings`` by guest, and as ``saved_s``, the seconds saved by boot
@@ -164,15 +172,17 @@ class _Change:
     saved_s: Mapping[str, float] = field(default_factory=dict)
 
 
-def suggest_speedups(sources: Sources, occasion: Occasion) -> tuple[Proposal, ...]:
+def suggest_speedups(
+    sources: ForecastInputs, occasion: ForecastOperation
+) -> tuple[SpeedupSuggestion, ...]:
     """Suggest changes that shorten the longest outage and those of DNS and DHCP, best first.
 
     Each gain is calculated for that change alone. A guest is never started earlier if it needs
     another machine or has unknown dependencies, because starting it too early would fail.
     """
-    best: dict[str, Proposal] = {}
+    best: dict[str, SpeedupSuggestion] = {}
     for calculation in calculations_per_reboot(sources, occasion):
-        timed, advisor = _recoveries_with_interval(calculation), _Advisor(calculation)
+        timed, advisor = _recoveries_with_interval(calculation), _SpeedupAdvisor(calculation)
         servers = [it for it in timed if calculation.scene.down[it.subject].kind in INFRASTRUCTURE]
         tried: set[str] = set()
         for item in (*servers[:CHAINS], *timed[:1]):
@@ -190,7 +200,9 @@ def _overlay_settings(settings: Settings, changed: Settings) -> Settings:
     return ChainMap(dict(changed), cast("dict[str, Mapping[str, str]]", settings))
 
 
-def _evaluate_change(calculation: Calculation, change: _Change, item: Return) -> Proposal | None:
+def _evaluate_change(
+    calculation: ForecastCalculation, change: _CandidateChange, item: RecoveryForecast
+) -> SpeedupSuggestion | None:
     settings = _overlay_settings(calculation.sources.layout.guest_boot_settings, change.settings)
     after = calculation.compute_recovery_times("likely_s", settings, change.saved_s)
     gains = {
@@ -203,7 +215,7 @@ def _evaluate_change(calculation: Calculation, change: _Change, item: Return) ->
         or -min(gains.values()) > gain_s
     ):
         return None
-    return Proposal(
+    return SpeedupSuggestion(
         kind=change.kind,
         text=change.text,
         host=change.host,
@@ -217,16 +229,16 @@ def _evaluate_change(calculation: Calculation, change: _Change, item: Return) ->
     )
 
 
-class _Advisor:
+class _SpeedupAdvisor:
     """Finds the changes to a critical path that are safe to suggest."""
 
-    def __init__(self, calculation: Calculation) -> None:
+    def __init__(self, calculation: ForecastCalculation) -> None:
         self._calculation, self._sources = calculation, calculation.sources
         self._layout, self._inventory = calculation.sources.layout, calculation.sources.inventory
         self._graph, self._settings = self._layout.graph, self._layout.guest_boot_settings
         self._foreign: dict[str, frozenset[str]] = {}
 
-    def changes(self, subject: str) -> Iterator[_Change]:
+    def changes(self, subject: str) -> Iterator[_CandidateChange]:
         path, walk = _wait_chain(self._calculation, subject), self._calculation.likely_times
         turns = [turn for part in path if (turn := walk[part].turn)]
         changes = [
@@ -284,7 +296,7 @@ class _Advisor:
     def _node_of(self, guest: str) -> str:
         return self._graph.by_id[f"start/{guest}"].host or ""
 
-    def _suggest_shorter_delay(self, guest: str) -> _Change | None:
+    def _suggest_shorter_delay(self, guest: str) -> _CandidateChange | None:
         """Suggest shortening the ``up`` delay that follows a guest's start, if that is safe.
 
         The new delay still lets this guest and all earlier ones respond in a slow boot, because
@@ -297,7 +309,7 @@ class _Advisor:
         parts = [part.id for name in earlier for part in self._layout.in_guest[name]]
         summed = calculation.reliability_by_part
         if not all(map(self._may_start_sooner, later)) or any(
-            part not in summed or summed[part].basis is Basis.BUDGET for part in parts
+            part not in summed or summed[part].basis is ForecastBasis.BUDGET for part in parts
         ):
             return None
         ready_s = max(calculation.slow_boot_times[part].at_s for part in parts)
@@ -322,7 +334,7 @@ class _Advisor:
             f"keep the delay if later guests have an undeclared dependency on {guest}",
         )
 
-    def _suggest_earlier_start(self, guest: str) -> _Change | None:
+    def _suggest_earlier_start(self, guest: str) -> _CandidateChange | None:
         """Suggest moving a guest up in the start order, ahead of guests that nothing needs."""
         node = self._node_of(guest)
         order = self._layout.start_order(node, self._settings)
@@ -399,9 +411,9 @@ class _Advisor:
         text: str,
         caution: str,
         saved_s: Mapping[str, float] | None = None,
-    ) -> _Change:
+    ) -> _CandidateChange:
         now = self._settings
-        return _Change(
+        return _CandidateChange(
             kind=kind,
             host=self._node_of(next(iter(settings))),
             text=text,
@@ -418,7 +430,7 @@ class _Advisor:
 
     # -- the shutdown -----------------------------------------------------------------
 
-    def _suggest_shorter_timeouts(self, node: str) -> _Change | None:
+    def _suggest_shorter_timeouts(self, node: str) -> _CandidateChange | None:
         """Suggest a shorter timeout for guests that were killed in the most recent shutdowns."""
         if hypervisor_of(self._inventory, node).api != "proxmox":
             return None
@@ -455,7 +467,7 @@ class _Advisor:
 
     # -- the boot of a node -----------------------------------------------------------
 
-    def _suggest_shorter_network_wait(self, node: str) -> _Change | None:
+    def _suggest_shorter_network_wait(self, node: str) -> _CandidateChange | None:
         """Suggest that a node's wait-online unit wait for its address, not for all interfaces."""
         past = self._sources.boots.get(node)
         waits = [_wait_online_delay(boot) for boot in (past.typical_boots[-2:] if past else ())]
@@ -478,7 +490,7 @@ class _Advisor:
             "ExecStart=-/usr/bin/timeout 120 /bin/sh -c "
             f'"until ip -o address show up to {address} | grep -q .; do sleep 1; done"',
         )
-        return _Change(
+        return _CandidateChange(
             kind="slow-unit",
             host=node,
             text=f"make {unit} on {node} wait only for {address}; the unit now delays the guests "
@@ -490,7 +502,7 @@ class _Advisor:
             saved_s=dict.fromkeys((f"boot/{node}", *(it.id for it in mounts)), idle_s - NETWORK_S),
         )
 
-    def _are_servers_on_subnet(self, mounts: Iterable[Part], address: str) -> bool:
+    def _are_servers_on_subnet(self, mounts: Iterable[BootComponent], address: str) -> bool:
         """Return whether the mounts' servers are all known and probably in the address's subnet."""
         near = ip_network((address, 24 if ip_address(address).version == 4 else 64), strict=False)
         machines: Mapping[BootGraphPartKind, Mapping[str, Node | Guest]] = {
@@ -509,7 +521,7 @@ class _Advisor:
         return True
 
 
-def _wait_online_delay(boot: Boot) -> tuple[str, float] | None:
+def _wait_online_delay(boot: BootTimings) -> tuple[str, float] | None:
     """Return a boot's wait-online unit, and the seconds by which it alone delayed the boot.
 
     A unit that timed out is not logged as started, so the time of ``network-online.target`` is used

@@ -7,14 +7,14 @@ from statistics import median
 
 from blackstart.model.hypervisors.guest_ids import hypervisor_of
 from blackstart.model.outages.boot_graph import BootGraphPartKind
-from blackstart.predict.forecast.intervals import Sample
-from blackstart.predict.forecast.journal_times import Logged
+from blackstart.predict.forecast.intervals import DurationSample
+from blackstart.predict.forecast.journal_times import LoggedDurations
 from blackstart.predict.forecast.model import PastDrill
 from blackstart.predict.forecast.timing import (
     STOP,
-    Layout,
-    Own,
-    Scene,
+    AffectedComponents,
+    BootGraphIndex,
+    ComponentStartDuration,
     Settings,
     name_of,
     stop_timeout_s,
@@ -31,7 +31,7 @@ def reached_shutdown_timeout(took_s: float, settings: Mapping[str, str]) -> bool
     return KILLED_WITHIN_S[0] <= took_s - stop_timeout_s(settings) <= KILLED_WITHIN_S[1]
 
 
-class Replay:
+class AdjustedDrillTimes:
     """A past drill's measurements, adjusted to today's start order and shutdown timeouts.
 
     - ``event``: the drill's position in the site's history.
@@ -45,10 +45,14 @@ class Replay:
     """
 
     def __init__(
-        self, layout: Layout, logged: Mapping[str, Logged], drill: PastDrill, event: int
+        self,
+        layout: BootGraphIndex,
+        logged: Mapping[str, LoggedDurations],
+        drill: PastDrill,
+        event: int,
     ) -> None:
         self.drill, self.event, self._layout, self._logged = drill, event, layout, logged
-        self.scene = scene = Scene(layout, drill.occasion)
+        self.scene = scene = AffectedComponents(layout, drill.occasion)
         self._seen = {
             name: seen
             for name, seen in drill.measured.seen.items()
@@ -63,16 +67,16 @@ class Replay:
             and (name in drill.placed or not drill.placed)
             and not self.guest_has_moved(f"guest/{name}")
         }
-        self.own: dict[str, Own] = {}
+        self.own: dict[str, ComponentStartDuration] = {}
         self.waited: set[str] = set()
         self.held_up: set[str] = set()
-        self._hidden: dict[str, Own] = {}
+        self._hidden: dict[str, ComponentStartDuration] = {}
         self.killed = self._find_killed_guests()
         self._turns = scene.start_order_positions(self._past_settings)
         then = today = scene.compute_recovery_times(self._turns, self._measure_own_time)
         self._estimate_waiting_parts()
         for stop in self.own.keys() & scene.shutdown_step_ids.values():
-            self.own[stop] = Own(self._went_down_s(stop.removeprefix(STOP)))
+            self.own[stop] = ComponentStartDuration(self._went_down_s(stop.removeprefix(STOP)))
         own, turns = (
             self._hidden | self.own,
             scene.start_order_positions(layout.guest_boot_settings),
@@ -81,15 +85,15 @@ class Replay:
             today = scene.compute_recovery_times(turns, lambda part, *_: own[part])
         shift_s = {part: today[part].at_s - then[part].at_s for part in today}
         self.fixed_s = {part: reached.fixed_s for part, reached in today.items()}
-        self.back: dict[str, Sample] = {}
-        self.gone: dict[str, Sample] = {}
+        self.back: dict[str, DurationSample] = {}
+        self.gone: dict[str, DurationSample] = {}
         self.changed: set[str] = set()
         for name, seen in self._seen.items():
             period_s = 2 * (seen.recovery_midpoint_s - seen.lower_s)
-            self.back[name] = Sample(
+            self.back[name] = DurationSample(
                 self._recovery_s(name) + shift_s.get(name, 0.0), event, period_s
             )
-            self.gone[name] = Sample(self._went_down_s(name), event, period_s)
+            self.gone[name] = DurationSample(self._went_down_s(name), event, period_s)
             guest = scene.down[name].guest or "" if name in scene.down else ""
             if abs(shift_s.get(name, 0.0)) > 1 or self._past_settings.get(
                 guest
@@ -149,9 +153,11 @@ class Replay:
                         killed[guest] = turn.place[0]
         return killed
 
-    def _measure_own_time(self, part: str, since_s: float, other_s: float | None) -> Own:
+    def _measure_own_time(
+        self, part: str, since_s: float, other_s: float | None
+    ) -> ComponentStartDuration:
         if part.startswith(STOP) and (seen := self._seen.get(part.removeprefix(STOP))):
-            self.own[part] = Own(seen.gone_s)
+            self.own[part] = ComponentStartDuration(seen.gone_s)
         elif part in self._seen:
             back_s = self._recovery_s(part)
             lag_s = LAG_S if other_s is None else back_s - other_s
@@ -160,7 +166,7 @@ class Replay:
             kept_off = (it for it, by_s in self.drill.occasion.later_s.items() if by_s)
             if any(since_s < self._recovery_s(it) < back_s for it in kept_off if it in self._seen):
                 self.held_up.add(part)
-            self.own[part] = Own(
+            self.own[part] = ComponentStartDuration(
                 back_s - since_s, lag_s if part in self.waited else min(lag_s, LAG_S)
             )
         elif part.startswith(f"{BootGraphPartKind.BOOT}/") and (
@@ -169,12 +175,14 @@ class Replay:
             # No probe shows when a node begins to start guests: use its journal, or else half.
             most_s = max(0.0, first_s - since_s)
             logged = self._logged.get(part)
-            self.own[part] = Own(
+            self.own[part] = ComponentStartDuration(
                 min(logged.recent_median_s, 0.9 * most_s) if logged else most_s / 2
             )
         else:
             logged = self._logged.get(part) if self.scene.nodes else None
-            return self._hidden.setdefault(part, Own(logged.recent_median_s if logged else 0.0))
+            return self._hidden.setdefault(
+                part, ComponentStartDuration(logged.recent_median_s if logged else 0.0)
+            )
         return self.own[part]
 
     def _earliest_guest_recovery_s(self, node: str) -> float | None:
@@ -201,4 +209,4 @@ class Replay:
         for part in self.waited:
             most_s, lag_s = self.own[part]
             guess_s = max(lag_s, usual_s.get(part.partition("/")[0], 0.0))
-            self.own[part] = Own(min(most_s, guess_s), lag_s)
+            self.own[part] = ComponentStartDuration(min(most_s, guess_s), lag_s)

@@ -11,14 +11,14 @@ from typing import NamedTuple
 
 from blackstart.model.faults.table import kind_of
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
-from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind, Part
+from blackstart.model.outages.boot_graph import BootComponent, BootGraph, BootGraphPartKind
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.predict.forecast.drill_times import Replay
+from blackstart.predict.forecast.drill_times import AdjustedDrillTimes
 from blackstart.predict.forecast.intervals import (
-    Sample,
-    Spread,
+    DurationSample,
+    LogVariance,
     ordered_interval,
     pool_spread,
     prediction_interval,
@@ -26,7 +26,7 @@ from blackstart.predict.forecast.intervals import (
 )
 from blackstart.predict.forecast.journal_times import (
     GAP,
-    Logged,
+    LoggedDurations,
     boot_time_slot,
     guest_launch_times,
     journal_times,
@@ -34,19 +34,24 @@ from blackstart.predict.forecast.journal_times import (
 )
 from blackstart.predict.forecast.model import (
     COVERAGE,
-    Basis,
-    Interval,
-    Occasion,
-    Outcome,
+    ForecastBasis,
+    ForecastOperation,
+    ForecastOutcome,
     PastDrill,
+    PredictionInterval,
 )
 from blackstart.predict.forecast.past_boots import PastBoots
 from blackstart.predict.forecast.scoring import score
-from blackstart.predict.forecast.timing import BOOTS_A_GUEST, BOOTS_NODES, Layout, Scene
+from blackstart.predict.forecast.timing import (
+    BOOTS_A_GUEST,
+    BOOTS_NODES,
+    AffectedComponents,
+    BootGraphIndex,
+)
 
-RETURNS = Spread(variance=0.1**2, uncertainty=1.4, offset_s=5.0)
-DEPARTURES = Spread(variance=0.2**2, uncertainty=0.7, offset_s=5.0)
-OWN_TIMES = Spread(variance=0.12**2, uncertainty=0.7, offset_s=2.0)
+RETURNS = LogVariance(variance=0.1**2, uncertainty=1.4, offset_s=5.0)
+DEPARTURES = LogVariance(variance=0.2**2, uncertainty=0.7, offset_s=5.0)
+OWN_TIMES = LogVariance(variance=0.12**2, uncertainty=0.7, offset_s=2.0)
 """The prior spreads of total recovery times, of the times of going down, and of single steps."""
 RELATED = 0.8
 """The assumed correlation between the spread of past boots and that of a node's recovery, and
@@ -89,19 +94,19 @@ WIDEN_BY, FREE_MISSES, WIDEST = 0.3, 1.0, 3.0
 """Each drill that misses entirely, after the first, widens intervals by 30%; hits undo that."""
 
 
-class Estimate(NamedTuple):
+class StartTimeEstimate(NamedTuple):
     """The estimated time that a part needs to start once its dependencies are ready.
 
     ``basis`` and ``sources`` say what data the estimate comes from.
     """
 
-    seconds: Interval
-    basis: Basis
+    seconds: PredictionInterval
+    basis: ForecastBasis
     sources: tuple[str, ...] = ()
-    lag: Interval = NOTHING
+    lag: PredictionInterval = NOTHING
 
 
-class Variation(NamedTuple):
+class RecoveryTimeVariation(NamedTuple):
     """How much recovery times vary between repeated drills of the same operation.
 
     ``newest`` is the index of the last drill that was such a repeat, and ``shift`` is how much
@@ -109,12 +114,12 @@ class Variation(NamedTuple):
     which older drills of other operations do not reflect.
     """
 
-    spread: Spread
+    spread: LogVariance
     newest: int
     shift: float
 
 
-class Wanted(NamedTuple):
+class ComparableDrillCriteria(NamedTuple):
     """Describes the operation that is being forecast, for choosing comparable drills.
 
     ``same`` has the indexes of past drills of that operation, and ``nodes`` is how many nodes it
@@ -125,13 +130,13 @@ class Wanted(NamedTuple):
     nodes: int = 0
 
 
-AT_ONCE = Estimate(NOTHING, Basis.DRILLS)
-UNMEASURED = Estimate(NOTHING, Basis.BUDGET)
+AT_ONCE = StartTimeEstimate(NOTHING, ForecastBasis.DRILLS)
+UNMEASURED = StartTimeEstimate(NOTHING, ForecastBasis.BUDGET)
 Kind = tuple[str, str, str, tuple[tuple[str, float], ...], tuple[str, ...]]
 """What drills of one operation share: fault, target, scenario, delayed power-ons and strength."""
 
 
-def operation_key(occasion: Occasion) -> Kind:
+def operation_key(occasion: ForecastOperation) -> Kind:
     """Return the key that groups drills of the same operation.
 
     The scenario is ignored for a rehearsal, which restores a guest the same way in every scenario.
@@ -143,7 +148,7 @@ def operation_key(occasion: Occasion) -> Kind:
 
 
 @dataclass
-class Sources:
+class ForecastInputs:
     """The inputs of a forecast: the site, its past drills (oldest first) and its past boots.
 
     ``graph`` was built from ``facts``. Derived values are cached for further forecasts.
@@ -160,9 +165,9 @@ class Sources:
     """The guests that HA moves away when their node shuts down."""
 
     @cached_property
-    def layout(self) -> Layout:
+    def layout(self) -> BootGraphIndex:
         """Return the boot graph, indexed by host and guest."""
-        return Layout(
+        return BootGraphIndex(
             self.inventory, self.graph, self.facts, guest_launch_times(self.boots), self.migrating
         )
 
@@ -172,20 +177,20 @@ class Sources:
         return {subject.name: subject.budget_s for subject in subjects_of(self.inventory)}
 
     @cached_property
-    def journal_durations(self) -> Mapping[str, Logged]:
+    def journal_durations(self) -> Mapping[str, LoggedDurations]:
         """Return each boot graph part's startup times as logged in the hosts' journals."""
         return journal_times(self.layout, self.boots)
 
     @cached_property
-    def adjusted_past_drills(self) -> Mapping[Kind, Sequence[Replay]]:
+    def adjusted_past_drills(self) -> Mapping[Kind, Sequence[AdjustedDrillTimes]]:
         """Return the past drills, adjusted to today's settings, by operation and oldest first."""
-        replays: dict[Kind, list[Replay]] = {}
+        replays: dict[Kind, list[AdjustedDrillTimes]] = {}
         for event, drill in enumerate(self.drills):
-            replay = Replay(self.layout, self.journal_durations, drill, event)
+            replay = AdjustedDrillTimes(self.layout, self.journal_durations, drill, event)
             replays.setdefault(operation_key(drill.occasion), []).append(replay)
         return replays
 
-    def drills_of_operation(self, occasion: Occasion) -> Sequence[Replay]:
+    def drills_of_operation(self, occasion: ForecastOperation) -> Sequence[AdjustedDrillTimes]:
         """Return the past drills of this operation.
 
         If the operation names no scenario, use the most recently drilled scenario that has the same
@@ -204,7 +209,7 @@ class Sources:
 
     # --- How much times vary on this site.
 
-    def recovery_time_variation(self, occasion: Occasion) -> Variation:
+    def recovery_time_variation(self, occasion: ForecastOperation) -> RecoveryTimeVariation:
         """Return how much recovery times vary between drills of operations like this one.
 
         Operations that boot a node are kept apart from all others: the many steps of a boot average
@@ -214,8 +219,8 @@ class Sources:
         return self._variations[occasion.fault in BOOTS_NODES]
 
     @cached_property
-    def _variations(self) -> Mapping[bool, Variation]:
-        series: dict[bool, list[list[Sample]]] = {True: [], False: []}
+    def _variations(self) -> Mapping[bool, RecoveryTimeVariation]:
+        series: dict[bool, list[list[DurationSample]]] = {True: [], False: []}
         for (fault, *_), replays in self.adjusted_past_drills.items():
             series[fault in BOOTS_NODES] += [
                 recovery_samples(replays, it) for it in replays[-1].back
@@ -224,7 +229,7 @@ class Sources:
         priors[True] = self._prior_with_past_boots(priors[True])
         return {it: _compute_variation(series[it], priors[it]) for it in series}
 
-    def _prior_with_past_boots(self, prior: Spread) -> Spread:
+    def _prior_with_past_boots(self, prior: LogVariance) -> LogVariance:
         """Refine a prior spread with how much the nodes' past boot times vary.
 
         A boot is timed until the node responds. Its official end is not used, because that waits
@@ -232,7 +237,7 @@ class Sources:
         """
         boots = [
             [
-                Sample(seconds, boot_time_slot(it))
+                DurationSample(seconds, boot_time_slot(it))
                 for it in past.typical_boots
                 if (seconds := seconds_until_reachable(it))
             ]
@@ -243,7 +248,7 @@ class Sources:
         return related if related.variance <= prior.variance else pool_spread(boots, prior, MIXED)
 
     @cached_property
-    def shutdown_time_spread(self) -> Spread:
+    def shutdown_time_spread(self) -> LogVariance:
         """Return the spread of the times at which subjects go down during a shutdown."""
         series = (
             [it.gone[subject] for it in replays if subject in it.gone]
@@ -266,12 +271,14 @@ class Sources:
             if drill.forecast is None:
                 continue
             scored = score(drill.forecast, drill.measured)
-            decided = scored.with_outcomes(Outcome.WITHIN, Outcome.EARLY, Outcome.LATE)
+            decided = scored.with_outcomes(
+                ForecastOutcome.WITHIN, ForecastOutcome.EARLY, ForecastOutcome.LATE
+            )
             for repeated, before in excess.items():
                 hits = [
-                    it.outcome is Outcome.WITHIN
+                    it.outcome is ForecastOutcome.WITHIN
                     for it in decided
-                    if (it.basis is Basis.DRILLS) is repeated
+                    if (it.basis is ForecastBasis.DRILLS) is repeated
                 ]
                 if hits:
                     excess[repeated] = min(most, max(0, before + COVERAGE - sum(hits) / len(hits)))
@@ -280,9 +287,9 @@ class Sources:
     # --- The own startup time of each part.
 
     @cached_property
-    def _drills_by_part(self) -> Mapping[str, Sequence[Replay]]:
+    def _drills_by_part(self) -> Mapping[str, Sequence[AdjustedDrillTimes]]:
         """Map each part to the single-fault drills that measured its startup, oldest first."""
-        drilled: dict[str, list[Replay]] = {}
+        drilled: dict[str, list[AdjustedDrillTimes]] = {}
         every = (replay for replays in self.adjusted_past_drills.values() for replay in replays)
         for replay in sorted(every, key=lambda it: it.event):
             occasion = replay.drill.occasion
@@ -292,24 +299,24 @@ class Sources:
         return drilled
 
     @cached_property
-    def _drilled_spread(self) -> Spread:
+    def _drilled_spread(self) -> LogVariance:
         series = (
-            [Sample(it.own[part].seconds, it.event) for it in replays if part in it.own]
+            [DurationSample(it.own[part].seconds, it.event) for it in replays if part in it.own]
             for replays in self.adjusted_past_drills.values()
             for part in replays[-1].own
         )
         return pool_spread(series, OWN_TIMES)
 
     @cached_property
-    def _journal_spread(self) -> Spread:
+    def _journal_spread(self) -> LogVariance:
         return pool_spread(
             (logged.samples for logged in self.journal_durations.values()), OWN_TIMES
         )
 
-    def estimate_durations(self, scene: Scene) -> dict[str, Estimate]:
+    def estimate_durations(self, scene: AffectedComponents) -> dict[str, StartTimeEstimate]:
         """Estimate how long each startup and each shutdown in an outage takes, by part id."""
         same = frozenset(replay.event for replay in self.drills_of_operation(scene.occasion))
-        wanted = Wanted(same, len(scene.nodes))
+        wanted = ComparableDrillCriteria(same, len(scene.nodes))
         estimates = {
             name: self._estimate_own_time(part, wanted, booting=part.host in scene.nodes)
             for name, part in scene.down.items()
@@ -319,7 +326,9 @@ class Sources:
             estimates[stop] = measured or _typical_duration("shutdown", "a typical shutdown time")
         return estimates
 
-    def _estimate_own_time(self, part: Part, wanted: Wanted, *, booting: bool) -> Estimate:
+    def _estimate_own_time(
+        self, part: BootComponent, wanted: ComparableDrillCriteria, *, booting: bool
+    ) -> StartTimeEstimate:
         if part.kind is BootGraphPartKind.START:
             return (self.estimate_from_journal(part.id) if booting else None) or AT_ONCE
         if part.kind is BootGraphPartKind.BOOT:
@@ -338,8 +347,8 @@ class Sources:
         )
 
     def _estimate_from_measurements(
-        self, part: Part, wanted: Wanted, *, booting: bool
-    ) -> Estimate | None:
+        self, part: BootComponent, wanted: ComparableDrillCriteria, *, booting: bool
+    ) -> StartTimeEstimate | None:
         depends = part.kind in (BootGraphPartKind.GUEST, BootGraphPartKind.MOUNT)
         drilled = self._estimate_from_drills(
             part.id, wanted, (part.host, booting) if depends else None
@@ -357,14 +366,14 @@ class Sources:
         return logged._replace(lag=LAG)
 
     def _estimate_from_drills(
-        self, part: str, wanted: Wanted, way: tuple[str | None, bool] | None = None
-    ) -> Estimate | None:
+        self, part: str, wanted: ComparableDrillCriteria, way: tuple[str | None, bool] | None = None
+    ) -> StartTimeEstimate | None:
         """Estimate a part's startup time from the drills most similar to the forecast operation.
 
         ``way`` is a pair: the part's node, and whether that node boots in the operation too.
         """
 
-        def uncertainty_of(replay: Replay) -> float:
+        def uncertainty_of(replay: AdjustedDrillTimes) -> float:
             if replay.event in wanted.same:
                 return 0.0
             if way is not None and (way[0] in replay.scene.nodes) != way[1]:
@@ -380,7 +389,7 @@ class Sources:
         if held_up and part in self.journal_durations:
             return None
         samples = [
-            Sample(
+            DurationSample(
                 it.own[part].seconds, it.event, it.back[part].resolution_s if part in it.back else 0
             )
             for it in replays
@@ -397,16 +406,16 @@ class Sources:
         if held_up:
             seconds = ordered_interval(0.0, seconds.likely_s, seconds.upper_s)
         lag_s = median(it.own[part].lag_s for it in replays)
-        lag = Interval(lower_s=min(lag_s, 0), likely_s=lag_s, upper_s=lag_s + LAG.upper_s)
+        lag = PredictionInterval(lower_s=min(lag_s, 0), likely_s=lag_s, upper_s=lag_s + LAG.upper_s)
         source = "drills of other operations" if least else "drills of this operation"
-        return Estimate(
+        return StartTimeEstimate(
             seconds,
-            Basis.OTHER_DRILLS,
+            ForecastBasis.OTHER_DRILLS,
             (source,),
             lag if part in self.recovery_budgets else NOTHING,
         )
 
-    def estimate_from_journal(self, key: str) -> Estimate | None:
+    def estimate_from_journal(self, key: str) -> StartTimeEstimate | None:
         """Estimate a part's startup time from its samples in the journals, if it has any."""
         logged = self.journal_durations.get(key)
         if logged is None:
@@ -419,40 +428,42 @@ class Sources:
             seconds = ordered_interval(seconds.likely_s / BUSY, seconds.likely_s, seconds.upper_s)
         if logged.rough:
             seconds = _widened_interval([seconds])
-        basis = Basis.PRESENT_BOOT if logged.only_present else Basis.BOOTS
-        return Estimate(seconds, basis, (str(logged),))
+        basis = ForecastBasis.PRESENT_BOOT if logged.only_present else ForecastBasis.BOOTS
+        return StartTimeEstimate(seconds, basis, (str(logged),))
 
-    def _similarity_class(self, part: Part) -> str:
+    def _similarity_class(self, part: BootComponent) -> str:
         is_guest = part.kind is BootGraphPartKind.GUEST
         return guest_id_and_tool(self.inventory, part.label).tool.kind if is_guest else part.kind
 
     @cached_property
-    def _estimates_by_class(self) -> Mapping[str, Estimate]:
+    def _estimates_by_class(self) -> Mapping[str, StartTimeEstimate]:
         """Return a rough startup time for each kind of guest, service and mount on this site.
 
         It is the fallback for a part that was never measured. Nodes get none, because they differ
         too much from each other.
         """
-        known: dict[str, list[Interval]] = {}
+        known: dict[str, list[PredictionInterval]] = {}
         for name in self.recovery_budgets:
             part = self.graph.by_id.get(name)
             if part is None or part.kind is BootGraphPartKind.NODE:
                 continue
-            if estimate := self._estimate_from_measurements(part, Wanted(), booting=True):
+            if estimate := self._estimate_from_measurements(
+                part, ComparableDrillCriteria(), booting=True
+            ):
                 known.setdefault(self._similarity_class(part), []).append(estimate.seconds)
         plural = {"qemu": "virtual machines", "lxc": "containers", "dns": "DNS servers"}
         plural |= {"dhcp": "DHCP servers"}
         return {
-            kind: Estimate(
+            kind: StartTimeEstimate(
                 _widened_interval(each),
-                Basis.ESTIMATE,
+                ForecastBasis.ESTIMATE,
                 (f"other {plural.get(kind, f'{kind}s')}",),
                 LAG,
             )
             for kind, each in known.items()
         }
 
-    def _assume_typical_boot(self, part: Part) -> Estimate:
+    def _assume_typical_boot(self, part: BootComponent) -> StartTimeEstimate:
         """Return a generic boot time for a guest that has no measurements of its own.
 
         This applies only if its node's boot time is known from the journal. Any other part gets
@@ -468,7 +479,7 @@ class Sources:
         return UNMEASURED
 
 
-def recovery_samples(replays: Sequence[Replay], subject: str) -> list[Sample]:
+def recovery_samples(replays: Sequence[AdjustedDrillTimes], subject: str) -> list[DurationSample]:
     """Return a subject's recovery times in these drills, minus the configured delays.
 
     The delays are removed because they do not vary. Times that count from the revert are not mixed
@@ -486,36 +497,40 @@ def recovery_samples(replays: Sequence[Replay], subject: str) -> list[Sample]:
     ]
 
 
-def _compute_variation(series: Sequence[Sequence[Sample]], prior: Spread) -> Variation:
+def _compute_variation(
+    series: Sequence[Sequence[DurationSample]], prior: LogVariance
+) -> RecoveryTimeVariation:
     spread, repeated = pool_spread(series, prior), [it for it in series if len(it) > 1]
     newest = max((it[-1].event for it in repeated), default=0)
     off = [running_mean(it, spread).outlier for it in repeated if it[-1].event == newest]
-    return Variation(spread, newest, median(off or [0.0]))
+    return RecoveryTimeVariation(spread, newest, median(off or [0.0]))
 
 
-def weakest_basis(*bases: Basis) -> Basis:
+def weakest_basis(*bases: ForecastBasis) -> ForecastBasis:
     """Return the least reliable of these kinds of data behind a forecast."""
     return max(bases, key=_RANK.__getitem__)
 
 
-_RANK = {basis: rank for rank, basis in enumerate(Basis)}
+_RANK = {basis: rank for rank, basis in enumerate(ForecastBasis)}
 
 
-def _typical_duration(what: str, source: str) -> Estimate:
-    return Estimate(USUAL[what], Basis.ESTIMATE, (source,))
+def _typical_duration(what: str, source: str) -> StartTimeEstimate:
+    return StartTimeEstimate(USUAL[what], ForecastBasis.ESTIMATE, (source,))
 
 
-def _sum_estimates(one: Estimate, other: Estimate) -> Estimate:
+def _sum_estimates(one: StartTimeEstimate, other: StartTimeEstimate) -> StartTimeEstimate:
     first, second = one.seconds, other.seconds
     seconds = ordered_interval(
         first.lower_s + second.lower_s,
         first.likely_s + second.likely_s,
         first.upper_s + second.upper_s,
     )
-    return Estimate(seconds, weakest_basis(one.basis, other.basis), (*one.sources, *other.sources))
+    return StartTimeEstimate(
+        seconds, weakest_basis(one.basis, other.basis), (*one.sources, *other.sources)
+    )
 
 
-def _widened_interval(intervals: Sequence[Interval]) -> Interval:
+def _widened_interval(intervals: Sequence[PredictionInterval]) -> PredictionInterval:
     """Merge the intervals of similar parts into a wide one for a part that was never measured."""
     return ordered_interval(
         min(it.lower_s for it in intervals) / 3,

@@ -6,14 +6,14 @@ from collections.abc import Mapping
 
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.values.observed import Record
-from blackstart.predict.forecast.model import Chain, Forecast, Proposal
+from blackstart.predict.forecast.model import CriticalPath, Forecast, SpeedupSuggestion
 
 SCORED, NOT_MADE = "forecast.scored", "forecast.not-made"
 """Step names in a drill's journal: the forecast's score, and the reason why there is no forecast.
 """
 
 
-class Expectation(Record):
+class ExplainedForecast(Record):
     """A forecast with its critical path and suggested changes.
 
     If there is no ``forecast``, ``error`` says why. ``unread`` maps each host whose past boots
@@ -21,8 +21,8 @@ class Expectation(Record):
     """
 
     forecast: Forecast | None = None
-    chain: Chain | None = None
-    proposals: tuple[Proposal, ...] = ()
+    chain: CriticalPath | None = None
+    proposals: tuple[SpeedupSuggestion, ...] = ()
     unread: Mapping[str, str] = {}
     error: str | None = None
     observed: tuple[ObservedBoot, ...] = ()

@@ -14,7 +14,7 @@ from math import exp, log, sqrt
 from statistics import NormalDist, fmean
 from typing import NamedTuple
 
-from blackstart.predict.forecast.model import Interval
+from blackstart.predict.forecast.model import PredictionInterval
 
 BELOW, ABOVE = NormalDist().inv_cdf(0.955), NormalDist().inv_cdf(0.97)
 """Quantiles for slightly over 90% coverage; wider above, as delays have a long tail even in logs.
@@ -34,7 +34,7 @@ LEAST_SHARE = 0.8
 """The minimum variance of a series, as a share of the site's, however steady it has been."""
 
 
-class Sample(NamedTuple):
+class DurationSample(NamedTuple):
     """One measured duration, accurate to within ``resolution_s`` seconds.
 
     ``event`` numbers the drill or boot that it is from; later ones have higher numbers.
@@ -45,7 +45,7 @@ class Sample(NamedTuple):
     resolution_s: float = 0.0
 
 
-class Spread(NamedTuple):
+class LogVariance(NamedTuple):
     """How much durations scatter: the ``variance`` of their logarithms.
 
     ``uncertainty`` says how well that is known. It is the variance of the log of the standard
@@ -65,7 +65,7 @@ class Spread(NamedTuple):
         return 1.4 + 2 * self.uncertainty
 
 
-class Error(NamedTuple):
+class PredictionResidual(NamedTuple):
     """A prediction's ``squared`` error, and the variance from inexact measuring (``blur``)."""
 
     squared: float
@@ -73,7 +73,7 @@ class Error(NamedTuple):
 
 
 @dataclass
-class Level:
+class RunningLogMean:
     """A running weighted mean of log durations, which predicts the next duration.
 
     If the newest sample is an outlier, it is left out of the mean for now, and ``outlier`` is its
@@ -81,18 +81,18 @@ class Level:
     """
 
     mean: float
-    newest: Sample
+    newest: DurationSample
     weights: float = 1.0
     squared_weights: float = 1.0
     outlier: float = 0.0
-    errors: dict[int, Error] = field(default_factory=dict)
+    errors: dict[int, PredictionResidual] = field(default_factory=dict)
 
     @property
     def variance_inflation(self) -> float:
         """Return how much the uncertainty of the mean multiplies a prediction's variance."""
         return 1 + self.squared_weights / self.weights**2
 
-    def add(self, sample: Sample, spread: Spread) -> None:
+    def add(self, sample: DurationSample, spread: LogVariance) -> None:
         """Update the mean with the next sample.
 
         A single outlier is held back. A second one in the same direction means that the duration
@@ -106,7 +106,7 @@ class Level:
         if self.outlier * error > 0 and abs(error) > min(limit, abs(error - self.outlier)):
             self.mean, self.weights, self.squared_weights = self.mean + self.outlier, 1.0, 1.0
             error, limit = error - self.outlier, max(limit, FAR * sqrt(2 * spread.variance))
-        self.errors[sample.event] = Error(error**2 / self.variance_inflation, blur)
+        self.errors[sample.event] = PredictionResidual(error**2 / self.variance_inflation, blur)
         self.newest, self.outlier = sample, error if abs(error) > limit else 0.0
         if not self.outlier:
             self.weights = LEVEL_DECAY * self.weights + 1
@@ -114,11 +114,11 @@ class Level:
             self.mean += error / self.weights
 
 
-def _log_duration(seconds: float, spread: Spread) -> float:
+def _log_duration(seconds: float, spread: LogVariance) -> float:
     return log(max(seconds, 0.0) + spread.offset_s)
 
 
-def _resolution_variance(sample: Sample, spread: Spread) -> float:
+def _resolution_variance(sample: DurationSample, spread: LogVariance) -> float:
     """Return the variance that the probes' sampling interval adds to a measured log duration.
 
     The true time is taken to be uniformly distributed between two consecutive probes.
@@ -126,16 +126,18 @@ def _resolution_variance(sample: Sample, spread: Spread) -> float:
     return (sample.resolution_s / (max(sample.seconds, 0.0) + spread.offset_s)) ** 2 / 12
 
 
-def running_mean(samples: Sequence[Sample], spread: Spread) -> Level:
+def running_mean(samples: Sequence[DurationSample], spread: LogVariance) -> RunningLogMean:
     """Return the running mean of a non-empty series of samples, given oldest first."""
-    level = Level(_log_duration(samples[0].seconds, spread), samples[0])
+    level = RunningLogMean(_log_duration(samples[0].seconds, spread), samples[0])
     for sample in samples[1:]:
         level.add(sample, spread)
     return level
 
 
-def pool_spread(series: Iterable[Sequence[Sample]], prior: Spread, likeness: float = 1.0) -> Spread:
-    """Estimate one common ``Spread`` from several series of durations.
+def pool_spread(
+    series: Iterable[Sequence[DurationSample]], prior: LogVariance, likeness: float = 1.0
+) -> LogVariance:
+    """Estimate one common ``LogVariance`` from several series of durations.
 
     Durations from the same drill or boot tend to be late together, so each such event counts only
     once. The estimate starts narrow and is iterated, because an outlier could otherwise widen the
@@ -147,30 +149,32 @@ def pool_spread(series: Iterable[Sequence[Sample]], prior: Spread, likeness: flo
     repeated = [samples for samples in series if len(samples) > 1]
     if not repeated:
         return prior
-    spread = Spread(exp(2 * DEVIATIONS[0]), 0.0, prior.offset_s)
+    spread = LogVariance(exp(2 * DEVIATIONS[0]), 0.0, prior.offset_s)
     for _ in range(ROUNDS):
-        errors: dict[int, list[Error]] = {}
+        errors: dict[int, list[PredictionResidual]] = {}
         for samples in repeated:
             for event, error in running_mean(samples, spread).errors.items():
                 errors.setdefault(event, []).append(error)
         spread = _posterior_spread(
             prior, [_weighted_mean_error(errors[event], spread) for event in sorted(errors)]
         )
-    return Spread(
+    return LogVariance(
         prior.variance * (spread.variance / prior.variance) ** likeness,
         likeness**2 * spread.uncertainty + (1 - likeness**2) * prior.uncertainty,
         prior.offset_s,
     )
 
 
-def _weighted_mean_error(errors: Sequence[Error], spread: Spread) -> Error:
+def _weighted_mean_error(
+    errors: Sequence[PredictionResidual], spread: LogVariance
+) -> PredictionResidual:
     """Average prediction errors, giving less weight to those that were measured coarsely."""
     weights = [(spread.variance + it.blur) ** -2 for it in errors]
-    return Error(*(fmean(column, weights) for column in zip(*errors, strict=True)))
+    return PredictionResidual(*(fmean(column, weights) for column in zip(*errors, strict=True)))
 
 
-def _posterior_spread(prior: Spread, errors: Sequence[Error]) -> Spread:
-    """Update a prior ``Spread`` with observed prediction errors, using Bayes' rule.
+def _posterior_spread(prior: LogVariance, errors: Sequence[PredictionResidual]) -> LogVariance:
+    """Update a prior ``LogVariance`` with observed prediction errors, using Bayes' rule.
 
     The errors are modelled as t-distributed, on the grid of log standard deviations ``DEVIATIONS``.
     """
@@ -186,10 +190,10 @@ def _posterior_spread(prior: Spread, errors: Sequence[Error]) -> Spread:
     weights = [exp(fit - best) for fit in fits]
     mean = fmean(DEVIATIONS, weights)
     uncertainty = fmean([(it - mean) ** 2 for it in DEVIATIONS], weights)
-    return Spread(exp(2 * mean), uncertainty, prior.offset_s)
+    return LogVariance(exp(2 * mean), uncertainty, prior.offset_s)
 
 
-def _series_variance(level: Level, spread: Spread) -> float:
+def _series_variance(level: RunningLogMean, spread: LogVariance) -> float:
     """Return the variance for one series: a blend of the site-wide variance and its own errors."""
     total, weight = spread.variance * POOL_WEIGHT, POOL_WEIGHT
     for squared, blur in level.errors.values():
@@ -199,8 +203,13 @@ def _series_variance(level: Level, spread: Spread) -> float:
 
 
 def prediction_interval(
-    level: Level, spread: Spread, *, doubt: float = 0.0, widen: float = 1.0, shift: float = 0.0
-) -> Interval:
+    level: RunningLogMean,
+    spread: LogVariance,
+    *,
+    doubt: float = 0.0,
+    widen: float = 1.0,
+    shift: float = 0.0,
+) -> PredictionInterval:
     """Return the prediction interval for the next duration in a series.
 
     - ``doubt``: an extra standard deviation, for samples that measure something slightly different
@@ -218,10 +227,10 @@ def prediction_interval(
     return ordered_interval(*(exp(it) - spread.offset_s for it in (lower, level.mean, upper)))
 
 
-def ordered_interval(lower_s: float, likely_s: float, upper_s: float) -> Interval:
+def ordered_interval(lower_s: float, likely_s: float, upper_s: float) -> PredictionInterval:
     """Build an ordered, non-negative interval, rounded to a tenth of a second."""
     likely_s = max(0.0, likely_s)
-    return Interval(
+    return PredictionInterval(
         lower_s=round(max(0.0, min(lower_s, likely_s)), 1),
         likely_s=round(likely_s, 1),
         upper_s=round(max(upper_s, likely_s), 1),

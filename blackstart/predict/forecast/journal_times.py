@@ -8,10 +8,10 @@ from functools import cache
 from statistics import median
 
 from blackstart.model.hosts.units import mount_unit
-from blackstart.model.outages.boot_graph import BootGraphPartKind, Part
-from blackstart.predict.forecast.intervals import Sample
-from blackstart.predict.forecast.past_boots import Boot, PastBoots, boots_with_host
-from blackstart.predict.forecast.timing import STOP, Layout
+from blackstart.model.outages.boot_graph import BootComponent, BootGraphPartKind
+from blackstart.predict.forecast.intervals import DurationSample
+from blackstart.predict.forecast.past_boots import BootTimings, PastBoots, boots_with_host
+from blackstart.predict.forecast.timing import STOP, BootGraphIndex
 
 GAP = "gap/"
 """Key prefix for a node: the time from the end of its shutdown until its kernel starts."""
@@ -35,14 +35,14 @@ UNITS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Logged:
+class LoggedDurations:
     """The durations of one boot step, as logged in the journal of ``host``, oldest first.
 
     ``rough`` means that the step's systemd unit is unknown, so that the end of the whole boot was
     measured instead.
     """
 
-    samples: tuple[Sample, ...]
+    samples: tuple[DurationSample, ...]
     host: str
     what: str = "boot"
     only_present: bool = False
@@ -70,7 +70,7 @@ def guest_launch_times(boots: Mapping[str, PastBoots]) -> dict[str, float]:
     return {guest: median(seconds) for guest, seconds in spans.items()}
 
 
-def boot_time_slot(boot: Boot) -> int:
+def boot_time_slot(boot: BootTimings) -> int:
     """Return the index of the ten-minute period in which a boot began.
 
     Boots in the same period count as one event, because a node and its guests are slow together.
@@ -78,7 +78,7 @@ def boot_time_slot(boot: Boot) -> int:
     return int(boot.began_at // 600)
 
 
-def seconds_until_reachable(boot: Boot) -> float | None:
+def seconds_until_reachable(boot: BootTimings) -> float | None:
     """Return how many seconds into a boot the host was reachable.
 
     ``network-online.target`` is only a fallback, because it may wait for unneeded interfaces.
@@ -92,20 +92,22 @@ def seconds_until_reachable(boot: Boot) -> float | None:
     return next((seconds for seconds in times if seconds is not None), None)
 
 
-def seconds_until_guests_start(boot: Boot) -> float | None:
+def seconds_until_guests_start(boot: BootTimings) -> float | None:
     """Return how many seconds into a boot the node began to start guests."""
     begun = [span.begun_s for span in boot.guests.values()]
     begun = begun or [boot.units[unit].begun_s for unit in STARTERS if unit in boot.units]
     return min(begun, default=None)
 
 
-def journal_times(layout: Layout, boots: Mapping[str, PastBoots]) -> dict[str, Logged]:
+def journal_times(
+    layout: BootGraphIndex, boots: Mapping[str, PastBoots]
+) -> dict[str, LoggedDurations]:
     """Extract the durations of all boot and shutdown steps from the hosts' past boots.
 
     A startup time is keyed by its boot graph part id. The keys of other times have the prefix
     ``STOP``, ``GAP`` or ``GONE``.
     """
-    journals = _Journals(layout, boots)
+    journals = _JournalTimings(layout, boots)
     for host in boots:
         journals.add_shutdown_times(host)
         for part in (*layout.on_host.get(host, ()), *layout.in_guest.get(host, ())):
@@ -116,8 +118,8 @@ def journal_times(layout: Layout, boots: Mapping[str, PastBoots]) -> dict[str, L
     return journals.times
 
 
-class _Journals:
-    def __init__(self, layout: Layout, boots: Mapping[str, PastBoots]) -> None:
+class _JournalTimings:
+    def __init__(self, layout: BootGraphIndex, boots: Mapping[str, PastBoots]) -> None:
         self._layout, self._boots = layout, boots
         self._first_s = {
             id(boot): seconds_until_guests_start(boot)
@@ -125,29 +127,31 @@ class _Journals:
             for boot in past.boots
         }
         self._boots_without_nas_wait = cache(self._find_boots_without_nas_wait)
-        self.times: dict[str, Logged] = {}
+        self.times: dict[str, LoggedDurations] = {}
 
     def _add_samples(
         self,
         key: str,
         host: str,
-        times: Iterable[tuple[Boot, float | None]],
+        times: Iterable[tuple[BootTimings, float | None]],
         *,
         what: str = "boot",
         rough: bool = False,
     ) -> None:
         known = [(boot, seconds) for boot, seconds in times if seconds is not None]
         if known:
-            samples = tuple(Sample(max(0.0, it), boot_time_slot(boot)) for boot, it in known)
+            samples = tuple(
+                DurationSample(max(0.0, it), boot_time_slot(boot)) for boot, it in known
+            )
             present = what == "boot" and known[0][0] is self._boots[host].boots[-1]
-            self.times[key] = Logged(samples, host, what, present, rough)
+            self.times[key] = LoggedDurations(samples, host, what, present, rough)
 
-    def _find_boots_without_nas_wait(self, host: str) -> Sequence[Boot]:
+    def _find_boots_without_nas_wait(self, host: str) -> Sequence[BootTimings]:
         """Return a host's boots that were not delayed by a late mount, or all if every one was."""
         parts = self._layout.on_host.get(host, ())
         units = [mount_unit(it.label) for it in parts if it.kind is BootGraphPartKind.MOUNT]
 
-        def waited_for_mount(boot: Boot) -> bool:
+        def waited_for_mount(boot: BootTimings) -> bool:
             late = (
                 _subtract_optional(boot.ready_s(unit), self._first_s[id(boot)]) for unit in units
             )
@@ -174,7 +178,7 @@ class _Journals:
                 GAP + part, host, ((it, it.gap_s) for it in past.boots), what="reboot"
             )
 
-    def add_guest_start_offset(self, part: Part) -> None:
+    def add_guest_start_offset(self, part: BootComponent) -> None:
         """Record how long after its node's first guest start this guest was started.
 
         This applies only to guests that are not part of the node's start order.
@@ -189,7 +193,7 @@ class _Journals:
                 ((it, _subtract_optional(at, self._first_s[id(it)])) for it, at in started),
             )
 
-    def add_startup_time(self, host: str, part: Part) -> None:
+    def add_startup_time(self, host: str, part: BootComponent) -> None:
         """Add the own startup time of a part from this host's journal."""
         boots = self._boots[host].typical_boots
         if part.kind is BootGraphPartKind.NODE:
@@ -236,7 +240,7 @@ class _Journals:
                 ]
             self._add_samples(part.id, host, ready, rough=rough)
 
-    def _guest_boot_times(self, part: Part) -> Iterator[tuple[Boot, float | None]]:
+    def _guest_boot_times(self, part: BootComponent) -> Iterator[tuple[BootTimings, float | None]]:
         """Yield each boot of a guest, with the seconds from its launch until it was reachable."""
         name, own = part.label, self._boots[part.label]
         node = self._boots.get(part.host or "", PastBoots())

@@ -13,7 +13,7 @@ from typing import Literal
 
 from pydantic import Field
 
-from blackstart.model.outages.operation import Act
+from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
 
@@ -27,7 +27,7 @@ STEP = "forecast"
 """The name of the drill journal step whose data is the ``Forecast``."""
 
 
-class Occasion(Record):
+class ForecastOperation(Record):
     """The operation to forecast: a drill's fault, or a planned reboot, cold start or upgrade.
 
     - ``scenario``: distinguishes drills with the same fault and target; empty outside drills.
@@ -51,12 +51,12 @@ class Occasion(Record):
     options: tuple[str, ...] = Field(default=(), exclude=True)
 
     @classmethod
-    def from_operation(cls, act: Act) -> Occasion:
+    def from_operation(cls, act: PlannedOperation) -> ForecastOperation:
         """Build the record for a planned reboot, cold start or upgrade."""
         return cls(fault=act.kind, target=act.node or "")
 
 
-class Interval(Record):
+class PredictionInterval(Record):
     """A 90% prediction interval in seconds; ``likely_s`` is the median."""
 
     lower_s: float
@@ -83,7 +83,7 @@ class Interval(Record):
         return lower if lower == upper else f"{lower} to {upper}"
 
 
-class Basis(StrEnum):
+class ForecastBasis(StrEnum):
     """The kind of data that a forecast recovery time is based on, most reliable first.
 
     ``ESTIMATE`` means that some step was never measured, and was taken from similar components or
@@ -104,7 +104,7 @@ Origin = Literal["start", "power", "revert"]
 """The zero point of a time: the start of the operation, the return of power, or the revert."""
 
 
-class Return(Record):
+class RecoveryForecast(Record):
     """The forecast for one subject (host, guest or service): when it goes down and recovers.
 
     - ``gone``: when it goes down, from the start of the operation; ``None`` if unknown.
@@ -117,11 +117,11 @@ class Return(Record):
     """
 
     subject: str
-    basis: Basis
+    basis: ForecastBasis
     source: str
     counted_from: Origin = "start"
-    gone: Interval | None = None
-    back: Interval | None = None
+    gone: PredictionInterval | None = None
+    back: PredictionInterval | None = None
     budget_s: float | None = None
     not_before_s: float | None = None
     during: str | None = None
@@ -143,15 +143,15 @@ class Forecast(Record):
     fault is still active: its time is measured from the start of the operation.
     """
 
-    occasion: Occasion
+    occasion: ForecastOperation
     counted_from: Origin
-    returns: tuple[Return, ...]
+    returns: tuple[RecoveryForecast, ...]
 
 
 # --- What drills measured, and how accurate the forecasts were.
 
 
-class Seen(Record):
+class MeasuredOutage(Record):
     """One subject's measured outage in a drill, in seconds since the injection.
 
     It went down at ``gone_s``, and recovered for good between the probes at ``lower_s`` and
@@ -169,7 +169,7 @@ class Seen(Record):
         return self.lower_s if self.upper_s is None else (self.lower_s + self.upper_s) / 2
 
 
-class Measured(Record):
+class MeasuredOutages(Record):
     """The outages measured in a drill, by subject.
 
     ``held_s`` is the time until the revert or the return of power. ``stayed_up`` lists the subjects
@@ -177,7 +177,7 @@ class Measured(Record):
     """
 
     held_s: float = 0.0
-    seen: Mapping[str, Seen] = {}
+    seen: Mapping[str, MeasuredOutage] = {}
     stayed_up: tuple[str, ...] = ()
 
 
@@ -195,14 +195,14 @@ class PastDrill(Record):
     """
 
     id: str
-    occasion: Occasion
-    measured: Measured
+    occasion: ForecastOperation
+    measured: MeasuredOutages
     placed: Mapping[str, str] = {}
     settings: Mapping[str, Mapping[str, str]] = {}
     forecast: Forecast | None = None
 
 
-class Outcome(StrEnum):
+class ForecastOutcome(StrEnum):
     """How a measured recovery time compares with its forecast. Only the first three are scored."""
 
     WITHIN = "within"
@@ -212,7 +212,7 @@ class Outcome(StrEnum):
     NO_FORECAST = "no forecast"
 
 
-class Scored(Record):
+class ScoredRecovery(Record):
     """One subject's measured recovery time, compared with its forecast.
 
     ``back_s`` is measured from the same moment as the forecast, and is ``None`` if the subject did
@@ -220,31 +220,31 @@ class Scored(Record):
     """
 
     subject: str
-    outcome: Outcome
-    basis: Basis | None = None
-    expected: Interval | None = None
+    outcome: ForecastOutcome
+    basis: ForecastBasis | None = None
+    expected: PredictionInterval | None = None
     back_s: float | None = None
     width: float | None = None
 
 
-class Score(Record):
+class ForecastScore(Record):
     """The accuracy of one drill's forecast."""
 
-    returns: tuple[Scored, ...]
+    returns: tuple[ScoredRecovery, ...]
 
-    def with_outcomes(self, *outcomes: Outcome) -> tuple[Scored, ...]:
+    def with_outcomes(self, *outcomes: ForecastOutcome) -> tuple[ScoredRecovery, ...]:
         """Return the scored recoveries with any of these outcomes."""
         return tuple(item for item in self.returns if item.outcome in outcomes)
 
     @property
     def hit_count(self) -> int:
         """Return how many recovery times were within their interval."""
-        return len(self.with_outcomes(Outcome.WITHIN))
+        return len(self.with_outcomes(ForecastOutcome.WITHIN))
 
     @property
-    def misses(self) -> tuple[Scored, ...]:
+    def misses(self) -> tuple[ScoredRecovery, ...]:
         """Return the recoveries that were outside their interval."""
-        return self.with_outcomes(Outcome.EARLY, Outcome.LATE)
+        return self.with_outcomes(ForecastOutcome.EARLY, ForecastOutcome.LATE)
 
     @property
     def scored_count(self) -> int:
@@ -270,8 +270,8 @@ class Score(Record):
             share = f"{self.hit_count} of {self.scored_count}"
             text = f"{share} recovery times were within the forecast range"
         left_out = (
-            (len(self.with_outcomes(Outcome.NO_FORECAST)), "had no forecast"),
-            (len(self.with_outcomes(Outcome.NOT_MEASURED)), "not measured"),
+            (len(self.with_outcomes(ForecastOutcome.NO_FORECAST)), "had no forecast"),
+            (len(self.with_outcomes(ForecastOutcome.NOT_MEASURED)), "not measured"),
         )
         rest = ", ".join(f"{count} {what}" for count, what in left_out if count)
         return f"{text} ({rest})" if rest else text
@@ -301,7 +301,7 @@ class Calibration(Record):
 # --- The critical path, and changes that would shorten it.
 
 
-class Step(Record):
+class CriticalPathStep(Record):
     """One step of a critical path. ``what`` is printed after the time: "while pve1 boots"."""
 
     part: str
@@ -309,15 +309,15 @@ class Step(Record):
     what: str
 
 
-class Chain(Record):
+class CriticalPath(Record):
     """The critical path of a subject's outage; the steps add up to the downtime ``away_s``."""
 
     subject: str
     away_s: float
-    steps: tuple[Step, ...]
+    steps: tuple[CriticalPathStep, ...]
 
     @property
-    def longest_step(self) -> Step:
+    def longest_step(self) -> CriticalPathStep:
         """Return the step that takes the most time."""
         return max(self.steps, key=lambda step: step.seconds)
 
@@ -330,7 +330,7 @@ class Chain(Record):
 ProposalKind = Literal["start-delay", "start-order", "stop-timeout", "slow-unit"]
 
 
-class Proposal(Record):
+class SpeedupSuggestion(Record):
     """A suggested change that is forecast to bring ``subject`` back ``gain_s`` seconds sooner.
 
     Run ``command`` as root on ``host`` to apply it, and ``undo`` to revert it. ``helps`` and

@@ -1,7 +1,7 @@
 """Records for a host's recent boots, shutdowns and unit restarts, as found in its journal.
 
 Times in a boot count from the start of the kernel or, in a container, of the first process. Times
-in a shutdown count from its start. A reboot takes ``Shutdown.took_s``, then the next boot's
+in a shutdown count from its start. A reboot takes ``ShutdownTimings.took_s``, then the next boot's
 ``gap_s``, then that boot's own time.
 """
 
@@ -28,22 +28,25 @@ boots, as when the initramfs waits for a passphrase or checks the root file syst
 """
 
 
-class Span(Record):
+class TimeSpan(Record):
     """The begin and end of a start or stop; both are equal if only one was logged."""
 
     begun_s: float
     done_s: float
 
 
-class Shutdown(Record):
-    """An orderly shutdown, up to the last journal entry. The keys are the same as in ``Boot``."""
+class ShutdownTimings(Record):
+    """An orderly shutdown, up to the last journal entry.
+
+    The keys are the same as in ``BootTimings``.
+    """
 
     took_s: float
-    units: Mapping[str, Span] = {}
-    guests: Mapping[str, Span] = {}
+    units: Mapping[str, TimeSpan] = {}
+    guests: Mapping[str, TimeSpan] = {}
 
 
-class Boot(Record):
+class BootTimings(Record):
     """The timings of one boot of a host.
 
     ``units`` has the first successful start of each service, mount and target, by full name.
@@ -60,10 +63,10 @@ class Boot(Record):
     firmware_s: float | None = None
     """The firmware and boot loader time that EFI reports: part of the gap. Current boot only."""
     finished_s: float | None = None
-    units: Mapping[str, Span] = {}
-    guests: Mapping[str, Span] = {}
+    units: Mapping[str, TimeSpan] = {}
+    guests: Mapping[str, TimeSpan] = {}
     unusual: tuple[Unusual, ...] = ()
-    shutdown: Shutdown | None = None
+    shutdown: ShutdownTimings | None = None
     """The shutdown that ended this boot."""
 
     @property
@@ -87,7 +90,7 @@ class Boot(Record):
         return next((self.units[unit].done_s for unit in units if unit in self.units), None)
 
 
-class Restart(Record):
+class UnitRestartTiming(Record):
     """The duration of a unit's restart outside a boot; ``start_s`` counts from the stop's end."""
 
     stop_s: float
@@ -100,18 +103,18 @@ class PastBoots(Record):
     ``persistent`` is false if the journal is lost at each boot.
     """
 
-    boots: tuple[Boot, ...] = ()
-    restarts: Mapping[str, tuple[Restart, ...]] = {}
+    boots: tuple[BootTimings, ...] = ()
+    restarts: Mapping[str, tuple[UnitRestartTiming, ...]] = {}
     container: bool = False
     persistent: bool = True
 
     @property
-    def typical_boots(self) -> tuple[Boot, ...]:
+    def typical_boots(self) -> tuple[BootTimings, ...]:
         """Return the typical boots, which forecasts are based on."""
         return tuple(boot for boot in self.boots if boot.is_typical)
 
     @property
-    def shutdowns(self) -> tuple[Shutdown, ...]:
+    def shutdowns(self) -> tuple[ShutdownTimings, ...]:
         """Return the orderly shutdowns, except those from emergency mode or an unfinished boot."""
         partial = {"emergency mode", "unfinished"}
         return tuple(
@@ -122,8 +125,8 @@ class PastBoots(Record):
 class GuestBoot(NamedTuple):
     """A guest's boot that began ``after_s`` seconds into a boot of its host."""
 
-    host: Boot
-    guest: Boot
+    host: BootTimings
+    guest: BootTimings
     after_s: float
 
 

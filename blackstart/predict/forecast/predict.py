@@ -17,11 +17,11 @@ from blackstart.model.outages.operation import COLD_START, REBOOT, UPGRADE
 from blackstart.model.outages.service_outages import SERVICES
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count
-from blackstart.predict.forecast.drill_times import Replay
+from blackstart.predict.forecast.drill_times import AdjustedDrillTimes
 from blackstart.predict.forecast.estimates import (
     NOTHING,
-    Estimate,
-    Sources,
+    ForecastInputs,
+    StartTimeEstimate,
     recovery_samples,
     weakest_basis,
 )
@@ -31,11 +31,23 @@ from blackstart.predict.forecast.intervals import (
     running_mean,
 )
 from blackstart.predict.forecast.journal_times import GONE, seconds_until_reachable
-from blackstart.predict.forecast.model import Basis, Forecast, Interval, Occasion, Origin, Return
-from blackstart.predict.forecast.timing import Own, Scene, Settings, Walk
+from blackstart.predict.forecast.model import (
+    Forecast,
+    ForecastBasis,
+    ForecastOperation,
+    Origin,
+    PredictionInterval,
+    RecoveryForecast,
+)
+from blackstart.predict.forecast.timing import (
+    AffectedComponents,
+    ComponentStartDuration,
+    Settings,
+    Walk,
+)
 from blackstart.predict.upgrades.order import upgrade_order
 
-__all__ = ["Calculation", "Sources", "calculations", "forecast"]  # noqa: F822 - see renamed.txt
+__all__ = ["ForecastCalculation", "ForecastInputs", "calculations", "forecast"]  # noqa: F822 - see renamed.txt
 
 CHANGED = 0.1
 """An extra standard deviation for a recovery time that was adjusted to a changed configuration."""
@@ -51,13 +63,13 @@ BLUR_S = {BootGraphPartKind.MOUNT: 5.0}
 End = Literal["lower_s", "likely_s", "upper_s"]
 
 
-def forecast(sources: Sources, occasion: Occasion) -> Forecast:
+def forecast(sources: ForecastInputs, occasion: ForecastOperation) -> Forecast:
     """Forecast the downtime of a planned operation, a drill or a rehearsal.
 
     An upgrade is a reboot of each node; a subject that several reboots affect gets the longest
     time.
     """
-    returns: dict[str, Return] = {}
+    returns: dict[str, RecoveryForecast] = {}
     for calculation in calculations_per_reboot(sources, occasion):
         during = calculation.occasion.target if occasion.fault == UPGRADE else None
         for item in calculation.subject_forecasts:
@@ -71,32 +83,38 @@ def forecast(sources: Sources, occasion: Occasion) -> Forecast:
     )
 
 
-def calculations_per_reboot(sources: Sources, occasion: Occasion) -> Iterator[Calculation]:
+def calculations_per_reboot(
+    sources: ForecastInputs, occasion: ForecastOperation
+) -> Iterator[ForecastCalculation]:
     """Yield one calculation for each reboot of an upgrade, in order, or one for anything else."""
     if occasion.fault != UPGRADE:
-        yield Calculation(sources, occasion)
+        yield ForecastCalculation(sources, occasion)
         return
     for turn in upgrade_order(sources.inventory):
-        yield Calculation(sources, Occasion(fault=REBOOT, target=turn.node))
+        yield ForecastCalculation(sources, ForecastOperation(fault=REBOOT, target=turn.node))
 
 
-def _time_origin(occasion: Occasion) -> Origin:
+def _time_origin(occasion: ForecastOperation) -> Origin:
     if occasion.held:
         return "revert"
     return "power" if occasion.off_s or occasion.fault == COLD_START else "start"
 
 
-def _recovery_sort_key(item: Return) -> tuple[bool, bool, float]:
-    return item.basis is Basis.NEVER, item.back is None, item.back.likely_s if item.back else 0.0
+def _recovery_sort_key(item: RecoveryForecast) -> tuple[bool, bool, float]:
+    return (
+        item.basis is ForecastBasis.NEVER,
+        item.back is None,
+        item.back.likely_s if item.back else 0.0,
+    )
 
 
-class Calculation:
+class ForecastCalculation:
     """The forecast of one operation, with its intermediate results."""
 
-    def __init__(self, sources: Sources, occasion: Occasion) -> None:
+    def __init__(self, sources: ForecastInputs, occasion: ForecastOperation) -> None:
         self.sources, self.occasion = sources, occasion
-        self.scene = Scene(sources.layout, occasion)
-        self.replays: Sequence[Replay] = sources.drills_of_operation(occasion)
+        self.scene = AffectedComponents(sources.layout, occasion)
+        self.replays: Sequence[AdjustedDrillTimes] = sources.drills_of_operation(occasion)
         self.estimates = sources.estimate_durations(self.scene)
         self._turns = self.scene.start_order_positions(sources.layout.guest_boot_settings)
 
@@ -112,10 +130,10 @@ class Calculation:
         change, pass other guest ``settings``, or ``saved_s``, the seconds saved by part.
         """
 
-        def own_duration_of(part: str, *_: float | None) -> Own:
+        def own_duration_of(part: str, *_: float | None) -> ComponentStartDuration:
             estimate = self.estimates[part]
             seconds = getattr(estimate.seconds, end) - (saved_s or {}).get(part, 0.0)
-            return Own(max(0.0, seconds), getattr(estimate.lag, end))
+            return ComponentStartDuration(max(0.0, seconds), getattr(estimate.lag, end))
 
         return self.scene.compute_recovery_times(
             self._turns if settings is None else self.scene.start_order_positions(settings),
@@ -137,13 +155,13 @@ class Calculation:
         return self.compute_recovery_times("lower_s")
 
     @cached_property
-    def reliability_by_part(self) -> Mapping[str, Estimate]:
+    def reliability_by_part(self) -> Mapping[str, StartTimeEstimate]:
         """Return how reliable each part's forecast is, taking its dependencies into account.
 
         Each result has the least reliable basis among the part and all that it waits for, and the
         names of the data sources.
         """
-        summed: dict[str, Estimate] = {}
+        summed: dict[str, StartTimeEstimate] = {}
         for part, reached in self.likely_times.items():
             own = self.estimates[part]
             weakest = weakest_basis(own.basis, *(summed[it].basis for it in reached.waited))
@@ -151,11 +169,13 @@ class Calculation:
                 it for it in reached.waited if it == reached.by or summed[it].basis is weakest
             ]
             named = (*(name for it in behind[:2] for name in summed[it].sources), *own.sources)
-            summed[part] = Estimate(NOTHING, weakest, (*dict.fromkeys(named),)[-SOURCES_NAMED:])
+            summed[part] = StartTimeEstimate(
+                NOTHING, weakest, (*dict.fromkeys(named),)[-SOURCES_NAMED:]
+            )
         return summed
 
     @cached_property
-    def subject_forecasts(self) -> tuple[Return, ...]:
+    def subject_forecasts(self) -> tuple[RecoveryForecast, ...]:
         """Return the forecast of each subject, earliest first and unknown ones last."""
         returns = (
             self._drop_too_wide_interval(self._forecast_subject(it))
@@ -163,20 +183,20 @@ class Calculation:
         )
         return tuple(sorted(returns, key=_recovery_sort_key))
 
-    def _drop_too_wide_interval(self, item: Return) -> Return:
+    def _drop_too_wide_interval(self, item: RecoveryForecast) -> RecoveryForecast:
         """Replace an interval that is too wide with "not known" and the last measured time."""
         if item.back is None or not item.back.is_too_wide:
             useless = item.gone is not None and item.gone.is_too_wide
             return item.model_copy(update={"gone": None}) if useless else item
-        return Return(
+        return RecoveryForecast(
             subject=item.subject,
-            basis=Basis.UNKNOWN,
+            basis=ForecastBasis.UNKNOWN,
             source=self._describe_last_measurement(item) or f"based on {item.source}",
             counted_from=item.counted_from,
             too_wide=True,
         )
 
-    def _describe_last_measurement(self, item: Return) -> str | None:
+    def _describe_last_measurement(self, item: RecoveryForecast) -> str | None:
         """Describe the subject's last return in a drill, or else the last boot of its host."""
         for replay in reversed(self.replays):
             if sample := replay.back.get(item.subject):
@@ -253,7 +273,7 @@ class Calculation:
             served = layout.needed_by.get(f"{kind}/{occasion.target}", ())
             yield from (part.id for part in served if part.kind in SERVED)
 
-    def _forecast_subject(self, subject: str) -> Return:
+    def _forecast_subject(self, subject: str) -> RecoveryForecast:
         having = [it for it in self.replays if subject in it.drill.measured.seen]
         last = next((it for it in reversed(having) if not it.guest_has_moved(subject)), None)
         is_back = last is not None and subject in last.back
@@ -262,21 +282,21 @@ class Calculation:
         proven = proven and subject not in self._blocked_parts
         if subject in self.scene.down and subject not in self.scene.returning and not proven:
             return self._forecast_without_interval(
-                subject, Basis.NEVER, self._reasons_for_staying_down[subject]
+                subject, ForecastBasis.NEVER, self._reasons_for_staying_down[subject]
             )
         if last is not None and not is_back:
             why = f"it did not recover in drill {last.drill.id}"
-            return self._forecast_without_interval(subject, Basis.UNKNOWN, why)
+            return self._forecast_without_interval(subject, ForecastBasis.UNKNOWN, why)
         if last is not None:
             return self._forecast_from_drills(subject, last)
         is_moved = subject in self._restarted_elsewhere and subject not in self.scene.down
         if reason := RESTARTED_ELSEWHERE if is_moved else self._autostart_error(subject):
-            return self._forecast_without_interval(subject, Basis.UNKNOWN, reason)
+            return self._forecast_without_interval(subject, ForecastBasis.UNKNOWN, reason)
         summed = self.reliability_by_part.get(subject)
-        if summed is None or summed.basis is Basis.BUDGET or self.occasion.followed:
+        if summed is None or summed.basis is ForecastBasis.BUDGET or self.occasion.followed:
             return self._forecast_from_budget(subject)
         blur_s = BLUR_S.get(self.scene.down[subject].kind, 0.5)
-        return Return(
+        return RecoveryForecast(
             subject=subject,
             basis=summed.basis,
             source=", ".join(summed.sources),
@@ -289,7 +309,7 @@ class Calculation:
             ),
         )
 
-    def _forecast_from_drills(self, subject: str, last: Replay) -> Return:
+    def _forecast_from_drills(self, subject: str, last: AdjustedDrillTimes) -> RecoveryForecast:
         sources, samples = self.sources, recovery_samples(self.replays, subject)
         usual, surprising, shift = sources.recovery_time_variation(self.occasion)
         changed = subject in last.changed
@@ -305,9 +325,9 @@ class Calculation:
         spread = sources.shutdown_time_spread
         abrupt = self.occasion.fault in ABRUPT
         corrected = ", adjusted for the current configuration" if changed else ""
-        return Return(
+        return RecoveryForecast(
             subject=subject,
-            basis=Basis.DRILLS,
+            basis=ForecastBasis.DRILLS,
             source=count(len(samples), "drill") + corrected,
             counted_from="start"
             if last.came_back_by_itself(subject)
@@ -320,7 +340,7 @@ class Calculation:
             ),
         )
 
-    def _forecast_from_budget(self, subject: str) -> Return:
+    def _forecast_from_budget(self, subject: str) -> RecoveryForecast:
         kind, _, name = subject.partition("/")
         is_copy, sources = kind == "copy", self.sources
         budget_s = (
@@ -330,12 +350,14 @@ class Calculation:
         )
         if budget_s is None:
             return self._forecast_without_interval(
-                subject, Basis.UNKNOWN, "never measured, and no budget set for its recovery time"
+                subject,
+                ForecastBasis.UNKNOWN,
+                "never measured, and no budget set for its recovery time",
             )
         earliest = None if self.occasion.followed else self._fast_boot_times.get(subject)
-        return Return(
+        return RecoveryForecast(
             subject=subject,
-            basis=Basis.BUDGET,
+            basis=ForecastBasis.BUDGET,
             source=(
                 "never measured; the upper limit is its budget, not a forecast (the budget "
                 "is the time allowed for recovery)"
@@ -346,11 +368,15 @@ class Calculation:
             not_before_s=round(earliest.at_s, 1) or None if earliest else None,
         )
 
-    def _forecast_without_interval(self, subject: str, basis: Basis, why: str) -> Return:
+    def _forecast_without_interval(
+        self, subject: str, basis: ForecastBasis, why: str
+    ) -> RecoveryForecast:
         origin, gone = _time_origin(self.occasion), self._estimate_time_down(subject)
-        return Return(subject=subject, basis=basis, source=why, counted_from=origin, gone=gone)
+        return RecoveryForecast(
+            subject=subject, basis=basis, source=why, counted_from=origin, gone=gone
+        )
 
-    def _estimate_time_down(self, subject: str) -> Interval | None:
+    def _estimate_time_down(self, subject: str) -> PredictionInterval | None:
         """Estimate when a subject goes down, for an operation that was never drilled.
 
         That is at once for an abrupt fault, and otherwise at some point during the shutdown.
@@ -358,7 +384,7 @@ class Calculation:
         if self.occasion.fault in ABRUPT:
             return NOTHING
         part, stops = self.scene.down.get(subject), [*self.scene.shutdown_step_ids.values()]
-        if part is None or not stops or self.estimates[stops[0]].basis is Basis.ESTIMATE:
+        if part is None or not stops or self.estimates[stops[0]].basis is ForecastBasis.ESTIMATE:
             return None
         logged = (
             self.sources.estimate_from_journal(f"{GONE}guest/{part.guest}")

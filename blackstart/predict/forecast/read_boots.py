@@ -15,7 +15,7 @@ from itertools import pairwise
 from statistics import median_low
 from typing import NamedTuple
 
-from blackstart.drivers.base import CommandRunner, Site
+from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.drivers.sections import (
     HIDDEN,
     LOGIN_S,
@@ -39,12 +39,12 @@ from blackstart.pace import paced_seconds
 from blackstart.predict.forecast.past_boots import (
     LATE_S,
     LOADER_S,
-    Boot,
+    BootTimings,
     Ending,
     PastBoots,
-    Restart,
-    Shutdown,
-    Span,
+    ShutdownTimings,
+    TimeSpan,
+    UnitRestartTiming,
     Unusual,
 )
 
@@ -111,7 +111,7 @@ HOST_S = max_duration_s(SECTIONS) + LOGIN_S
 """The timeout for reading one host."""
 
 
-def past_boots(site: Site, hosts: Iterable[str]) -> Mapping[str, Observed[PastBoots]]:
+def past_boots(site: SiteDrivers, hosts: Iterable[str]) -> Mapping[str, Observed[PastBoots]]:
     """Read the past boots of these nodes and guests in parallel, skipping those without a login."""
     inventory = site.inventory
     with_login = set(hosts_with_login(inventory))
@@ -167,7 +167,7 @@ def read_past_boots(answers: Mapping[str, SectionOutput], names: Mapping[str, st
     container = not marks.isdisjoint(answers["boots"].lines)
     index = _entries_by_boot(parts.pop("index"))
     shown = parts.pop("shown", [])
-    guests = _Guests(names, answers["tasks"].lines)
+    guests = _GuestEventFinder(names, answers["tasks"].lines)
     present, *_ = parts.values()
     logs = [
         _BootLog(sorted({*_parse_entries(lines), *index[boot]}), container, guests)
@@ -190,7 +190,7 @@ def read_past_boots(answers: Mapping[str, SectionOutput], names: Mapping[str, st
 # --- Entries of the journal.
 
 
-class _Entry(NamedTuple):
+class _BootJournalEntry(NamedTuple):
     at_s: float
     """The entry's time on the monotonic clock."""
     offset_s: float
@@ -237,11 +237,11 @@ def _field_seconds(fields: Mapping[str, str], key: str) -> float:
     return int(fields.get(key, 0)) / 1e6
 
 
-def _parse_entry(fields: Mapping[str, str]) -> _Entry:
+def _parse_entry(fields: Mapping[str, str]) -> _BootJournalEntry:
     at_s, wall_s = (_field_seconds(fields, f"__{it}_TIMESTAMP") for it in ("MONOTONIC", "REALTIME"))
     lag_s = wall_s - (_field_seconds(fields, "_SOURCE_REALTIME_TIMESTAMP") or wall_s)
     message = fields.get("MESSAGE_ID", "")
-    entry = _Entry(
+    entry = _BootJournalEntry(
         at_s - lag_s if 0 < lag_s < LAG_S else at_s,
         wall_s - at_s,
         message,
@@ -257,32 +257,38 @@ def _parse_entry(fields: Mapping[str, str]) -> _Entry:
     )
 
 
-def _parse_entries(lines: Iterable[str]) -> Iterator[_Entry]:
+def _parse_entries(lines: Iterable[str]) -> Iterator[_BootJournalEntry]:
     return map(_parse_entry, _parse_export_records(lines))
 
 
-def _entries_by_boot(lines: Iterable[str]) -> defaultdict[str, list[_Entry]]:
-    boots: defaultdict[str, list[_Entry]] = defaultdict(list)
+def _entries_by_boot(lines: Iterable[str]) -> defaultdict[str, list[_BootJournalEntry]]:
+    boots: defaultdict[str, list[_BootJournalEntry]] = defaultdict(list)
     for fields in _parse_export_records(lines):
         boots[fields.get("_BOOT_ID", "")].append(_parse_entry(fields))
     return boots
 
 
-def _unit_spans(entries: Iterable[_Entry], begins: str, ends: Sequence[str]) -> dict[str, Span]:
+def _unit_spans(
+    entries: Iterable[_BootJournalEntry], begins: str, ends: Sequence[str]
+) -> dict[str, TimeSpan]:
     """Return each unit's span from its first ``begins`` message to its first ``ends`` message."""
     begun: dict[str, float] = {}
-    spans: dict[str, Span] = {}
+    spans: dict[str, TimeSpan] = {}
     for entry in entries:
         if entry.message == begins:
             begun.setdefault(entry.unit, entry.at_s)
         elif entry.message in ends and entry.unit not in spans:
-            spans[entry.unit] = Span(begun_s=begun.get(entry.unit, entry.at_s), done_s=entry.at_s)
+            spans[entry.unit] = TimeSpan(
+                begun_s=begun.get(entry.unit, entry.at_s), done_s=entry.at_s
+            )
     return spans
 
 
-def _relative_to(origin_s: float, spans: Mapping[str, Span]) -> dict[str, Span]:
+def _relative_to(origin_s: float, spans: Mapping[str, TimeSpan]) -> dict[str, TimeSpan]:
     return {
-        name: Span(begun_s=_rounded(it.begun_s - origin_s), done_s=_rounded(it.done_s - origin_s))
+        name: TimeSpan(
+            begun_s=_rounded(it.begun_s - origin_s), done_s=_rounded(it.done_s - origin_s)
+        )
         for name, it in spans.items()
     }
 
@@ -297,19 +303,19 @@ _UNIT = re.compile(
 )
 
 
-def _without_transient_units(spans: Mapping[str, Span]) -> dict[str, Span]:
+def _without_transient_units(spans: Mapping[str, TimeSpan]) -> dict[str, TimeSpan]:
     """Drop the units of sessions and guests, and transient units."""
     return {unit: span for unit, span in spans.items() if _UNIT.fullmatch(unit)}
 
 
-def _parse_restarts(lines: Sequence[str]) -> dict[str, tuple[Restart, ...]]:
+def _parse_restarts(lines: Sequence[str]) -> dict[str, tuple[UnitRestartTiming, ...]]:
     """Return each unit's recent restarts: a stop that is immediately followed by a start.
 
     A unit that crashed and was started again has no stop, and is not included.
     """
-    restarts: defaultdict[str, list[Restart]] = defaultdict(list)
+    restarts: defaultdict[str, list[UnitRestartTiming]] = defaultdict(list)
     for entries in reversed(_entries_by_boot(lines).values()):
-        runs: dict[str, list[_Entry]] = {}
+        runs: dict[str, list[_BootJournalEntry]] = {}
         for entry in reversed(entries):
             steps = runs[entry.unit] = [] if entry.message == STOPPING else runs.get(entry.unit, [])
             steps.append(entry)
@@ -320,7 +326,7 @@ def _parse_restarts(lines: Sequence[str]) -> dict[str, tuple[Restart, ...]]:
             whole = messages in ([STOPPING, STOPPED], [STOPPING, STOPPED, STARTING])
             if whole and steps[2].at_s - steps[1].at_s <= AT_ONCE_S:
                 stop_s, start_s = steps[1].at_s - steps[0].at_s, entry.at_s - steps[1].at_s
-                restart = Restart(stop_s=_rounded(stop_s), start_s=_rounded(start_s))
+                restart = UnitRestartTiming(stop_s=_rounded(stop_s), start_s=_rounded(start_s))
                 restarts[entry.unit].append(restart)
     return {unit: tuple(it[-RESTARTS:]) for unit, it in restarts.items() if _UNIT.fullmatch(unit)}
 
@@ -336,7 +342,7 @@ _GUEST_FILE = re.compile(
 _TASK = re.compile(r"([0-9A-F]{8}):(?:qm|vz)(start|shutdown):(\d+): ([0-9A-F]{8})")
 
 
-class _Guests:
+class _GuestEventFinder:
     """Finds guest starts and stops in a hypervisor's units, task log and runtime files."""
 
     def __init__(self, names: Mapping[str, str], tasks: Iterable[str]) -> None:
@@ -348,9 +354,9 @@ class _Guests:
     def _inventory_name(self, guest_id: str) -> str:
         return self._names.get(guest_id, guest_id)
 
-    def spans_by_guest(self, spans: Mapping[str, Span]) -> dict[str, Span]:
+    def spans_by_guest(self, spans: Mapping[str, TimeSpan]) -> dict[str, TimeSpan]:
         """Return the span of each guest's first unit."""
-        guests: dict[str, Span] = {}
+        guests: dict[str, TimeSpan] = {}
         for unit, span in spans.items():
             if match := _GUEST_UNIT.fullmatch(unit.replace(r"\x2d", "-")):
                 guests.setdefault(self._inventory_name(match[1] or match[2] or match[3]), span)
@@ -363,7 +369,7 @@ class _Guests:
             self._inventory_name(match[2] or match[3]): int(match[1]) + 0.5 for match in matches
         }
 
-    def task_spans(self, kind: str, offset_s: float) -> Iterator[tuple[str, Span]]:
+    def task_spans(self, kind: str, offset_s: float) -> Iterator[tuple[str, TimeSpan]]:
         """Yield the guest and time span of each Proxmox VE task of one kind.
 
         Task times are whole wall-clock seconds; ``offset_s`` converts them to the monotonic clock.
@@ -371,7 +377,7 @@ class _Guests:
         for match in self._tasks:
             if match[2] == kind:
                 begun_s, done_s = (int(match[it], 16) + 0.5 - offset_s for it in (1, 4))
-                yield self._inventory_name(match[3]), Span(begun_s=begun_s, done_s=done_s)
+                yield self._inventory_name(match[3]), TimeSpan(begun_s=begun_s, done_s=done_s)
 
 
 # --- One boot.
@@ -391,9 +397,9 @@ _HELD_UP: Mapping[Unusual, str] = {
 class _BootLog:
     """The journal entries of one boot, in order. All times are on that boot's monotonic clock."""
 
-    entries: list[_Entry]
+    entries: list[_BootJournalEntry]
     container: bool
-    guests: _Guests
+    guests: _GuestEventFinder
     present: bool = False
     manager: Mapping[str, str] = field(default_factory=dict)
     started: Mapping[str, float] = field(default_factory=dict)
@@ -407,7 +413,7 @@ class _BootLog:
         self.started = self.guests.start_times_from_files(files)
         if not self.entries:
             now_s, up_s = map(float, self.manager["clock"].split())
-            self.entries.append(_Entry(up_s, now_s - up_s, ""))
+            self.entries.append(_BootJournalEntry(up_s, now_s - up_s, ""))
         if not shown:
             return
         offset_s = self.settled_offset_s
@@ -418,20 +424,22 @@ class _BootLog:
         early_s = 0.0 if self.container else first_s
         if finished_s:
             self.entries.append(
-                _Entry(finished_s, offset_s, FINISHED, "", "", early_s, finished_s - first_s)
+                _BootJournalEntry(
+                    finished_s, offset_s, FINISHED, "", "", early_s, finished_s - first_s
+                )
             )
         for unit in parse_blocks(shown):
             for message, key in ((STARTING, "InactiveExit"), (STARTED, "ActiveEnter")):
                 if "Id" in unit and (at_s := _field_seconds(unit, f"{key}TimestampMonotonic")):
-                    self.entries.append(_Entry(at_s, offset_s, message, unit["Id"]))
+                    self.entries.append(_BootJournalEntry(at_s, offset_s, message, unit["Id"]))
         self.entries.sort(key=lambda it: (it.at_s, it.message != STARTING))
 
-    def to_boot_record(self, before: _BootLog | None, usual_early_s: float) -> Boot:
-        """Build the ``Boot`` record; ``before`` is the log of the previous boot."""
+    def to_boot_record(self, before: _BootLog | None, usual_early_s: float) -> BootTimings:
+        """Build the ``BootTimings`` record; ``before`` is the log of the previous boot."""
         finished, origin_s = self.startup_finished_entry, self.origin_s
         spans = self._unit_starts()
         firmware_s = _field_seconds(self.manager, "FirmwareTimestampMonotonic")
-        return Boot(
+        return BootTimings(
             began_at=round(origin_s + self.settled_offset_s, 2),
             after=before.shutdown_kind if before else "unknown",
             gap_s=self._gap_s(before) if before and before.shutdown_kind == "reboot" else None,
@@ -444,7 +452,7 @@ class _BootLog:
         )
 
     @cached_property
-    def startup_finished_entry(self) -> _Entry | None:
+    def startup_finished_entry(self) -> _BootJournalEntry | None:
         return next((it for it in self.entries if it.message == FINISHED), None)
 
     @property
@@ -491,7 +499,7 @@ class _BootLog:
         gap_s = self.origin_s + offset_s - last.wall_s
         return round(gap_s, 2) if 0 < gap_s <= LONGEST_S else None
 
-    def _unit_starts(self) -> dict[str, Span]:
+    def _unit_starts(self) -> dict[str, TimeSpan]:
         """Return the start of each unit in this boot, not counting the initrd.
 
         Units that started up to ``LATE_S`` seconds after the boot finished are included.
@@ -502,12 +510,12 @@ class _BootLog:
         entries = (it for it in self.entries if self.early_s <= it.at_s <= last_s)
         return _unit_spans(entries, STARTING, (STARTED,))
 
-    def _guest_starts(self, spans: Mapping[str, Span]) -> dict[str, Span]:
+    def _guest_starts(self, spans: Mapping[str, TimeSpan]) -> dict[str, TimeSpan]:
         if self.startup_finished_entry is None:
             return {}
         offset_s = self.settled_offset_s
         guests = {
-            name: Span(begun_s=at_s, done_s=at_s)
+            name: TimeSpan(begun_s=at_s, done_s=at_s)
             for name, wall_s in self.started.items()
             if self.origin_s
             <= (at_s := wall_s - offset_s)
@@ -517,7 +525,7 @@ class _BootLog:
         for name, task in self.guests.task_spans("start", offset_s):
             unit = units.get(name)
             if unit and unit.begun_s - LOADER_S <= task.begun_s < unit.begun_s <= task.done_s + 1:
-                guests[name] = Span(begun_s=task.begun_s, done_s=unit.done_s)
+                guests[name] = TimeSpan(begun_s=task.begun_s, done_s=unit.done_s)
         return guests
 
     def _atypical_reasons(self, usual_early_s: float) -> Iterator[Unusual]:
@@ -543,7 +551,7 @@ class _BootLog:
             yield "slow start"
 
     @cached_property
-    def _entries_after_boot(self) -> list[_Entry]:
+    def _entries_after_boot(self) -> list[_BootJournalEntry]:
         """Return the entries after the boot finished, which excludes the initrd's unit stops."""
         return [it for it in self.entries if it.at_s >= (self.startup_finished_entry or it).at_s]
 
@@ -579,7 +587,7 @@ class _BootLog:
         return first_s
 
     @cached_property
-    def _shutdown_entries(self) -> list[_Entry]:
+    def _shutdown_entries(self) -> list[_BootJournalEntry]:
         """Return the journal entries of this boot's shutdown, if it was logged to the end.
 
         The log also counts as complete if it ends because a separate /var was unmounted.
@@ -598,7 +606,7 @@ class _BootLog:
         words = {it.action or it.unit for it in self._shutdown_entries}
         return "poweroff" if words & _POWEROFFS else "reboot" if words & _REBOOTS else "unknown"
 
-    def _build_shutdown(self) -> Shutdown | None:
+    def _build_shutdown(self) -> ShutdownTimings | None:
         if not (entries := self._shutdown_entries):
             return None
         first_s, last_s = entries[0].at_s, entries[-1].at_s
@@ -607,8 +615,8 @@ class _BootLog:
         for name, task in self.guests.task_spans("shutdown", entries[0].offset_s):
             if first_s - 1 <= task.begun_s <= last_s:
                 done_s = guests.get(name, task).done_s
-                guests[name] = Span(begun_s=min(task.begun_s, done_s), done_s=done_s)
-        return Shutdown(
+                guests[name] = TimeSpan(begun_s=min(task.begun_s, done_s), done_s=done_s)
+        return ShutdownTimings(
             took_s=_rounded(last_s - first_s),
             units=_relative_to(first_s, _without_transient_units(spans)),
             guests=_relative_to(first_s, guests),

@@ -10,12 +10,12 @@ from blackstart.predict.forecast.model import (
     COVERAGE,
     Calibration,
     Forecast,
-    Measured,
-    Outcome,
-    Return,
-    Score,
-    Scored,
-    Seen,
+    ForecastOutcome,
+    ForecastScore,
+    MeasuredOutage,
+    MeasuredOutages,
+    RecoveryForecast,
+    ScoredRecovery,
 )
 
 RECENT = 20
@@ -24,10 +24,10 @@ ALARM = 0.02
 """A number of misses that is less probable than this is reported as a finding."""
 VAGUE = 2.0
 """A measurement this many times wider than the forecast is too imprecise to score it."""
-_UNSCORED = (Outcome.NOT_MEASURED, Outcome.NO_FORECAST)
+_UNSCORED = (ForecastOutcome.NOT_MEASURED, ForecastOutcome.NO_FORECAST)
 
 
-def score(forecast: Forecast, measured: Measured) -> Score:
+def score(forecast: Forecast, measured: MeasuredOutages) -> ForecastScore:
     """Compare each forecast with its measurement, then list what went down without a forecast.
 
     The measured recovery time is the midpoint between the two probes around it.
@@ -35,14 +35,14 @@ def score(forecast: Forecast, measured: Measured) -> Score:
     scored = [_score_subject(item, measured) for item in forecast.returns]
     expected = {item.subject for item in forecast.returns}
     scored += [
-        Scored(subject=name, outcome=Outcome.NO_FORECAST)
+        ScoredRecovery(subject=name, outcome=ForecastOutcome.NO_FORECAST)
         for name in measured.seen
         if name not in expected
     ]
-    return Score(returns=tuple(scored))
+    return ForecastScore(returns=tuple(scored))
 
 
-def _score_subject(expected: Return, measured: Measured) -> Scored:
+def _score_subject(expected: RecoveryForecast, measured: MeasuredOutages) -> ScoredRecovery:
     seen = measured.seen.get(expected.subject)
     origin_s = 0.0 if expected.counted_from == "start" else measured.held_s
     outcome = _compare_with_interval(expected, seen, origin_s)
@@ -52,7 +52,7 @@ def _score_subject(expected: Return, measured: Measured) -> Scored:
         away_s = seen.upper_s - max(seen.gone_s, origin_s)
         if expected.back is not None and outcome not in _UNSCORED and away_s > 0:
             width = round(expected.back.width_s / away_s, 3)
-    return Scored(
+    return ScoredRecovery(
         subject=expected.subject,
         outcome=outcome,
         basis=expected.basis,
@@ -62,24 +62,26 @@ def _score_subject(expected: Return, measured: Measured) -> Scored:
     )
 
 
-def _compare_with_interval(expected: Return, seen: Seen | None, origin_s: float) -> Outcome:
+def _compare_with_interval(
+    expected: RecoveryForecast, seen: MeasuredOutage | None, origin_s: float
+) -> ForecastOutcome:
     if expected.back is None or expected.back.is_too_wide:  # a stored forecast may have one
-        return Outcome.NO_FORECAST
+        return ForecastOutcome.NO_FORECAST
     if seen is None:
-        return Outcome.NOT_MEASURED
+        return ForecastOutcome.NOT_MEASURED
     first_s, last_s = expected.back.lower_s + origin_s, expected.back.upper_s + origin_s
     if seen.lower_s > last_s:
-        return Outcome.LATE
+        return ForecastOutcome.LATE
     if seen.upper_s is None or (
         seen.upper_s >= first_s and seen.upper_s - seen.lower_s > VAGUE * expected.back.width_s
     ):
-        return Outcome.NOT_MEASURED
+        return ForecastOutcome.NOT_MEASURED
     if seen.recovery_midpoint_s < first_s:
-        return Outcome.EARLY
-    return Outcome.LATE if seen.recovery_midpoint_s > last_s else Outcome.WITHIN
+        return ForecastOutcome.EARLY
+    return ForecastOutcome.LATE if seen.recovery_midpoint_s > last_s else ForecastOutcome.WITHIN
 
 
-def summarise_accuracy(scores: Iterable[Score]) -> Calibration:
+def summarise_accuracy(scores: Iterable[ForecastScore]) -> Calibration:
     """Summarise the accuracy of forecasts over several drills, given oldest first.
 
     This includes a test of whether the last 20 drills missed their intervals too often. Misses

@@ -7,12 +7,12 @@ from collections.abc import Iterable
 from blackstart.model.outages.service_outages import HostOutages
 from blackstart.predict.forecast.estimates import RETURNS
 from blackstart.predict.forecast.intervals import (
-    Sample,
+    DurationSample,
     ordered_interval,
     prediction_interval,
     running_mean,
 )
-from blackstart.predict.forecast.model import Basis, Forecast, Return
+from blackstart.predict.forecast.model import Forecast, ForecastBasis, RecoveryForecast
 
 _NETWORK = ("networking", "NetworkManager", "ssh", "sshd")
 """The first of these services to start marks when the host begins to respond."""
@@ -29,18 +29,20 @@ def with_observed_services(forecast: Forecast, boots: Iterable[HostOutages]) -> 
     return forecast.model_copy(update={"returns": tuple(returns.values())})
 
 
-def _after_host(host: Return, boot: HostOutages) -> Return | None:
+def _after_host(host: RecoveryForecast, boot: HostOutages) -> RecoveryForecast | None:
     """Add to a host's forecast the time by which its last service followed its network."""
     if host.back is None or boot.recovery_s is None:
         return None
     network_s = min((it.lower_s for it in boot.services if it.service in _NETWORK), default=0.0)
     last = boot.services[0]
     width_s = boot.recovery_s - last.lower_s
-    sample = Sample(max(last.lower_s + width_s / 2 - network_s, 0.0), 0, width_s)
+    sample = DurationSample(max(last.lower_s + width_s / 2 - network_s, 0.0), 0, width_s)
     delay = prediction_interval(running_mean([sample], RETURNS), RETURNS)
-    return Return(
+    return RecoveryForecast(
         subject=boot.subject,
-        basis=Basis.ESTIMATE if host.basis is Basis.ESTIMATE else Basis.PRESENT_BOOT,
+        basis=ForecastBasis.ESTIMATE
+        if host.basis is ForecastBasis.ESTIMATE
+        else ForecastBasis.PRESENT_BOOT,
         source=f"the last observed reboot, in which {last.service} was the last",
         counted_from=host.counted_from,
         during=host.during,

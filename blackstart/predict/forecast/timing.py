@@ -14,19 +14,19 @@ from typing import NamedTuple
 
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
 from blackstart.model.hypervisors.guest_volumes import parse_property_string
-from blackstart.model.hypervisors.hypervisor import StartTurn
+from blackstart.model.hypervisors.hypervisor import StartOrderPosition
 from blackstart.model.outages.boot_graph import (
+    BootComponent,
+    BootDependencyKind,
     BootGraph,
     BootGraphPartKind,
-    LinkKind,
-    Part,
-    Support,
+    StartabilitySolver,
 )
 from blackstart.model.outages.impact import Disruption, impact
 from blackstart.model.outages.operation import COLD_START, REBOOT
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.predict.forecast.model import SETTINGS, Occasion
+from blackstart.predict.forecast.model import SETTINGS, ForecastOperation
 
 BOOTS_NODES = (REBOOT, "power-cut", "hard-reset", COLD_START, "ups-shutdown")
 BOOTS_A_GUEST = ("guest-stop", "guest-reboot")
@@ -43,7 +43,7 @@ DOWN_S = 180
 Settings = Mapping[str, Mapping[str, str]]
 
 
-class Turn(NamedTuple):
+class StartOrderEntry(NamedTuple):
     """A guest's place in the start order: it starts after the guest ``after``.
 
     The wait between the two is the configured ``delay_s``, plus ``pause_s``, the time that starting
@@ -57,7 +57,7 @@ class Turn(NamedTuple):
 
 
 @dataclass
-class Layout:
+class BootGraphIndex:
     """A site's boot graph, indexed by host and guest.
 
     ``start_s`` is the time that a node takes to launch each guest, where known. HA moves the
@@ -71,9 +71,9 @@ class Layout:
     migrating: frozenset[str] = frozenset()
 
     def __post_init__(self) -> None:
-        self.on_host: dict[str, list[Part]] = {}
-        self.in_guest: dict[str, list[Part]] = {}
-        self.needed_by: dict[str, list[Part]] = {}
+        self.on_host: dict[str, list[BootComponent]] = {}
+        self.in_guest: dict[str, list[BootComponent]] = {}
+        self.needed_by: dict[str, list[BootComponent]] = {}
         for part in self.graph.parts:
             if part.guest is not None and not self.inventory.guests[part.guest].running:
                 continue
@@ -95,7 +95,7 @@ class Layout:
     @cached_property
     def guests_in_start_order(self) -> frozenset[str]:
         """Return the guests that are part of their node's start order."""
-        links = (link for link in self.graph.links if link.kind is LinkKind.AFTER)
+        links = (link for link in self.graph.links if link.kind is BootDependencyKind.AFTER)
         return frozenset(name_of(end) for link in links for end in (link.before, link.after))
 
     @cached_property
@@ -103,7 +103,7 @@ class Layout:
         """Return the parts for which something could not be read."""
         return frozenset(item.part for item in self.graph.unknown)
 
-    def start_order(self, node: str, settings: Settings) -> dict[str, StartTurn]:
+    def start_order(self, node: str, settings: Settings) -> dict[str, StartOrderPosition]:
         """Return a node's guests in start order, omitting those without settings."""
         hypervisor, turns = hypervisor_of(self.inventory, node), {}
         for part in self.on_host.get(node, ()):
@@ -143,7 +143,7 @@ def stop_timeout_s(settings: Mapping[str, str]) -> float:
     return float(parse_startup_options(settings).get("down", DOWN_S))
 
 
-class Own(NamedTuple):
+class ComponentStartDuration(NamedTuple):
     """How long one part of the boot graph takes to start, not counting its dependencies.
 
     The part is up ``seconds`` after the machine that it runs on, and at least ``lag_s`` after each
@@ -154,7 +154,7 @@ class Own(NamedTuple):
     lag_s: float = 0.0
 
 
-class Reached(NamedTuple):
+class ComponentReadyTime(NamedTuple):
     """When one part of the boot graph is back (``at_s``), and what it waited for.
 
     - ``waited``: all dependencies that it waited for.
@@ -166,16 +166,16 @@ class Reached(NamedTuple):
     at_s: float
     fixed_s: float
     by: str | None
-    turn: Turn | None
+    turn: StartOrderEntry | None
     waited: tuple[str, ...]
 
 
-OwnOf = Callable[[str, float, float | None], Own]
+OwnOf = Callable[[str, float, float | None], ComponentStartDuration]
 """Returns a part's own time, given when its carrier and its other dependencies were back."""
-Walk = dict[str, Reached]
+Walk = dict[str, ComponentReadyTime]
 
 
-class Scene:
+class AffectedComponents:
     """The parts of the boot graph that one operation takes down.
 
     There are none for a fault that boots nothing. ``nodes`` are the machines that boot, and
@@ -183,12 +183,12 @@ class Scene:
     before it reboots, so they do not wait for it.
     """
 
-    def __init__(self, layout: Layout, occasion: Occasion) -> None:
+    def __init__(self, layout: BootGraphIndex, occasion: ForecastOperation) -> None:
         self.layout, self.occasion = layout, occasion
         self.nodes: Collection[str] = ()
         self._roots: dict[str, str] = {}
-        self.migrating: dict[str, Part] = {}
-        parts: list[Part] = []
+        self.migrating: dict[str, BootComponent] = {}
+        parts: list[BootComponent] = []
         if occasion.fault in BOOTS_NODES:
             named = layout.inventory.nodes if occasion.fault == COLD_START else (occasion.target,)
             booting = Disruption(occasion.nodes_down or (*named,))
@@ -211,13 +211,13 @@ class Scene:
             for name, part in self.down.items()
             if not self.why_not_started(part)
         }
-        self.returning = Support(self._needs, self._enough).parts
+        self.returning = StartabilitySolver(self._needs, self._enough).parts
         self._leads_to: dict[str, list[str]] = {part: [] for part in self.down}
         for part, needs in self._needs.items():
             for need in needs if part in self.returning else ():
                 self._leads_to[need].append(part)
 
-    def _with_dependent_mounts(self, parts: Iterable[Part]) -> dict[str, Part]:
+    def _with_dependent_mounts(self, parts: Iterable[BootComponent]) -> dict[str, BootComponent]:
         """Extend the parts that go down with the mounts that they serve.
 
         Also add the quorum, DHCP leases and DNS names that these parts need in order to start.
@@ -231,14 +231,14 @@ class Scene:
         needs = [graph.by_id[link.before] for part in down for link in graph.needs[part]]
         return down | {part.id: part for part in needs if part.kind in ANY_OF}
 
-    def _count_awaited_needs(self, part: Part) -> int:
+    def _count_awaited_needs(self, part: BootComponent) -> int:
         """Return how many of a part's dependencies must come back before it can start."""
         graph = self.layout.graph
         needs = [graph.by_id[link.before] for link in graph.needs[part.id]]
         up = sum(it.id not in self.down and not _is_stopped_guest(it) for it in needs)
         return (len(needs) if part.at_least is None else part.at_least) - up
 
-    def why_not_started(self, part: Part) -> str | None:
+    def why_not_started(self, part: BootComponent) -> str | None:
         """Return why a part would not start even if its dependencies did, or ``None``.
 
         A guest that is the target of a drill is started by the drill.
@@ -258,25 +258,27 @@ class Scene:
         orderly = self.occasion.fault in ORDERLY
         return {part: STOP + what for part, what in self._roots.items() if orderly}
 
-    def start_order_positions(self, settings: Settings) -> dict[str, Turn]:
+    def start_order_positions(self, settings: Settings) -> dict[str, StartOrderEntry]:
         """Return, for each guest but the first on its node, its place in the start order."""
         turns = {}
         for node in self.nodes:
             order = self.layout.start_order(node, settings)
             for one, other in pairwise(it for it in order if f"start/{it}" in self.returning):
                 pause_s = self.layout.pause_s(one, settings)
-                turns[f"start/{other}"] = Turn(one, order[one].delay_s, pause_s, order[one].written)
+                turns[f"start/{other}"] = StartOrderEntry(
+                    one, order[one].delay_s, pause_s, order[one].written
+                )
         return turns
 
-    def compute_recovery_times(self, turns: Mapping[str, Turn], own_of: OwnOf) -> Walk:
+    def compute_recovery_times(self, turns: Mapping[str, StartOrderEntry], own_of: OwnOf) -> Walk:
         """Calculate when each shutdown ends and each returning part is back again."""
         there: Walk = {
-            stop: Reached(own_of(stop, 0.0, None).seconds, 0.0, None, None, ())
+            stop: ComponentReadyTime(own_of(stop, 0.0, None).seconds, 0.0, None, None, ())
             for stop in self.shutdown_step_ids.values()
         }
         lacking = {part: self._enough[part] for part in self.down if part in self.returning}
         next_of = {f"start/{turn.after}": part for part, turn in turns.items()}
-        queue: list[tuple[float, str, Reached]] = []
+        queue: list[tuple[float, str, ComponentReadyTime]] = []
 
         def schedule_if_ready(part: str, *, in_turn: bool = True) -> None:
             turn = turns.get(part)
@@ -304,8 +306,8 @@ class Scene:
         return there
 
     def _calculate_ready_time(
-        self, part: str, turn: Turn | None, there: Walk, own_of: OwnOf
-    ) -> Reached:
+        self, part: str, turn: StartOrderEntry | None, there: Walk, own_of: OwnOf
+    ) -> ComponentReadyTime:
         met = [need for need in self._needs[part] if need in there]
         if self.down[part].at_least is not None:
             met = met if self._enough[part] > 0 else []
@@ -329,13 +331,13 @@ class Scene:
                 turn = None
         own = own_of(part, since_s, there[other].at_s if other else None)
         if other and (at_s := there[other].at_s + own.lag_s) > since_s + own.seconds:
-            return Reached(at_s, there[other].fixed_s, other, None, tuple(met))
-        return Reached(since_s + own.seconds, fixed_s, by, turn, tuple(met))
+            return ComponentReadyTime(at_s, there[other].fixed_s, other, None, tuple(met))
+        return ComponentReadyTime(since_s + own.seconds, fixed_s, by, turn, tuple(met))
 
     def _runs_on(self, part: str) -> str | None:
         """Return the part that this part runs on, which is its first dependency."""
         return next((link.before for link in self.layout.graph.needs[part]), None)
 
 
-def _is_stopped_guest(part: Part) -> bool:
+def _is_stopped_guest(part: BootComponent) -> bool:
     return part.kind is BootGraphPartKind.GUEST and part.never is not None

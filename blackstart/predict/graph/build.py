@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind, Part
+from blackstart.model.outages.boot_graph import BootComponent, BootGraph, BootGraphPartKind
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import Service
 from blackstart.model.values.ip_addresses import endpoint_parts
-from blackstart.predict.graph.builder import BootInputs, GraphBuilder, part_id
+from blackstart.predict.graph.builder import BootGraphInputs, GraphBuilder, part_id
 from blackstart.predict.graph.guests import add_guests, dhcp_servers
 from blackstart.predict.graph.hosts import add_hosts, find_machine_at
 from blackstart.predict.graph.observed import ObservedServices, add_observed_services
@@ -54,27 +54,29 @@ def _service_address(service: Service) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _Placement:
+class _ServicePlacement:
     """The graph part that a service runs on, with the evidence for that."""
 
     part: str
     evidence: tuple[str, ...]
 
 
-def _find_placement(builder: GraphBuilder, key: str, guest: str | None, address: str) -> _Placement:
+def _find_placement(
+    builder: GraphBuilder, key: str, guest: str | None, address: str
+) -> _ServicePlacement:
     """Return the guest or node named in an inventory entry, or else the machine at ``address``."""
     if guest in builder.given.inventory.nodes:
-        return _Placement(subject("node", guest), (f"{key}.guest {guest}",))
+        return _ServicePlacement(subject("node", guest), (f"{key}.guest {guest}",))
     if guest is not None:
-        return _Placement(
+        return _ServicePlacement(
             subject("guest", guest), (f"{key}.guest {guest}", *_node_evidence(builder, guest))
         )
     part, known = find_machine_at(builder, address)
-    return _Placement(part, (key, *([known] if known else [])))
+    return _ServicePlacement(part, (key, *([known] if known else [])))
 
 
 def _add_service(
-    builder: GraphBuilder, kind: BootGraphPartKind, name: str, placement: _Placement
+    builder: GraphBuilder, kind: BootGraphPartKind, name: str, placement: _ServicePlacement
 ) -> None:
     on, _, carrier = placement.part.partition("/")
     host, guest = None, None
@@ -83,7 +85,7 @@ def _add_service(
     elif on == BootGraphPartKind.GUEST:
         guest, host = carrier, node_of(builder, carrier)
     part = builder.add_part(
-        Part(id=part_id(kind, name), kind=kind, label=name, host=host, guest=guest)
+        BootComponent(id=part_id(kind, name), kind=kind, label=name, host=host, guest=guest)
     )
     builder.add_dependency(part, placement.part, "runs on it", *placement.evidence)
 
@@ -106,7 +108,7 @@ def node_of(builder: GraphBuilder, guest: str) -> str:
 # --- Entry point.
 
 
-def boot_graph(given: BootInputs, observed: ObservedServices | None = None) -> BootGraph:
+def boot_graph(given: BootGraphInputs, observed: ObservedServices | None = None) -> BootGraph:
     """Build the graph of what waits for what after a cold start, with evidence for each link.
 
     This is a pure function. Anything that could not be read is listed in ``unknown``.

@@ -8,21 +8,21 @@ from functools import cached_property
 
 from blackstart.model.hosts.boot import FstabLine, HostBootFacts
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, StorageDefinition
-from blackstart.model.network.address_map import Source, address_map
+from blackstart.model.network.address_map import AddressEvidence, address_map
 from blackstart.model.outages.boot_graph import (
+    BootComponent,
+    BootDependency,
+    BootDependencyKind,
     BootGraph,
     BootGraphPartKind,
-    Link,
-    LinkKind,
-    Part,
-    Unknown,
+    UnknownBootFact,
 )
 from blackstart.model.outages.subjects import mounts_to_probe
 from blackstart.model.results.cause import Cause
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import Health
+from blackstart.model.snapshots.cluster import MemberHealth
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.model.snapshots.precondition_facts import HighAvailability
+from blackstart.model.snapshots.precondition_facts import HaManagerState
 from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.clusters.kinds.etcd import k3s_cluster
@@ -33,7 +33,7 @@ NOT_READ = "not read"
 
 
 @dataclass(frozen=True, slots=True)
-class HostNames:
+class HostNameResolution:
     """How a host resolves names: first from its hosts(5) file, then through its DNS servers.
 
     ``table`` maps each name to its file and line; ``resolvers`` are IP addresses.
@@ -44,7 +44,7 @@ class HostNames:
 
 
 @dataclass(frozen=True, slots=True)
-class BootInputs:
+class BootGraphInputs:
     """Everything that the graph is built from; missing facts become unknown parts.
 
     ``fstab`` and ``names`` are keyed by host. ``high_availability`` is ``None`` without a cluster.
@@ -53,9 +53,9 @@ class BootInputs:
     inventory: Inventory
     facts: SiteFacts
     fstab: Mapping[str, Observed[tuple[FstabLine, ...]]]
-    names: Mapping[str, HostNames]
+    names: Mapping[str, HostNameResolution]
     stores: Observed[tuple[StorageDefinition, ...]]
-    high_availability: Observed[HighAvailability] | None = None
+    high_availability: Observed[HaManagerState] | None = None
 
 
 def boot_inputs(
@@ -63,7 +63,7 @@ def boot_inputs(
     facts: SiteFacts,
     boots: Mapping[str, HostBootFacts],
     proxmox: ProxmoxFacts | None,
-) -> BootInputs:
+) -> BootGraphInputs:
     """Select the boot graph's inputs from the facts of a site."""
     unasked: Observed[tuple[StorageDefinition, ...]] = Observed(
         source="api GET storage", error=NOT_READ
@@ -72,7 +72,7 @@ def boot_inputs(
     if proxmox is not None and ha is not None and ha.value and proxmox.ha_shutdown_policy.value:
         known = ha.value.model_copy(update={"shutdown_policy": proxmox.ha_shutdown_policy.value})
         ha = ha.model_copy(update={"value": known})
-    return BootInputs(
+    return BootGraphInputs(
         inventory=inventory,
         facts=facts,
         fstab={host: boot.fstab for host, boot in boots.items()},
@@ -82,12 +82,12 @@ def boot_inputs(
     )
 
 
-def _name_resolution(boot: HostBootFacts) -> HostNames:
+def _name_resolution(boot: HostBootFacts) -> HostNameResolution:
     read = boot.hosts_file
     lines = reversed(read.value or ())  # the first line with a name takes precedence
     table = {name.lower(): line.where for line in lines for name in line.names}
     value = table if read.value is not None else None
-    return HostNames(
+    return HostNameResolution(
         table=Observed(source=read.source, value=value, error=read.error, because=read.because),
         resolvers=boot.resolvers,
     )
@@ -105,34 +105,36 @@ def part_id(kind: BootGraphPartKind, name: str) -> str:
 class GraphBuilder:
     """Collects the parts, links and unknowns of a boot graph, ignoring duplicates."""
 
-    given: BootInputs
-    _parts: dict[str, Part] = field(default_factory=dict)
-    _links: dict[tuple[str, str, LinkKind], Link] = field(default_factory=dict)
-    _unknown: list[Unknown] = field(default_factory=list)
+    given: BootGraphInputs
+    _parts: dict[str, BootComponent] = field(default_factory=dict)
+    _links: dict[tuple[str, str, BootDependencyKind], BootDependency] = field(default_factory=dict)
+    _unknown: list[UnknownBootFact] = field(default_factory=list)
 
     def has_part(self, part: str) -> bool:
         """Return whether the part has been added."""
         return part in self._parts
 
-    def add_part(self, part: Part) -> str:
+    def add_part(self, part: BootComponent) -> str:
         """Add a part unless it exists, and return its id."""
         self._parts.setdefault(part.id, part)
         return part.id
 
-    def add_link(self, link: Link) -> None:
+    def add_link(self, link: BootDependency) -> None:
         """Add a link unless it exists."""
         self._links.setdefault((link.before, link.after, link.kind), link)
 
     def add_dependency(self, after: str, before: str, why: str, *evidence: str) -> None:
         """Record that ``after`` cannot work without ``before``."""
-        kind = LinkKind.NEEDS
-        self.add_link(Link(before=before, after=after, kind=kind, why=why, evidence=evidence))
+        kind = BootDependencyKind.NEEDS
+        self.add_link(
+            BootDependency(before=before, after=after, kind=kind, why=why, evidence=evidence)
+        )
 
     def record_unknown(
         self, part: str, what: str, source: str, because: Cause | None = None
     ) -> None:
         """Record that a fact about a part could not be read."""
-        self._unknown.append(Unknown(part=part, what=what, source=source, because=because))
+        self._unknown.append(UnknownBootFact(part=part, what=what, source=source, because=because))
 
     @cached_property
     def mounts(self) -> dict[tuple[str, str], str]:
@@ -145,7 +147,7 @@ class GraphBuilder:
     def add_external_machine(self, name: str) -> str:
         """Add a part for a machine outside the inventory, assumed to be up; return its id."""
         kind = BootGraphPartKind.OUTSIDE
-        return self.add_part(Part(id=part_id(kind, name), kind=kind, label=name))
+        return self.add_part(BootComponent(id=part_id(kind, name), kind=kind, label=name))
 
     def find_part_at_address(self, address: str) -> tuple[str, str | None]:
         """Return the part id of the node or guest at an address, and the evidence."""
@@ -156,7 +158,7 @@ class GraphBuilder:
         if name not in inventory.nodes and name not in inventory.guests:
             return self.add_external_machine(address), None
         kind = BootGraphPartKind.NODE if name in inventory.nodes else BootGraphPartKind.GUEST
-        if machines.source_of(address) in (Source.REPORTED, Source.NEIGHBOUR):
+        if machines.source_of(address) in (AddressEvidence.REPORTED, AddressEvidence.NEIGHBOUR):
             return part_id(kind, name), f"{name} was seen at {address}"
         return part_id(kind, name), f"inventory: {kind}s.{name}.address {address}"
 
@@ -172,7 +174,7 @@ class GraphBuilder:
             guest = part_id(BootGraphPartKind.GUEST, name)
             if guest in needed:
                 self.add_part(
-                    Part(
+                    BootComponent(
                         id=guest,
                         kind=BootGraphPartKind.GUEST,
                         label=name,
@@ -196,7 +198,7 @@ class GraphBuilder:
             return None
         if (cluster := k3s_cluster(self.given.inventory, self.given.facts)) is None:
             return propagate_unknown(k3s.nodes)
-        if any(member.health is Health.UNKNOWN for member in cluster.members):
+        if any(member.health is MemberHealth.UNKNOWN for member in cluster.members):
             return None
         names = tuple(member.name for member in cluster.members if member.name in k3s.servers)
         return Observed(source=k3s.nodes.source, value=names)

@@ -4,7 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind, Link, LinkKind
+from blackstart.model.outages.boot_graph import (
+    BootDependency,
+    BootDependencyKind,
+    BootGraph,
+    BootGraphPartKind,
+)
 from blackstart.model.values.observed import Record
 
 _STORAGE_KINDS = (BootGraphPartKind.MOUNT, BootGraphPartKind.STORE)
@@ -18,7 +23,7 @@ class BootDependencyCycle(Record):
     started too early, and its start fails.
     """
 
-    links: tuple[Link, ...]
+    links: tuple[BootDependency, ...]
     deadlock: bool
 
     @property
@@ -87,7 +92,7 @@ def find_boot_dependency_cycles(graph: BootGraph) -> tuple[BootDependencyCycle, 
 def _deadlocks(graph: BootGraph) -> Iterator[BootDependencyCycle]:
     waiting = frozenset(graph.by_id) - graph.ready()
     before = _incoming_links(
-        link for link in _links_among(graph, waiting) if link.kind is LinkKind.NEEDS
+        link for link in _links_among(graph, waiting) if link.kind is BootDependencyKind.NEEDS
     )
     order = {part.id: place for place, part in enumerate(graph.parts)}
     knots = (sorted(knot, key=order.__getitem__) for knot in _cyclic_components(before))
@@ -103,21 +108,22 @@ def _early_start_cycle(graph: BootGraph, part: str, later: frozenset[str]) -> Bo
     links = [
         link
         for link in _links_among(graph, lacking)
-        if link.kind is LinkKind.NEEDS or (link.kind is LinkKind.AFTER and link.after in later)
+        if link.kind is BootDependencyKind.NEEDS
+        or (link.kind is BootDependencyKind.AFTER and link.after in later)
     ]
     return BootDependencyCycle(links=_shortest_cycle(_incoming_links(links), part), deadlock=False)
 
 
-def _links_among(graph: BootGraph, parts: frozenset[str]) -> Iterator[Link]:
+def _links_among(graph: BootGraph, parts: frozenset[str]) -> Iterator[BootDependency]:
     return (link for link in graph.links if {link.before, link.after} <= parts)
 
 
-_IncomingLinks = Mapping[str, Mapping[str, Link]]
+_IncomingLinks = Mapping[str, Mapping[str, BootDependency]]
 """The incoming links of each part, keyed by the part that they come from."""
 
 
-def _incoming_links(links: Iterable[Link]) -> _IncomingLinks:
-    found: dict[str, dict[str, Link]] = {}
+def _incoming_links(links: Iterable[BootDependency]) -> _IncomingLinks:
+    found: dict[str, dict[str, BootDependency]] = {}
     for link in links:
         found.setdefault(link.after, {})[link.before] = link
         found.setdefault(link.before, {})
@@ -162,17 +168,17 @@ def _postorder(before: Mapping[str, Collection[str]]) -> list[str]:
     return found
 
 
-def _shortest_cycle(before: _IncomingLinks, begin: str) -> tuple[Link, ...]:
+def _shortest_cycle(before: _IncomingLinks, begin: str) -> tuple[BootDependency, ...]:
     """Return the shortest cycle through ``begin``, which must exist; ties are broken by id.
 
     The search runs backwards, because a part needs few others but may be needed by thousands.
     """
-    onward: dict[str, Link] = {}
+    onward: dict[str, BootDependency] = {}
     last = [begin]
     while begin not in onward:
         if not last:
             raise ValueError(f"{begin} is not part of a cycle")
-        fresh: dict[str, Link] = {}
+        fresh: dict[str, BootDependency] = {}
         for part in sorted(last):
             for other, link in before[part].items():
                 if other not in onward:

@@ -37,7 +37,7 @@ _SHARED = (
 )
 
 
-class Failure(Record):
+class FailureImpact(Record):
     """The impact of one part failing to come back: ``takes`` lists what fails with it.
 
     ``groups`` are the redundant groups that would have too few members left.
@@ -48,7 +48,7 @@ class Failure(Record):
     groups: tuple[str, ...] = ()
 
 
-class Shared(Record):
+class SharedFailurePoints(Record):
     """The single points of failure of one redundant group, such as the DNS servers.
 
     Losing any one of ``domains`` leaves fewer than ``needed`` members. ``starts`` is whether enough
@@ -59,12 +59,12 @@ class Shared(Record):
     members: tuple[str, ...]
     needed: int
     starts: bool
-    domains: tuple[Failure, ...]
+    domains: tuple[FailureImpact, ...]
 
 
 def single_points_of_failure(
     graph: BootGraph, groups: Mapping[str, Cluster]
-) -> tuple[Failure, ...]:
+) -> tuple[FailureImpact, ...]:
     """Return the components whose failure would take others down in a cold start, worst first.
 
     Two kinds are left out as uninformative: a guest that only takes its own services down, and a
@@ -72,7 +72,7 @@ def single_points_of_failure(
     """
     whole = graph.starting()
     place = {part.id: turn for turn, part in enumerate(graph.parts) if part.kind in SEEN}
-    found: list[Failure] = []
+    found: list[FailureImpact] = []
     for part in graph.parts:
         if part.kind not in _CAN_FAIL or part.id not in whole:
             continue
@@ -82,7 +82,7 @@ def single_points_of_failure(
             name for name, group in groups.items() if not _has_enough_members(group, whole, lost)
         )
         if any(graph.by_id[other].guest != (part.guest or part.id) for other in takes):
-            found.append(Failure(part=part.id, takes=takes, groups=fallen))
+            found.append(FailureImpact(part=part.id, takes=takes, groups=fallen))
     fails = {item.part for item in found}
     own = [item for item in found if not _depends_only_on_one_of(graph, item.part, fails)]
     return tuple(sorted(own, key=lambda item: -len(item.takes)))
@@ -94,7 +94,9 @@ def _depends_only_on_one_of(graph: BootGraph, part: str, fails: set[str]) -> boo
     return len(needs) == 1 and needs[0].before in fails
 
 
-def shared_failure_domains(graph: BootGraph, groups: Mapping[str, Cluster]) -> tuple[Shared, ...]:
+def shared_failure_domains(
+    graph: BootGraph, groups: Mapping[str, Cluster]
+) -> tuple[SharedFailurePoints, ...]:
     """Return the failure domains of each redundant group while the site is running.
 
     Power is ignored because all members share it. DHCP leases are ignored because a running guest
@@ -110,7 +112,7 @@ def shared_failure_domains(graph: BootGraph, groups: Mapping[str, Cluster]) -> t
                 if not _has_enough_members(group, whole, lost):
                     fatal[name][part.id] = lost
     return tuple(
-        Shared(
+        SharedFailurePoints(
             name=name,
             members=_member_ids(group),
             needed=group.needed,
@@ -123,8 +125,8 @@ def shared_failure_domains(graph: BootGraph, groups: Mapping[str, Cluster]) -> t
 
 def _failure_domains(
     name: str, group: Cluster, whole: frozenset[str], fatal: Mapping[str, frozenset[str]]
-) -> Iterator[Failure]:
-    """Yield a ``Failure`` for each single point of failure of a redundant group.
+) -> Iterator[FailureImpact]:
+    """Yield a ``FailureImpact`` for each single point of failure of a redundant group.
 
     ``fatal`` maps each such component to everything that is lost with it. A component that is lost
     with another one is skipped: if a host is reported, its storage is not.
@@ -132,7 +134,7 @@ def _failure_domains(
     for part, lost in fatal.items():
         if not any(part in more and other not in lost for other, more in fatal.items()):
             takes = tuple(it for it in _member_ids(group) if it not in whole or it in lost)
-            yield Failure(part=part, takes=takes, groups=(name,))
+            yield FailureImpact(part=part, takes=takes, groups=(name,))
 
 
 def _member_ids(group: Cluster) -> tuple[str, ...]:

@@ -7,14 +7,19 @@ from collections.abc import Mapping
 from dataclasses import replace
 from itertools import pairwise
 
-from blackstart.model.hypervisors.guest_ids import Identity, guest_id_and_tool, hypervisor_of
+from blackstart.model.hypervisors.guest_ids import GuestIdentity, guest_id_and_tool, hypervisor_of
 from blackstart.model.hypervisors.guest_volumes import volumes_opened_at_start
-from blackstart.model.hypervisors.hypervisor import StartTurn
+from blackstart.model.hypervisors.hypervisor import StartOrderPosition
 from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
-from blackstart.model.outages.boot_graph import BootGraphPartKind, Link, LinkKind, Part
+from blackstart.model.outages.boot_graph import (
+    BootComponent,
+    BootDependency,
+    BootDependencyKind,
+    BootGraphPartKind,
+)
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import Guest
-from blackstart.model.snapshots.precondition_facts import Managed
+from blackstart.model.snapshots.precondition_facts import HaManagedGuest
 from blackstart.predict.graph.builder import NOT_READ, GraphBuilder, part_id
 from blackstart.predict.graph.hosts import add_mount_holding, add_server_dependency
 
@@ -41,7 +46,7 @@ def _add_storage(builder: GraphBuilder, node: str, name: str, evidence_line: str
     if builder.has_part(store):
         return store
     builder.add_part(
-        Part(
+        BootComponent(
             id=store, kind=BootGraphPartKind.STORE, label=name, host=node, evidence=(evidence_line,)
         )
     )
@@ -82,7 +87,7 @@ _ADDRESS_KEY = re.compile(r"^(ipconfig|net)\d+$")
 
 def add_guests(builder: GraphBuilder) -> None:
     """Add every guest that is declared as running, on its current node."""
-    turns: dict[str, dict[str, StartTurn]] = {}
+    turns: dict[str, dict[str, StartOrderPosition]] = {}
     for name, guest in builder.given.inventory.guests.items():
         if guest.running:
             node, turn = _add_guest(builder, name, guest)
@@ -93,7 +98,9 @@ def add_guests(builder: GraphBuilder) -> None:
     _add_dhcp_leases(builder)
 
 
-def _add_guest(builder: GraphBuilder, name: str, guest: Guest) -> tuple[str, StartTurn | None]:
+def _add_guest(
+    builder: GraphBuilder, name: str, guest: Guest
+) -> tuple[str, StartOrderPosition | None]:
     facts = builder.given.facts.guests.get(name)
     node = (facts.node.value if facts else None) or guest.node
     placed = facts.node.source if facts and facts.node.value else f"inventory: guests.{name}.node"
@@ -122,7 +129,7 @@ def _add_guest(builder: GraphBuilder, name: str, guest: Guest) -> tuple[str, Sta
         never, why = f"its high availability state is {managed.blocking_ha_state}", managing.source
     elif starts_off and in_turn:
         never = f"{setting} is {off}, so its node does not start it"
-    begin = Part(
+    begin = BootComponent(
         id=start,
         kind=BootGraphPartKind.START,
         label=name,
@@ -133,7 +140,7 @@ def _add_guest(builder: GraphBuilder, name: str, guest: Guest) -> tuple[str, Sta
     )
     builder.add_part(begin)
     builder.add_part(
-        Part(id=whole, kind=BootGraphPartKind.GUEST, label=name, host=node, guest=name)
+        BootComponent(id=whole, kind=BootGraphPartKind.GUEST, label=name, host=node, guest=name)
     )
     boot = part_id(BootGraphPartKind.BOOT, node)
     if not builder.has_part(boot):
@@ -150,7 +157,9 @@ def _add_guest(builder: GraphBuilder, name: str, guest: Guest) -> tuple[str, Sta
     return node, replace(turn, written=f"{source}: {turn.written}")
 
 
-def _ha_status(builder: GraphBuilder, start: str, own: Identity) -> tuple[Managed | None, bool]:
+def _ha_status(
+    builder: GraphBuilder, start: str, own: GuestIdentity
+) -> tuple[HaManagedGuest | None, bool]:
     """Return a guest's high availability entry, and whether the start order applies to it.
 
     It does not apply to an HA guest, which is started later, in no particular order and regardless
@@ -170,14 +179,14 @@ def _ha_status(builder: GraphBuilder, start: str, own: Identity) -> tuple[Manage
     return found, found is None
 
 
-def _link_start_order(builder: GraphBuilder, turns: Mapping[str, StartTurn]) -> None:
+def _link_start_order(builder: GraphBuilder, turns: Mapping[str, StartOrderPosition]) -> None:
     """Link the guests of a node in start order; each follows even if the previous one failed."""
     for one, other in pairwise(sorted(turns, key=lambda name: turns[name].place)):
         builder.add_link(
-            Link(
+            BootDependency(
                 before=part_id(BootGraphPartKind.START, one),
                 after=part_id(BootGraphPartKind.START, other),
-                kind=LinkKind.AFTER,
+                kind=BootDependencyKind.AFTER,
                 why=f"is started after {one}",
                 evidence=(turns[one].written, turns[other].written),
                 delay_s=turns[one].delay_s,
@@ -198,7 +207,9 @@ def _add_dhcp_leases(builder: GraphBuilder) -> None:
         if key is None:
             continue
         label = f"a DHCP lease (any of {len(servers)})" if len(servers) > 1 else "a DHCP lease"
-        builder.add_part(Part(id=lease, kind=BootGraphPartKind.LEASE, label=label, at_least=1))
+        builder.add_part(
+            BootComponent(id=lease, kind=BootGraphPartKind.LEASE, label=label, at_least=1)
+        )
         evidence_line = f"{facts.config.source}: {key}: {facts.config.value[key]}"
         builder.add_dependency(
             subject("guest", name), lease, "gets its address by DHCP", evidence_line

@@ -10,7 +10,12 @@ from blackstart.model.hosts import fstab
 from blackstart.model.hosts.boot import FstabLine
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.network.address_map import address_map
-from blackstart.model.outages.boot_graph import BootGraphPartKind, Link, LinkKind, Part
+from blackstart.model.outages.boot_graph import (
+    BootComponent,
+    BootDependency,
+    BootDependencyKind,
+    BootGraphPartKind,
+)
 from blackstart.model.outages.subjects import mounts_to_probe, subject
 from blackstart.model.site.inventory import Inventory, NfsMount
 from blackstart.model.site.without_ssh import is_nas_without_login
@@ -29,7 +34,7 @@ RESOLVERS = "/etc/resolv.conf"
 
 
 @dataclass(frozen=True, slots=True)
-class ResolverPart:
+class ResolverComponent:
     """A DNS server that may resolve a name: its part id and the evidence."""
 
     part: str
@@ -95,7 +100,9 @@ def _add_name_lookup(builder: GraphBuilder, host: str, fqdn: str) -> str:
     name = part_id(BootGraphPartKind.NAME, f"{fqdn} for {host}")
     if builder.has_part(name):
         return name
-    builder.add_part(Part(id=name, kind=BootGraphPartKind.NAME, label=fqdn, host=host, at_least=1))
+    builder.add_part(
+        BootComponent(id=name, kind=BootGraphPartKind.NAME, label=fqdn, host=host, at_least=1)
+    )
     for asked in _resolvers_for_name(builder, host, fqdn, name):
         builder.add_dependency(name, asked.part, f"resolves {fqdn} for {host}", *asked.evidence)
     return name
@@ -103,7 +110,7 @@ def _add_name_lookup(builder: GraphBuilder, host: str, fqdn: str) -> str:
 
 def _resolvers_for_name(
     builder: GraphBuilder, host: str, fqdn: str, name: str
-) -> Iterator[ResolverPart]:
+) -> Iterator[ResolverComponent]:
     """Yield the DNS servers through which a host can resolve a name.
 
     If the host's resolver configuration is unknown, the declared DNS servers are assumed.
@@ -133,7 +140,7 @@ def _resolvers_for_name(
         if not known and not _is_declared_resolver(given.inventory, resolver):
             what = f"{resolver} is not a declared DNS server, so it was not queried for {fqdn}"
             builder.record_unknown(name, what, own.source)
-            yield ResolverPart(_undeclared_resolver(builder, host, resolver), (cited,))
+            yield ResolverComponent(_undeclared_resolver(builder, host, resolver), (cited,))
 
 
 def _undeclared_resolver(builder: GraphBuilder, host: str, address: str) -> str:
@@ -145,7 +152,7 @@ def _undeclared_resolver(builder: GraphBuilder, host: str, address: str) -> str:
 
 def _declared_resolvers(
     builder: GraphBuilder, fqdn: str, address: str | None, *evidence: str
-) -> Iterator[ResolverPart]:
+) -> Iterator[ResolverComponent]:
     """Yield the declared DNS servers, optionally at ``address``, that may know the name."""
     dns = builder.given.inventory.dns
     for server, declared in (dns.servers if dns else {}).items():
@@ -155,7 +162,7 @@ def _declared_resolvers(
         if answer is not None and answer.known and not answer.value:
             continue  # the server was queried and does not know the name
         cited = f"{answer.source}: {', '.join(answer.value)}" if answer and answer.value else None
-        yield ResolverPart(
+        yield ResolverComponent(
             part_id(BootGraphPartKind.DNS, server),
             (*evidence, cited or f"inventory: dns.servers.{server}"),
         )
@@ -183,14 +190,18 @@ def add_hosts(builder: GraphBuilder) -> None:
     """Add the power supply, every node, its boot, and its network mounts."""
     site = builder.given.inventory.site
     power = builder.add_part(
-        Part(id=part_id(BootGraphPartKind.POWER, site), kind=BootGraphPartKind.POWER, label="power")
+        BootComponent(
+            id=part_id(BootGraphPartKind.POWER, site), kind=BootGraphPartKind.POWER, label="power"
+        )
     )
     for name, node in builder.given.inventory.nodes.items():
-        host = Part(id=subject("node", name), kind=BootGraphPartKind.NODE, label=name, host=name)
+        host = BootComponent(
+            id=subject("node", name), kind=BootGraphPartKind.NODE, label=name, host=name
+        )
         builder.add_part(host)
         builder.add_dependency(host.id, power, "needs power", f"inventory: nodes.{name}")
         if node.role != "nas":
-            boot = Part(
+            boot = BootComponent(
                 id=part_id(BootGraphPartKind.BOOT, name),
                 kind=BootGraphPartKind.BOOT,
                 label="starts guests" if node.role == "hypervisor" else "has booted",
@@ -248,7 +259,9 @@ def _add_mount(
         return mount
     cited = format_fstab_entry(host, line)
     builder.add_part(
-        Part(id=mount, kind=BootGraphPartKind.MOUNT, label=line.path, host=host, evidence=(cited,))
+        BootComponent(
+            id=mount, kind=BootGraphPartKind.MOUNT, label=line.path, host=host, evidence=(cited,)
+        )
     )
     builder.add_dependency(mount, subject("node", host), f"is mounted by {host}", cited)
     for server in fstab.mount_servers(line)[:1] if fstab.is_network_mount(line) else ():
@@ -273,8 +286,10 @@ def _link_boot_to_mount(
     if fstab.is_required_for_boot(line):
         builder.add_dependency(boot, mount, f"waits for {line.path}, which is not nofail", cited)
     else:
-        wants, why = LinkKind.WANTS, f"continues without {line.path}"
-        builder.add_link(Link(before=mount, after=boot, kind=wants, why=why, evidence=(cited,)))
+        wants, why = BootDependencyKind.WANTS, f"continues without {line.path}"
+        builder.add_link(
+            BootDependency(before=mount, after=boot, kind=wants, why=why, evidence=(cited,))
+        )
 
 
 def mount_id(builder: GraphBuilder, host: str, path: str) -> str:
@@ -298,7 +313,7 @@ def _add_mounts_not_in_fstab(builder: GraphBuilder) -> None:
         guest = mount.host if mount.host in builder.given.inventory.guests else None
         on = builder.given.inventory.guests[guest].node if guest else mount.host
         builder.add_part(
-            Part(
+            BootComponent(
                 id=declared,
                 kind=BootGraphPartKind.MOUNT,
                 label=label,
@@ -356,7 +371,7 @@ def _add_quorum(builder: GraphBuilder) -> None:
     enough = min(len(members), max(1, voters.needed - elsewhere))
     label = f"quorum ({enough} of {len(members)} nodes)"
     builder.add_part(
-        Part(
+        BootComponent(
             id=quorum,
             kind=BootGraphPartKind.QUORUM,
             label=label,

@@ -5,17 +5,32 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
-from blackstart.model.hosts.races import Dependency, Race, SurvivedDelays, Use
+from blackstart.model.hosts.races import (
+    DependencyKind,
+    ObservedDependency,
+    StartupRace,
+    SurvivedDelays,
+)
 from blackstart.model.hosts.units import mount_unit
-from blackstart.model.outages.boot_graph import BootGraphPartKind, Link, LinkKind, Order, Part
+from blackstart.model.outages.boot_graph import (
+    BootComponent,
+    BootDependency,
+    BootDependencyKind,
+    BootGraphPartKind,
+    LateProviderRisk,
+)
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.startup.clients import Machine, find_clients, machines_of
+from blackstart.observe.hoststate.startup.clients import MachineWithState, find_clients, machines_of
 from blackstart.observe.hoststate.startup.dependencies import dependencies_of
-from blackstart.observe.hoststate.startup.ordering import Ordering
+from blackstart.observe.hoststate.startup.ordering import UnitOrdering
 from blackstart.predict.graph.builder import GraphBuilder, part_id
 from blackstart.predict.graph.hosts import mount_id
 
-_VERBS = {Use.CONNECTION: "connects to", Use.MOUNT: "has files in", Use.ADDRESS: "listens on"}
+_VERBS = {
+    DependencyKind.CONNECTION: "connects to",
+    DependencyKind.MOUNT: "has files in",
+    DependencyKind.ADDRESS: "listens on",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,19 +42,23 @@ class ObservedServices:
     """
 
     states: Mapping[str, HostState]
-    orderings: Mapping[str, Ordering] = field(default_factory=dict)
+    orderings: Mapping[str, UnitOrdering] = field(default_factory=dict)
     tested: Mapping[str, SurvivedDelays] = field(default_factory=dict)
-    races: Collection[tuple[str, Race]] = ()
-    accepted: Collection[tuple[str, Race]] = ()
+    races: Collection[tuple[str, StartupRace]] = ()
+    accepted: Collection[tuple[str, StartupRace]] = ()
 
 
 def add_observed_services(builder: GraphBuilder, observed: ObservedServices) -> None:
     """Add a link for each open race, and for each other use of a service, mount or address."""
     inventory = builder.given.inventory
-    links = _Links(builder, machines_of(inventory, observed.states))
+    links = _ServiceLinkBuilder(builder, machines_of(inventory, observed.states))
     for host, race in observed.races:
         if host in inventory.nodes:
-            order = Order.ACCEPTED if (host, race) in observed.accepted else Order.RACE
+            order = (
+                LateProviderRisk.ACCEPTED
+                if (host, race) in observed.accepted
+                else LateProviderRisk.RACE
+            )
             ends = links.part(host, race.consumer), links.part(host, race.provider)
             links.add(*ends, order, race.describe(), "a twin lost this race")
     for host, state in observed.states.items():
@@ -51,36 +70,43 @@ def add_observed_services(builder: GraphBuilder, observed: ObservedServices) -> 
         use = client.dependency
         provider = links.part(client.server, use.provider or use.detail)
         consumer, evidence = links.part(client.host, use.consumer), "it is on another machine"
-        links.add(consumer, provider, Order.UNORDERED, _describe(use), evidence)
+        links.add(consumer, provider, LateProviderRisk.UNORDERED, _describe(use), evidence)
 
 
-def _describe(dependency: Dependency) -> str:
+def _describe(dependency: ObservedDependency) -> str:
     return f"{_VERBS[dependency.use]} {dependency.detail}"
 
 
-def _order_of(use: Dependency, host: str, observed: ObservedServices) -> tuple[Order, str]:
+def _order_of(
+    use: ObservedDependency, host: str, observed: ObservedServices
+) -> tuple[LateProviderRisk, str]:
     """Return how a dependency is protected, with the evidence."""
     ordering, tested = observed.orderings.get(host), observed.tested.get(host)
     if ordering and ordering.is_ordered(use.consumer, use.provider):
-        return Order.ORDERED, f"{host}: systemctl show -p After"
+        return LateProviderRisk.ORDERED, f"{host}: systemctl show -p After"
     if tested and use.consumer in tested.services.get(use.provider, ()):
-        return Order.TESTED, f"a twin recovered from a late start on {tested.at:%Y-%m-%d}"
+        return (
+            LateProviderRisk.TESTED,
+            f"a twin recovered from a late start on {tested.at:%Y-%m-%d}",
+        )
     if ordering is None:
-        return Order.UNKNOWN, "the order of the units could not be read"
-    return Order.UNORDERED, f"{host}: systemctl show -p After"
+        return LateProviderRisk.UNKNOWN, "the order of the units could not be read"
+    return LateProviderRisk.UNORDERED, f"{host}: systemctl show -p After"
 
 
 @dataclass(frozen=True, slots=True)
-class _Links:
+class _ServiceLinkBuilder:
     builder: GraphBuilder
-    machines: Mapping[str, Machine]
+    machines: Mapping[str, MachineWithState]
 
-    def add(self, consumer: str, provider: str, order: Order, why: str, evidence: str) -> None:
+    def add(
+        self, consumer: str, provider: str, order: LateProviderRisk, why: str, evidence: str
+    ) -> None:
         """Add a link, unless the pair has one."""
-        link = Link(
+        link = BootDependency(
             before=provider,
             after=consumer,
-            kind=LinkKind.USES,
+            kind=BootDependencyKind.USES,
             why=why,
             evidence=(evidence,),
             order=order,
@@ -96,7 +122,7 @@ class _Links:
             return mount
         declared = builder.given.inventory.guests.get(host)
         node = declared.node if declared else machine.node if machine else host
-        part = Part(
+        part = BootComponent(
             id=part_id(BootGraphPartKind.UNIT, f"{host}:{name}"),
             kind=BootGraphPartKind.UNIT,
             label=label.removesuffix(".service"),

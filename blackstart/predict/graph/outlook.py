@@ -4,11 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from blackstart.model.outages.boot_graph import SEEN, BootGraph, BootGraphPartKind, Link, Order
+from blackstart.model.outages.boot_graph import (
+    SEEN,
+    BootDependency,
+    BootGraph,
+    BootGraphPartKind,
+    LateProviderRisk,
+)
 from blackstart.model.outages.boot_schedule import (
-    BootPrediction,
-    Expected,
-    Own,
+    BootPredictionInputs,
+    MeasuredStartDuration,
+    PredictedReadyTime,
     derive_start_durations,
 )
 from blackstart.model.outages.subjects import subjects_of
@@ -23,8 +29,8 @@ from blackstart.predict.graph.cycles import (
     parts_that_never_start,
 )
 from blackstart.predict.graph.failures import (
-    Failure,
-    Shared,
+    FailureImpact,
+    SharedFailurePoints,
     shared_failure_domains,
     single_points_of_failure,
 )
@@ -34,24 +40,24 @@ from blackstart.predict.graph.failures import (
 
 def predict_cold_start(
     graph: BootGraph, inventory: Inventory, measured: Sequence[tuple[str, Mapping[str, float]]]
-) -> BootPrediction:
+) -> BootPredictionInputs:
     """Predict when each component would be back after a cold start.
 
     ``measured`` lists past drills, most relevant first, as (drill id, recovery seconds by subject).
     Each component's startup time is taken from the first of them in which it went down.
     """
-    own: dict[str, Own] = {}
+    own: dict[str, MeasuredStartDuration] = {}
     for drill, back_s in measured:
         own = derive_start_durations(graph, back_s, drill) | own
     probed = frozenset(item.name for item in subjects_of(inventory))
-    return BootPrediction(graph=graph, own=own, probed=probed)
+    return BootPredictionInputs(graph=graph, own=own, probed=probed)
 
 
-def critical_path(expected: Sequence[Expected]) -> tuple[Expected, ...]:
+def critical_path(expected: Sequence[PredictedReadyTime]) -> tuple[PredictedReadyTime, ...]:
     """Return the chain of parts that delays the last one, from power-on; it may be empty."""
     by_part = {item.part: item for item in expected}
     last = max(expected, key=lambda item: (item.at_s, item.stage), default=None)
-    path: list[Expected] = []
+    path: list[PredictedReadyTime] = []
     while last is not None:
         path.append(last)
         last = by_part[last.held_by] if last.held_by is not None else None
@@ -61,19 +67,19 @@ def critical_path(expected: Sequence[Expected]) -> tuple[Expected, ...]:
 # --- The whole analysis.
 
 
-class Outlook(Record):
+class ColdStartAnalysis(Record):
     """The analysis of a site's cold start.
 
     ``never`` has the ids of user-visible parts that would not start by themselves.
     ``unobserved`` has the reason for each host whose services could not be read.
     """
 
-    prediction: BootPrediction
+    prediction: BootPredictionInputs
     cycles: tuple[BootDependencyCycle, ...]
     never: tuple[str, ...]
-    path: tuple[Expected, ...]
-    failures: tuple[Failure, ...]
-    pairs: tuple[Shared, ...]
+    path: tuple[PredictedReadyTime, ...]
+    failures: tuple[FailureImpact, ...]
+    pairs: tuple[SharedFailurePoints, ...]
     unobserved: Mapping[str, str] = {}
 
     @property
@@ -91,9 +97,9 @@ class Outlook(Record):
         return tuple(causes.values())
 
     @property
-    def races(self) -> tuple[Link, ...]:
+    def races(self) -> tuple[BootDependency, ...]:
         """Return the races that a twin has lost, and that the owner has not accepted."""
-        return tuple(link for link in self.graph.uses if link.order is Order.RACE)
+        return tuple(link for link in self.graph.uses if link.order is LateProviderRisk.RACE)
 
     @property
     def verdict(self) -> Verdict:
@@ -109,7 +115,7 @@ def analyse_boot_graph(
     graph: BootGraph,
     inventory: Inventory,
     measured: Sequence[tuple[str, Mapping[str, float]]] = (),
-) -> Outlook:
+) -> ColdStartAnalysis:
     """Analyse a boot graph; ``measured`` has the recovery times of earlier drills, by drill id."""
     prediction = predict_cold_start(graph, inventory, measured)
     declared = declared_guest_clusters(inventory, graph.etcd)
@@ -119,7 +125,7 @@ def analyse_boot_graph(
         for it in prediction.expected()
         if graph.by_id[it.part].kind is not BootGraphPartKind.UNIT
     ]
-    return Outlook(
+    return ColdStartAnalysis(
         prediction=prediction,
         cycles=find_boot_dependency_cycles(graph),
         never=tuple(x.id for x in graph.parts if x.id in waiting and x.kind in SEEN),

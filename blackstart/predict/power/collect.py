@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.sections import NOT_REACHED, SectionOutput
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
@@ -27,7 +27,9 @@ NEEDED = {
 """The facts that ``power.setup`` uses, each with its sections; the most important come first."""
 
 
-def reread_timed_out(site: Site, hosts: Mapping[str, HostBootFacts]) -> dict[str, HostBootFacts]:
+def reread_timed_out(
+    site: SiteDrivers, hosts: Mapping[str, HostBootFacts]
+) -> dict[str, HostBootFacts]:
     """Retry the host facts that the power forecast needs, where reading them timed out.
 
     Only the sections for those facts run again, not the whole boot script.
@@ -50,7 +52,9 @@ def reread_timed_out(site: Site, hosts: Mapping[str, HostBootFacts]) -> dict[str
     return {**hosts, **{host: it for host, it in reread.items() if not isinstance(it, DriverError)}}
 
 
-def _reread_host(site: Site, host: str, facts: HostBootFacts, names: list[str]) -> HostBootFacts:
+def _reread_host(
+    site: SiteDrivers, host: str, facts: HostBootFacts, names: list[str]
+) -> HostBootFacts:
     by_name = {it.name: it for it in SECTIONS}
     # `container` also shows whether the login is root, which explains other errors.
     wanted = dict.fromkeys(["container", *(it for name in names for it in NEEDED[name])])

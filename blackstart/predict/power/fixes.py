@@ -7,11 +7,22 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
 from blackstart.model.hosts.power import HOOK_TIMEOUT_S
-from blackstart.model.outages.power_history import Edit, Loss, PowerStep, mains_failure_event
+from blackstart.model.outages.power_history import (
+    PowerEvent,
+    PowerFailureCause,
+    PowerSettingEdit,
+    mains_failure_event,
+)
 from blackstart.model.values.observed import Observed
 from blackstart.model.values.text import join_with_and
-from blackstart.predict.power.rules import Harm, MonitorPlan, Plan, Run, run
-from blackstart.predict.power.topology import Monitor, PowerSetup
+from blackstart.predict.power.rules import (
+    MachineFailureReason,
+    SimulationParameters,
+    SimulationResult,
+    UpsMonitorParameters,
+    run,
+)
+from blackstart.predict.power.topology import PowerSetup, UpsMonitor
 from blackstart.predict.power.unknowns import PossibleSetups
 
 CAUSES: Mapping[str, str] = {
@@ -48,7 +59,7 @@ CAUSES: Mapping[str, str] = {
     "flat-battery": "{name} boots again while the battery is too low for another shutdown",
     "reboots-too-early": "POWEROFF_WAIT reboots {name} before the outlets go off",
 }
-"""The explanation template for each ``Loss.cause``."""
+"""The explanation template for each ``PowerFailureCause.cause``."""
 MOST_STEPS = 12
 """The maximum number of steps in a fix; removing one cause may reveal the next."""
 SPARE_S = 15.0
@@ -56,10 +67,10 @@ SPARE_S = 15.0
 MIN_ADVISED_POWER_CUT_WAIT_S = 60.0
 SHUTDOWN_HOOK_TIMEOUT_MARGIN_S = 5.0
 """The part of systemd's hook timeout that is reserved for everything except the wait."""
-History = Sequence[PowerStep]
+History = Sequence[PowerEvent]
 
 
-def apply_edits(setup: PowerSetup, edits: Iterable[Edit]) -> PowerSetup:
+def apply_edits(setup: PowerSetup, edits: Iterable[PowerSettingEdit]) -> PowerSetup:
     """Return the setup with the edits of a fix applied."""
     supplies, machines, network = dict(setup.supplies), dict(setup.machines), dict(setup.network)
     for edit in edits:
@@ -77,7 +88,7 @@ def apply_edits(setup: PowerSetup, edits: Iterable[Edit]) -> PowerSetup:
     return setup.model_copy(update={"supplies": supplies, "machines": machines, "network": network})
 
 
-def _apply_edit(record: Any, edit: Edit) -> Any:
+def _apply_edit(record: Any, edit: PowerSettingEdit) -> Any:
     value: Any = edit.value
     if isinstance(getattr(record, edit.field), Observed):
         value = Observed[Any](value=value, source="the fix")
@@ -88,14 +99,16 @@ def _apply_edit(record: Any, edit: Edit) -> Any:
     return record.model_copy(update={edit.field: value})
 
 
-def _edited_monitor(setup: PowerSetup, monitor: Monitor | None, edit: Edit) -> Monitor | None:
+def _edited_monitor(
+    setup: PowerSetup, monitor: UpsMonitor | None, edit: PowerSettingEdit
+) -> UpsMonitor | None:
     if edit.field == "install":
         seconds = {"poll_s": 5, "alert_poll_s": 5, "final_delay_s": 5}
         values = {**seconds, "host_sync_s": 15, "dead_time_s": 15, "stops": True}
         primary = setup.supplies[str(edit.value)].host == edit.name
         seen = {key: {"value": it, "source": "the fix"} for key, it in values.items()}
         hook = {"value": primary, "source": "the fix"}
-        return Monitor.model_validate(
+        return UpsMonitor.model_validate(
             {"supply": edit.value, "primary": primary, "runs_hook": hook, **seen}
         )
     if monitor is None:
@@ -103,16 +116,16 @@ def _edited_monitor(setup: PowerSetup, monitor: Monitor | None, edit: Edit) -> M
     if edit.field == "timers":
         forcing = (it.model_copy(update={"action": "force"}) for it in monitor.timers)
         return monitor.model_copy(update={"timers": tuple(forcing) * (edit.value == "force")})
-    edited: Monitor = _apply_edit(monitor, edit)
+    edited: UpsMonitor = _apply_edit(monitor, edit)
     return edited
 
 
-class _Step(NamedTuple):
+class _FixStep(NamedTuple):
     """One instruction of a fix, with its edits. A later step with the same ``key`` replaces it."""
 
     key: str
     text: str
-    edits: tuple[Edit, ...]
+    edits: tuple[PowerSettingEdit, ...]
 
 
 def _make_step(
@@ -121,29 +134,29 @@ def _make_step(
     name: str,
     field: str,
     value: bool | float | str,
-) -> _Step:
-    edit = Edit(part=part, name=name, field=field, value=value)
-    return _Step(f"{part} {name} {field}", text, (edit,))
+) -> _FixStep:
+    edit = PowerSettingEdit(part=part, name=name, field=field, value=value)
+    return _FixStep(f"{part} {name} {field}", text, (edit,))
 
 
 def _round_up(seconds: float, unit: int = 5) -> float:
     return float(math.ceil(seconds / unit) * unit)
 
 
-class _Advice:
+class _FixAdvisor:
     """Suggests fix steps for one machine in one simulation run, best first."""
 
-    def __init__(self, plan: Plan, played: Run, name: str) -> None:
+    def __init__(self, plan: SimulationParameters, played: SimulationResult, name: str) -> None:
         self.plan, self.played, self.name = plan, played, name
         self.machine = plan.machines[name]
         watched = self.machine.monitor.supply if self.machine.monitor else None
         self.supply = watched or self.machine.supply or next(iter(plan.supplies))
         self.ups = plan.supplies[self.supply]
 
-    def monitor_plan_of(self, name: str) -> MonitorPlan | None:
+    def monitor_plan_of(self, name: str) -> UpsMonitorParameters | None:
         return self.plan.machines[name].monitor
 
-    def candidate_fixes(self, harm: Harm) -> Iterator[_Step]:  # noqa: PLR0912
+    def candidate_fixes(self, harm: MachineFailureReason) -> Iterator[_FixStep]:  # noqa: PLR0912
         name, host, other = self.name, self.ups.host, harm.other
         match harm.cause:
             case "no-ups" | "other-ups":
@@ -173,7 +186,7 @@ class _Advice:
             case "server-gone" | "stops-alone":
                 yield from self.fix_ups_server()
             case "server-hangs":
-                yield from _Advice(self.plan, self.played, other).candidate_fixes(
+                yield from _FixAdvisor(self.plan, self.played, other).candidate_fixes(
                     self.played.lost[other]
                 )
             case "nas-goes-first":
@@ -193,12 +206,12 @@ class _Advice:
             yield from self.plug_into_ups(name)
             yield from self.enable_poweroff_wait()
 
-    def plug_into_ups(self, name: str) -> Iterator[_Step]:
+    def plug_into_ups(self, name: str) -> Iterator[_FixStep]:
         if self.plan.machines[name].supply != self.supply:
             text = f"plug {name} into a battery outlet of UPS {self.supply}"
             yield _make_step(text, "machine", name, "supply", self.supply)
 
-    def suggest_installing_monitor(self, name: str) -> Iterator[_Step]:
+    def suggest_installing_monitor(self, name: str) -> Iterator[_FixStep]:
         if self.monitor_plan_of(name) is None:
             host = self.ups.host
             role, server = ("primary", "localhost") if name == host else ("secondary", host)
@@ -210,7 +223,7 @@ class _Advice:
             )
             yield _make_step(text, "monitor", name, "install", self.supply)
 
-    def suggest_timer_changes(self, name: str, *, only_alone: bool = False) -> Iterator[_Step]:
+    def suggest_timer_changes(self, name: str, *, only_alone: bool = False) -> Iterator[_FixStep]:
         monitor = self.monitor_plan_of(name)
         if not monitor or not monitor.timers:
             return
@@ -226,14 +239,14 @@ class _Advice:
                 text = f"on {name} set TIMEOUT 0 in /etc/apcupsd/apcupsd.conf"
             yield _make_step(text, "monitor", name, "timers", "remove")
 
-    def fix_shutdown_command(self, name: str) -> Iterator[_Step]:
+    def fix_shutdown_command(self, name: str) -> Iterator[_FixStep]:
         if (monitor := self.monitor_plan_of(name)) and not monitor.stops:
             text = f'on {name} set SHUTDOWNCMD "/sbin/shutdown -h +0" in /etc/nut/upsmon.conf'
             if monitor.apcupsd:
                 text = f"on {name} make /etc/apcupsd/doshutdown end with exit 0, or remove it"
             yield _make_step(text, "monitor", name, "stops", True)
 
-    def enable_shutdown_hook(self, name: str) -> Iterator[_Step]:
+    def enable_shutdown_hook(self, name: str) -> Iterator[_FixStep]:
         if (monitor := self.monitor_plan_of(name)) and not monitor.runs_hook:
             text = (
                 f"on {name} set POWERDOWNFLAG /etc/killpower in /etc/nut/upsmon.conf, and check "
@@ -246,12 +259,12 @@ class _Advice:
                 )
             yield _make_step(text, "monitor", name, "runs_hook", True)
 
-    def clear_forced_shutdown(self) -> Iterator[_Step]:
+    def clear_forced_shutdown(self) -> Iterator[_FixStep]:
         if self.ups.forced:
             text = f"on {self.ups.host} run systemctl restart nut-server nut-monitor"
             yield _make_step(text, "supply", self.supply, "forced", False)
 
-    def fix_ups_server(self) -> Iterator[_Step]:
+    def fix_ups_server(self) -> Iterator[_FixStep]:
         """Yield the steps that enable the UPS's host to coordinate a shutdown."""
         host = self.ups.host
         yield from self.plug_into_ups(host)
@@ -263,14 +276,17 @@ class _Advice:
             text = f"on {host} set the role in the MONITOR line of /etc/nut/upsmon.conf to primary"
             yield _make_step(text, "monitor", host, "primary", True)
 
-    def suggest_network_on_battery(self) -> Iterator[_Step]:
+    def suggest_network_on_battery(self) -> Iterator[_FixStep]:
         names = [name for name, supply in self.plan.network.items() if supply != self.supply]
-        edits = (Edit(part="network", name=it, field="supply", value=self.supply) for it in names)
+        edits = (
+            PowerSettingEdit(part="network", name=it, field="supply", value=self.supply)
+            for it in names
+        )
         if names:
             text = f"plug {join_with_and(names)} into a battery outlet of UPS {self.supply}"
-            yield _Step("network", text, tuple(edits))
+            yield _FixStep("network", text, tuple(edits))
 
-    def keep_nas_available(self, nas: str, short_s: float) -> Iterator[_Step]:
+    def keep_nas_available(self, nas: str, short_s: float) -> Iterator[_FixStep]:
         monitor = self.monitor_plan_of(nas)
         if not monitor or monitor.supply == self.supply:
             yield from self.plug_into_ups(nas)
@@ -282,7 +298,7 @@ class _Advice:
         text = f"on {self.name} remove the shares of {nas} from /etc/fstab and from its storages"
         yield _make_step(text, "machine", self.name, "mounts_from", nas)._replace(key=text)
 
-    def extend_final_delay(self, name: str, short_s: float) -> Iterator[_Step]:
+    def extend_final_delay(self, name: str, short_s: float) -> Iterator[_FixStep]:
         if monitor := self.monitor_plan_of(name):
             seconds = _round_up(monitor.final_delay_s + short_s + SPARE_S)
             text = f"on {name} set FINALDELAY {seconds:.0f} in /etc/nut/upsmon.conf"
@@ -290,17 +306,19 @@ class _Advice:
                 text = f"on {name} make /etc/apcupsd/doshutdown run sleep {seconds:.0f}"
             yield _make_step(text, "monitor", name, "final_delay_s", seconds)
 
-    def extend_off_delay(self, seconds: float) -> Iterator[_Step]:
+    def extend_off_delay(self, seconds: float) -> Iterator[_FixStep]:
         seconds = _round_up(seconds, 10)
         text = (
             f"on {self.ups.host} set offdelay = {seconds:.0f} and ondelay = {seconds + 10:.0f} for "
             f"{self.ups.name} in /etc/nut/ups.conf"
         )
         step = _make_step(text, "supply", self.supply, "off_delay_s", seconds)
-        later = Edit(part="supply", name=self.supply, field="on_delay_s", value=seconds + 10)
+        later = PowerSettingEdit(
+            part="supply", name=self.supply, field="on_delay_s", value=seconds + 10
+        )
         yield step._replace(edits=(*step.edits, later))
 
-    def shut_down_earlier(self, short_s: float) -> Iterator[_Step]:
+    def shut_down_earlier(self, short_s: float) -> Iterator[_FixStep]:
         seconds, host = _round_up(self.ups.low_s + short_s + SPARE_S, 60), self.ups.host
         text = (
             f"on {host} add ignorelb and override.battery.runtime.low = {seconds:.0f} for "
@@ -310,7 +328,9 @@ class _Advice:
             text = f"on {host} set MINUTES {seconds / 60:.0f} in /etc/apcupsd/apcupsd.conf"
         step = _make_step(text, "supply", self.supply, "low_s", seconds)
         if seconds >= self.ups.runtime_s:
-            more = Edit(part="supply", name=self.supply, field="runtime_s", value=seconds + 60)
+            more = PowerSettingEdit(
+                part="supply", name=self.supply, field="runtime_s", value=seconds + 60
+            )
             text = (
                 f"fit UPS {self.supply} with a battery that lasts {seconds / 60 + 1:.0f} minutes, "
                 f"or reduce its load, and {text}"
@@ -318,7 +338,7 @@ class _Advice:
             step = step._replace(text=text, edits=(*step.edits, more))
         yield step
 
-    def wait_for_recharge(self) -> Iterator[_Step]:
+    def wait_for_recharge(self) -> Iterator[_FixStep]:
         if not self.ups.waits_for_charge:
             text = (
                 f"set battery.charge.restart of UPS {self.supply} (apcupsd: RETURNCHARGE), so that "
@@ -326,7 +346,7 @@ class _Advice:
             )
             yield _make_step(text, "supply", self.supply, "waits_for_charge", True)
 
-    def extend_poweroff_wait(self) -> Iterator[_Step]:
+    def extend_poweroff_wait(self) -> Iterator[_FixStep]:
         monitor, name = self.machine.monitor, self.name
         assert monitor
         longest_s = monitor.hook_timeout_s - SHUTDOWN_HOOK_TIMEOUT_MARGIN_S
@@ -338,7 +358,7 @@ class _Advice:
         text = f"on {name} remove POWEROFF_WAIT from /etc/nut/nut.conf"
         yield _make_step(text, "monitor", name, "reboots_after_s", "none")
 
-    def enable_poweroff_wait(self) -> Iterator[_Step]:
+    def enable_poweroff_wait(self) -> Iterator[_FixStep]:
         """Yield the fix that sets ``POWEROFF_WAIT``, so that machines reboot if power stays on.
 
         The wait must be long enough for the outlets to go off first in a long outage, but systemd
@@ -374,15 +394,15 @@ class _Advice:
                 "cycles its outlets on mains power avoids both problems)"
             )
         edits = (
-            Edit(part="monitor", name=name, field=field, value=value)
+            PowerSettingEdit(part="monitor", name=name, field=field, value=value)
             for name, seconds in waits.items()
             for field, value in (("runs_hook", True), ("reboots_after_s", seconds))
         )
-        yield _Step(f"wait {self.supply}", text, tuple(edits))
+        yield _FixStep(f"wait {self.supply}", text, tuple(edits))
 
 
 def _poweroff_wait_instructions(
-    monitors: Mapping[str, MonitorPlan], seconds: float
+    monitors: Mapping[str, UpsMonitorParameters], seconds: float
 ) -> Iterator[str]:
     """Yield the instructions that make these machines reboot after ``seconds`` in their hook."""
     nut = [name for name, it in monitors.items() if not it.apcupsd]
@@ -404,16 +424,20 @@ def _poweroff_wait_instructions(
         )
 
 
-class Remedies:
+class PowerFixFinder:
     """Finds fixes that work in all the given outage sequences, by simulating them with the fix."""
 
     def __init__(
         self, possible: PossibleSetups, histories: Sequence[History], phase: float
     ) -> None:
         self.possible, self.histories, self.phase = possible, histories, phase
-        self._played: dict[tuple[Edit, ...], tuple[Plan, list[Run]]] = {}
+        self._played: dict[
+            tuple[PowerSettingEdit, ...], tuple[SimulationParameters, list[SimulationResult]]
+        ] = {}
 
-    def _simulate_with_edits(self, edits: tuple[Edit, ...]) -> tuple[Plan, list[Run]]:
+    def _simulate_with_edits(
+        self, edits: tuple[PowerSettingEdit, ...]
+    ) -> tuple[SimulationParameters, list[SimulationResult]]:
         if edits not in self._played:
             possible = (
                 PossibleSetups(apply_edits(self.possible.setup, edits)) if edits else self.possible
@@ -423,8 +447,8 @@ class Remedies:
         return self._played[edits]
 
     def _remaining_harms(
-        self, runs: list[Run], name: str, lost: bool
-    ) -> Iterator[tuple[Run, str, Harm]]:
+        self, runs: list[SimulationResult], name: str, lost: bool
+    ) -> Iterator[tuple[SimulationResult, str, MachineFailureReason]]:
         """Yield what still goes wrong after a fix: this machine's problem, then any new ones."""
         for played in runs:
             if harm := (played.lost if lost else played.hard_cut).get(name):
@@ -433,10 +457,12 @@ class Remedies:
             for old, new in ((before.lost, played.lost), (before.hard_cut, played.hard_cut)):
                 yield from ((played, it, harm) for it, harm in new.items() if it not in old)
 
-    def cause_and_fix(self, name: str, harm: Harm, *, lost: bool) -> Loss:
+    def cause_and_fix(
+        self, name: str, harm: MachineFailureReason, *, lost: bool
+    ) -> PowerFailureCause:
         """Return the cause and the fix for a machine that stays off (``lost``) or loses power."""
-        steps: dict[str, _Step] = {}
-        enough: list[_Step] = []
+        steps: dict[str, _FixStep] = {}
+        enough: list[_FixStep] = []
         for _ in range(MOST_STEPS):
             plan, runs = self._simulate_with_edits(
                 tuple(edit for it in steps.values() for edit in it.edits)
@@ -447,7 +473,7 @@ class Remedies:
                 break
             if not enough and not any(name in (it.lost if lost else it.hard_cut) for it in runs):
                 enough = list(steps.values())
-            advice = _Advice(plan, left[0], left[1]).candidate_fixes(left[2])
+            advice = _FixAdvisor(plan, left[0], left[1]).candidate_fixes(left[2])
             if (step := next((it for it in advice if steps.get(it.key) != it), None)) is None:
                 break
             steps.pop(step.key, None)
@@ -455,7 +481,7 @@ class Remedies:
         fix = "; ".join(it.text for it in enough)
         monitor = self.possible.usual.machines[name].monitor
         timeout_s = monitor.hook_timeout_s if monitor else HOOK_TIMEOUT_S
-        return Loss(
+        return PowerFailureCause(
             cause=harm.cause,
             why=CAUSES[harm.cause].format(name=name, other=harm.other, hook_timeout_s=timeout_s),
             fix=fix or "blackstart found no configuration change that prevents this",
@@ -463,8 +489,8 @@ class Remedies:
         )
 
     def causes_and_fixes(
-        self, harms: Mapping[str, Harm], names: Iterable[str], *, lost: bool
-    ) -> dict[str, Loss]:
+        self, harms: Mapping[str, MachineFailureReason], names: Iterable[str], *, lost: bool
+    ) -> dict[str, PowerFailureCause]:
         """Return the cause and the fix for each of ``names`` that is in ``harms``."""
         return {
             it: self.cause_and_fix(it, harms[it], lost=lost) for it in sorted(names) if it in harms

@@ -11,14 +11,14 @@ from dataclasses import dataclass
 from typing import Literal
 
 from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.outages.power_history import Loss, describe_power_history
+from blackstart.model.outages.power_history import PowerFailureCause, describe_power_history
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.durations import format_duration_compact
 from blackstart.model.values.observed import Observed, Record
 from blackstart.model.values.text import join_with_and
-from blackstart.predict.power.model import Number, PowerOutlook, Race
+from blackstart.predict.power.model import DisplayedInput, PowerSimulationReport, ShutdownRace
 from blackstart.predict.power.outlook import calculate_outlook
 from blackstart.predict.power.setup import build_power_setup
 from blackstart.predict.power.topology import PowerSetup
@@ -31,7 +31,7 @@ stops before a machine has shut down; the shortest outage sequence that leaves a
 
 
 @dataclass(frozen=True, slots=True)
-class Remedy:
+class PowerFix:
     """A fix, with its reason unless the problem's text already gives it."""
 
     why: str
@@ -45,7 +45,7 @@ class PowerProblem:
     kind: Kind
     text: str
     machines: tuple[str, ...]
-    remedies: tuple[Remedy, ...]
+    remedies: tuple[PowerFix, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,7 @@ class PowerForecast(Record):
     site: str
     supplies: tuple[str, ...]
     machines: Mapping[str, str | None]
-    outlook: PowerOutlook
+    outlook: PowerSimulationReport
 
     @property
     def verdict(self) -> Verdict:
@@ -91,7 +91,7 @@ class PowerForecast(Record):
         """Return whether the UPS configuration of any host could not be read."""
         return any(it.field == "monitor" and it.cause for it in self.outlook.numbers)
 
-    def numbers_of(self, machines: Iterable[str]) -> tuple[Number, ...]:
+    def numbers_of(self, machines: Iterable[str]) -> tuple[DisplayedInput, ...]:
         """Return the inputs that belong to these machines or to any UPS."""
         wanted = {*machines, *(f"ups/{name}" for name in self.supplies)}
         return tuple(it for it in self.outlook.numbers if it.of in wanted)
@@ -120,7 +120,7 @@ def site_forecast(
     )
 
 
-def format_input_with_source(number: Number) -> str:
+def format_input_with_source(number: DisplayedInput) -> str:
     """Format an input with its source: ``pve1: shutdown time: 4m10s (ssh pve1: journalctl)``."""
     return f"{number.of}: {number.what}: {number.value or 'unknown'} ({number.source})"
 
@@ -146,19 +146,19 @@ def _split_reasons(text: str, missing: Iterable[str]) -> Iterator[str]:
         yield rest
 
 
-def _group_remedies(*harms: Mapping[str, Loss]) -> tuple[Remedy, ...]:
+def _group_remedies(*harms: Mapping[str, PowerFailureCause]) -> tuple[PowerFix, ...]:
     """Return one remedy for each group of machines with the same cause and fix."""
-    alike: dict[tuple[str, str], dict[str, Loss]] = {}
+    alike: dict[tuple[str, str], dict[str, PowerFailureCause]] = {}
     for name, loss in (item for losses in harms for item in losses.items()):
         alike.setdefault((loss.cause, loss.fix), {})[name] = loss
     remedies = []
     for (_, first), *others in (losses.items() for losses in alike.values()):
         names = ", ".join(name for name, loss in others if loss.why != first.why)
-        remedies.append(Remedy(first.why + f" (the same for {names})" * bool(names), first.fix))
+        remedies.append(PowerFix(first.why + f" (the same for {names})" * bool(names), first.fix))
     return tuple(remedies)
 
 
-def _find_problems(result: PowerOutlook) -> Iterator[PowerProblem]:
+def _find_problems(result: PowerSimulationReport) -> Iterator[PowerProblem]:
     for window in result.windows:
         if window.has_unexpected_loss:
             cut = {name: loss for name, loss in window.hard_cut.items() if not loss.expected}
@@ -167,14 +167,14 @@ def _find_problems(result: PowerOutlook) -> Iterator[PowerProblem]:
     for need in result.needs:
         if need.battery_runs_out:
             fix = need.fix or f"make {need.machine} start its shutdown earlier, or shut down faster"
-            yield PowerProblem("battery", str(need), (need.machine,), (Remedy("", fix),))
+            yield PowerProblem("battery", str(need), (need.machine,), (PowerFix("", fix),))
     for kind, race in _races_by_kind(result):
         if not race.unproven:
             margin = f" ({format_duration_compact(race.late_s)} too early)" if race.late_s else ""
             text = re.sub(r"^the ", "The ", f"{race.why}{margin}.")
             fix = race.fix or f"make {race.machine} start its shutdown earlier, or shut down faster"
             machines = (race.machine, race.other) if kind == "nas" else (race.machine,)
-            yield PowerProblem(kind, text, machines, (Remedy("", fix),))
+            yield PowerProblem(kind, text, machines, (PowerFix("", fix),))
     if result.shortest is not None:
         lost = result.shortest.outcome.lost
         steps = describe_power_history(result.shortest.history)
@@ -182,7 +182,7 @@ def _find_problems(result: PowerOutlook) -> Iterator[PowerProblem]:
         yield PowerProblem("history", text, tuple(lost), _group_remedies(lost))
 
 
-def _find_unproven(result: PowerOutlook) -> Iterator[ForecastGap]:
+def _find_unproven(result: PowerSimulationReport) -> Iterator[ForecastGap]:
     for window in result.windows:
         yield from (ForecastGap("window", name, why) for name, why in window.unproven.items())
         for name in () if window.has_unexpected_loss else window.close_calls:
@@ -203,7 +203,7 @@ def _find_unproven(result: PowerOutlook) -> Iterator[ForecastGap]:
     )
 
 
-def _races_by_kind(result: PowerOutlook) -> Iterator[tuple[Kind, Race]]:
+def _races_by_kind(result: PowerSimulationReport) -> Iterator[tuple[Kind, ShutdownRace]]:
     for race in result.early_cuts:
         yield "cut", race
     for race in result.nas_first:

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.model.outages.power_history import Change, Loss, Outcome, PowerStep
+from blackstart.model.outages.power_history import (
+    PowerEvent,
+    PowerFailureCause,
+    PowerSequenceResult,
+    PowerStateChange,
+)
 from blackstart.model.values.durations import format_duration_compact
 from blackstart.model.values.observed import Record
 from blackstart.model.values.text import join_with_and
 
 
-class Edge(Record):
+class OutageLengthBound(Record):
     """One end of a range of outage lengths, in seconds after mains power fails.
 
     The timing of the UPS monitors' polls may move it by ``margin_s`` in either direction.
@@ -20,7 +25,7 @@ class Edge(Record):
     margin_s: float = 0.0
 
 
-class Window(Record):
+class OutageLengthRange(Record):
     """A range of outage lengths, from ``start`` to ``end``, that all have the same outcome.
 
     Without an ``end``, it covers all longer outages. ``example`` is an outage from the middle of
@@ -28,11 +33,11 @@ class Window(Record):
     when the UPS monitors happen to poll.
     """
 
-    start: Edge
-    end: Edge | None
-    example: tuple[PowerStep, ...] = ()
-    lost: Mapping[str, Loss] = {}
-    hard_cut: Mapping[str, Loss] = {}
+    start: OutageLengthBound
+    end: OutageLengthBound | None
+    example: tuple[PowerEvent, ...] = ()
+    lost: Mapping[str, PowerFailureCause] = {}
+    hard_cut: Mapping[str, PowerFailureCause] = {}
     unproven: Mapping[str, str] = {}
     close_calls: tuple[str, ...] = ()
 
@@ -67,7 +72,7 @@ class Window(Record):
         return f"If mains power returns {self.describe_time_range}: {outcome}."
 
 
-class Need(Record):
+class ShutdownTimeBudget(Record):
     """The time that a machine needs to shut down, and the time that the battery gives it.
 
     Both count from the event that triggers the shutdown ("battery low" or a timer), and assume that
@@ -95,7 +100,7 @@ class Need(Record):
         return f"{self.machine} needs {needs} to shut down, and has {gives} of battery to do it."
 
 
-class Race(Record):
+class ShutdownRace(Record):
     """A machine that is still shutting down when it loses its power or its NAS.
 
     ``other`` is that UPS or NAS, and ``late_s`` how many more seconds the machine would have needed
@@ -111,7 +116,7 @@ class Race(Record):
     unproven: str = ""
 
 
-class Number(Record):
+class DisplayedInput(Record):
     """One input of the power simulation, formatted for display.
 
     - ``of``: the machine, or ``ups/NAME``, that it belongs to.
@@ -132,14 +137,14 @@ class Number(Record):
     cause: str = ""
 
 
-class Losing(Record):
+class FailingPowerSequence(Record):
     """An outage sequence that leaves a machine off, with its outcome."""
 
-    history: tuple[PowerStep, ...]
-    outcome: Outcome
+    history: tuple[PowerEvent, ...]
+    outcome: PowerSequenceResult
 
 
-class PowerOutlook(Record):
+class PowerSimulationReport(Record):
     """The complete result of the power simulation; empty for a site without a UPS.
 
     - ``windows``: the outcome for every outage length from 0, including harmless lengths.
@@ -151,11 +156,11 @@ class PowerOutlook(Record):
       duration), or ``None``.
     """
 
-    windows: tuple[Window, ...] = ()
-    course: tuple[Change, ...] = ()
-    needs: tuple[Need, ...] = ()
-    early_cuts: tuple[Race, ...] = ()
-    nas_first: tuple[Race, ...] = ()
-    numbers: tuple[Number, ...] = ()
-    shortest: Losing | None = None
+    windows: tuple[OutageLengthRange, ...] = ()
+    course: tuple[PowerStateChange, ...] = ()
+    needs: tuple[ShutdownTimeBudget, ...] = ()
+    early_cuts: tuple[ShutdownRace, ...] = ()
+    nas_first: tuple[ShutdownRace, ...] = ()
+    numbers: tuple[DisplayedInput, ...] = ()
+    shortest: FailingPowerSequence | None = None
     searched: int = 0

@@ -11,27 +11,35 @@ from itertools import groupby, pairwise, product
 
 from blackstart.model.outages.power_history import (
     LONGEST_WAIT_S,
-    PowerStep,
+    PowerEvent,
     battery_low_event,
     mains_failure_event,
     mains_return_event,
 )
 from blackstart.model.values.durations import format_duration_compact
-from blackstart.predict.power.fixes import CAUSES, Remedies
-from blackstart.predict.power.model import Edge, Losing, Need, Number, PowerOutlook, Race, Window
-from blackstart.predict.power.rules import Plan, Run, run
+from blackstart.predict.power.fixes import CAUSES, PowerFixFinder
+from blackstart.predict.power.model import (
+    DisplayedInput,
+    FailingPowerSequence,
+    OutageLengthBound,
+    OutageLengthRange,
+    PowerSimulationReport,
+    ShutdownRace,
+    ShutdownTimeBudget,
+)
+from blackstart.predict.power.rules import SimulationParameters, SimulationResult, run
 from blackstart.predict.power.simulate import USUAL_PHASE, agreed_state_changes, simulate_sequence
 from blackstart.predict.power.topology import PowerSetup
 from blackstart.predict.power.unknowns import (
-    Fact,
     PossibleSetups,
+    SimulationInput,
     UnprovenMachines,
     find_unproven_machines,
     machines_with_other_outcome,
 )
 
-History = tuple[PowerStep, ...]
-_Sample = tuple[float, object, Run]
+History = tuple[PowerEvent, ...]
+_Sample = tuple[float, object, SimulationResult]
 FAIL = mains_failure_event()
 NEAR_S = 0.02
 """The offset before and after an event at which the return of mains power is simulated."""
@@ -39,14 +47,14 @@ MOMENTS = 9
 """How many moments of a shutdown are tried for a return that a second failure follows."""
 
 
-def calculate_outlook(setup: PowerSetup) -> PowerOutlook:
+def calculate_outlook(setup: PowerSetup) -> PowerSimulationReport:
     """Calculate what a power failure would do to this site, consistently with ``simulate.py``."""
     if not setup.supplies:
-        return PowerOutlook()
-    site = _OutlookBuilder(setup)
+        return PowerSimulationReport()
+    site = _SimulationReportBuilder(setup)
     windows = tuple(site.outage_length_windows())
     histories = site.sequences_to_search(windows)
-    return PowerOutlook(
+    return PowerSimulationReport(
         windows=windows,
         course=agreed_state_changes(site.possible, site.outages[0], site.outages[1:]),
         needs=tuple(site.battery_needs()),
@@ -58,13 +66,13 @@ def calculate_outlook(setup: PowerSetup) -> PowerOutlook:
     )
 
 
-def _format_input(fact: Fact) -> Number:
+def _format_input(fact: SimulationInput) -> DisplayedInput:
     value = fact.value
     if isinstance(value, bool):
         value = "yes" if value else "no"
     elif fact.is_duration and not fact.problem:
         value = format_duration_compact(value)
-    return Number(
+    return DisplayedInput(
         of=fact.of,
         what=fact.kind.what,
         value=value,
@@ -85,11 +93,11 @@ def _window_midpoint(start_s: float, end_s: float | None) -> float:
     return float(round(middle)) if middle - start_s > 1 else middle
 
 
-def _failure_causes(played: Run, name: str) -> list[str]:
+def _failure_causes(played: SimulationResult, name: str) -> list[str]:
     return [it[name].cause if name in it else "" for it in (played.lost, played.hard_cut)]
 
 
-def _event_times(played: Run) -> list[float]:
+def _event_times(played: SimulationResult) -> list[float]:
     return sorted({0.0, *(round(at, 3) for at, _, _ in played.log if at < LONGEST_WAIT_S - 1)})
 
 
@@ -101,7 +109,9 @@ class _OutcomeByLength:
     return triggers may overtake an event; those points are found by bisection.
     """
 
-    def __init__(self, plan: Plan, outage: Run, *, paths: bool) -> None:
+    def __init__(
+        self, plan: SimulationParameters, outage: SimulationResult, *, paths: bool
+    ) -> None:
         self.plan, self.paths = plan, paths
         moments = _event_times(outage)
         left = self._simulate_return_at(NEAR_S)
@@ -140,11 +150,11 @@ class _OutcomeByLength:
             self._bisect_outcome_change(left, middle)
             self._bisect_outcome_change(middle, right)
 
-    def run_at(self, seconds: float) -> Run:
+    def run_at(self, seconds: float) -> SimulationResult:
         return self.runs[bisect_right(self.starts, seconds) - 1]
 
 
-class _OutlookBuilder:
+class _SimulationReportBuilder:
     def __init__(self, setup: PowerSetup) -> None:
         self.possible = PossibleSetups(setup)
         self.names = list(setup.machines)
@@ -155,7 +165,7 @@ class _OutlookBuilder:
 
     # Windows
 
-    def outage_length_windows(self) -> Iterator[Window]:
+    def outage_length_windows(self) -> Iterator[OutageLengthRange]:
         paths = any(it.changes_durations for it in self.variants)
         by_paths = [paths, *(it.changes_durations for it in self.variants)]
         usual, *others = (
@@ -181,18 +191,22 @@ class _OutlookBuilder:
             )
 
     def _build_window(
-        self, start: Edge, end: Edge | None, played: Run, unproven: dict[str, str]
-    ) -> Window:
+        self,
+        start: OutageLengthBound,
+        end: OutageLengthBound | None,
+        played: SimulationResult,
+        unproven: dict[str, str],
+    ) -> OutageLengthRange:
         example = _outage_of_length(_window_midpoint(start.at_s, end.at_s if end else None))
         last_s = end.at_s - 2 * NEAR_S if end else LONGEST_WAIT_S
         rims = [
             _outage_of_length(start.at_s + 2 * NEAR_S),
             _outage_of_length(max(last_s, start.at_s)),
         ]
-        remedies = Remedies(self.possible, [example, *rims], USUAL_PHASE)
+        remedies = PowerFixFinder(self.possible, [example, *rims], USUAL_PHASE)
         proven = [it for it in self.names if it not in unproven]
         extremes = [run(self.possible.usual, example, phase) for phase in (0.0, 1.0)]
-        return Window(
+        return OutageLengthRange(
             start=start,
             end=end,
             example=example,
@@ -222,9 +236,9 @@ class _OutlookBuilder:
             for key, at_s in timed[0].items()
         ]
 
-    def _boundary_with_margin(self, at_s: float) -> Edge:
+    def _boundary_with_margin(self, at_s: float) -> OutageLengthBound:
         if not at_s:
-            return Edge(at_s=0.0)
+            return OutageLengthBound(at_s=0.0)
         margins = [shift for moment, shift in self._polling_shifts if abs(moment - at_s) < NEAR_S]
         if not margins:  # a race between an event and the monitor noticing that mains power is back
             plan = self.possible.usual
@@ -237,12 +251,12 @@ class _OutlookBuilder:
             margins = [
                 max(shift for _, shift in self._polling_shifts) + max(periods, default=0.0) / 2
             ]
-        return Edge(at_s=at_s, margin_s=math.ceil(max(margins) * 10 - 1e-6) / 10)
+        return OutageLengthBound(at_s=at_s, margin_s=math.ceil(max(margins) * 10 - 1e-6) / 10)
 
     # Shutdown times compared with the battery, the outlet cut and the NAS
 
     @cached_property
-    def _uninterrupted_runs(self) -> list[tuple[Run, Run]]:
+    def _uninterrupted_runs(self) -> list[tuple[SimulationResult, SimulationResult]]:
         """Simulate an outage for each variant of the setup, letting every shutdown finish.
 
         Each variant is run twice: with the latest and with the earliest polls of the UPS monitors.
@@ -253,10 +267,10 @@ class _OutlookBuilder:
         ]
 
     @cached_property
-    def _long_outage_remedies(self) -> list[tuple[Run, Remedies]]:
+    def _long_outage_remedies(self) -> list[tuple[SimulationResult, PowerFixFinder]]:
         long = _outage_of_length(LONGEST_WAIT_S)
         return [
-            (run(self.possible.usual, long, it), Remedies(self.possible, [long], it))
+            (run(self.possible.usual, long, it), PowerFixFinder(self.possible, [long], it))
             for it in (1.0, 0.0)
         ]
 
@@ -277,7 +291,7 @@ class _OutlookBuilder:
                 doubts.record_differing_outcome(name, variant)
         return [it.explain_why_unknown for it in doubts.by_machine.get(name, ())]
 
-    def battery_needs(self) -> Iterator[Need]:
+    def battery_needs(self) -> Iterator[ShutdownTimeBudget]:
         for name, machine in self.possible.setup.machines.items():
             if machine.supply is None or not (machine.monitor or machine.unread):
                 continue
@@ -291,7 +305,7 @@ class _OutlookBuilder:
             ]
             if needs_s is None and not reasons[0]:
                 reasons[0] = [f"nothing shuts {name} down before the battery is empty"]
-            need = Need(
+            need = ShutdownTimeBudget(
                 machine=name,
                 supply=machine.supply,
                 needs_s=None if reasons[0] else needs_s,
@@ -311,8 +325,12 @@ class _OutlookBuilder:
             yield need.model_copy(update={"unproven": "; ".join(parts), "fix": fix})
 
     def _detect_race(
-        self, name: str, other: str, why: str, gone: Callable[[Plan, Run], float | None]
-    ) -> Iterator[Race]:
+        self,
+        name: str,
+        other: str,
+        why: str,
+        gone: Callable[[SimulationParameters, SimulationResult], float | None],
+    ) -> Iterator[ShutdownRace]:
         lates = []
         for plan, runs in zip(self.plans, self._uninterrupted_runs, strict=True):
             pairs = ((it.first(name, "off", "waiting"), gone(plan, it)) for it in runs)
@@ -320,19 +338,21 @@ class _OutlookBuilder:
             lates.append(round(max([0.0, *late]), 3))
         if all(lates):
             late_s = lates[0] if len(set(lates)) == 1 else None
-            yield Race(
+            yield ShutdownRace(
                 machine=name, other=other, late_s=late_s, why=why, fix=self._fix_for_hard_cut(name)
             )
         elif any(lates):
             missing = "; ".join(self._inputs_that_matter(name, [bool(it) for it in lates]))
-            yield Race(machine=name, other=other, late_s=None, why=why, unproven=missing)
+            yield ShutdownRace(machine=name, other=other, late_s=None, why=why, unproven=missing)
 
-    def find_cuts_before_shutdown(self) -> Iterator[Race]:
+    def find_cuts_before_shutdown(self) -> Iterator[ShutdownRace]:
         for name, machine in self.possible.setup.machines.items():
             if (supply := machine.supply) is None:
                 continue
 
-            def outlets_off_time(plan: Plan, played: Run, supply: str = supply) -> float | None:
+            def outlets_off_time(
+                plan: SimulationParameters, played: SimulationResult, supply: str = supply
+            ) -> float | None:
                 ordered = played.first(f"ups/{supply}", "ordered")
                 return None if ordered is None else ordered + plan.supplies[supply].off_delay_s
 
@@ -340,11 +360,13 @@ class _OutlookBuilder:
             why = CAUSES["cut-before-down"].format(name=name, other=host)
             yield from self._detect_race(name, supply, why, outlets_off_time)
 
-    def find_nas_shutdown_races(self) -> Iterator[Race]:
+    def find_nas_shutdown_races(self) -> Iterator[ShutdownRace]:
         for name in self.names:
             for nas in self.possible.usual.machines[name].mounts_from:
 
-                def nas_down_time(_: Plan, played: Run, nas: str = nas) -> float | None:
+                def nas_down_time(
+                    _: SimulationParameters, played: SimulationResult, nas: str = nas
+                ) -> float | None:
                     return played.first(nas, "stopping", "dark")
 
                 why = CAUSES["nas-goes-first"].format(name=name, other=nas)
@@ -352,7 +374,7 @@ class _OutlookBuilder:
 
     # The shortest outage sequence that leaves a machine off
 
-    def sequences_to_search(self, windows: Sequence[Window]) -> list[History]:
+    def sequences_to_search(self, windows: Sequence[OutageLengthRange]) -> list[History]:
         """Return the outage sequences to search, shortest first.
 
         They have one or two failures, with a battery that either lasts or is low immediately.
@@ -384,7 +406,9 @@ class _OutlookBuilder:
             histories += [(*first, again, back), (*first, again, low, back)]
         return sorted(histories, key=lambda it: (len(it), sum(step.after_s for step in it)))
 
-    def shortest_failing_sequence(self, histories: Sequence[History]) -> Losing | None:
+    def shortest_failing_sequence(
+        self, histories: Sequence[History]
+    ) -> FailingPowerSequence | None:
         """Return the shortest sequence that leaves a machine off, if any.
 
         Among equally short ones, prefer one whose outcome does not depend on polling times.
@@ -401,9 +425,9 @@ class _OutlookBuilder:
                 return self._with_outcome(chancy)
         return None
 
-    def _with_outcome(self, history: History) -> Losing:
+    def _with_outcome(self, history: History) -> FailingPowerSequence:
         ending = simulate_sequence(self.possible, self.variants, history, USUAL_PHASE)
-        return Losing(history=history, outcome=ending)
+        return FailingPowerSequence(history=history, outcome=ending)
 
     def _off_in_all_variants(self, history: History) -> list[str]:
         usual = run(self.possible.usual, history)
@@ -428,7 +452,7 @@ def _evenly_spaced(values: Sequence[float], count: int) -> list[float]:
 
 
 def _shutdown_and_battery_seconds(
-    plan: Plan, played: Run, name: str, supply: str
+    plan: SimulationParameters, played: SimulationResult, name: str, supply: str
 ) -> tuple[float | None, float]:
     """Return how many seconds a machine needs to shut down, and how many the battery lasts.
 

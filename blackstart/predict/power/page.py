@@ -16,7 +16,7 @@ from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.ui import web
 
 
-class Saved(Record):
+class SavedPowerForecast(Record):
     """A stored power forecast, with the time at which the site was read."""
 
     taken_at: datetime
@@ -34,7 +34,7 @@ def save_forecast(drills: Path, site: str, forecast: PowerForecast | None) -> st
     try:
         if forecast is not None:
             private_directory(file.parent)
-            saved = Saved(taken_at=datetime.now(UTC), forecast=forecast)
+            saved = SavedPowerForecast(taken_at=datetime.now(UTC), forecast=forecast)
             write_private(file, saved.model_dump_json(indent=1) + "\n")
         elif file.exists():
             file.unlink()
@@ -51,7 +51,7 @@ def saved_forecast_files(drills: Path) -> list[Path]:
 def predicted_failure(file: Path) -> str:
     """Return the headline of a saved forecast if its verdict is fail, else an empty string."""
     try:
-        forecast = Saved.model_validate_json(file.read_bytes()).forecast
+        forecast = SavedPowerForecast.model_validate_json(file.read_bytes()).forecast
     except (OSError, ValueError):
         return ""
     return text.headline(forecast)[1] if forecast.verdict is Verdict.FAIL else ""
@@ -61,7 +61,7 @@ def add_forecasts(body: Element, files: Iterable[Path]) -> None:
     """Add a section for each existing forecast file; the page must include ``picture.STYLE``."""
     for file in files:
         try:
-            saved = Saved.model_validate_json(file.read_bytes())
+            saved = SavedPowerForecast.model_validate_json(file.read_bytes())
         except (FileNotFoundError, NotADirectoryError):
             continue
         except (OSError, ValueError):
@@ -71,7 +71,7 @@ def add_forecasts(body: Element, files: Iterable[Path]) -> None:
             _add_section(SubElement(body, "section"), saved)
 
 
-def _add_section(body: Element, saved: Saved) -> None:
+def _add_section(body: Element, saved: SavedPowerForecast) -> None:
     forecast = saved.forecast
     web.headline(body, "h2", forecast.verdict, text.headline(forecast)[1])
     when = f"{saved.taken_at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"

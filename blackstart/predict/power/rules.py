@@ -17,7 +17,7 @@ from heapq import heappop, heappush
 from typing import Any, NamedTuple
 
 from blackstart.model.hosts.power import HOOK_TIMEOUT_S
-from blackstart.model.outages.power_history import PowerStep
+from blackstart.model.outages.power_history import PowerEvent
 
 HOOK_LIMIT_S = HOOK_TIMEOUT_S
 """systemd's default timeout for shutdown hooks; an alias that users' checks import."""
@@ -41,8 +41,8 @@ DECIDED = "decided"
 
 
 @dataclass(frozen=True, slots=True)
-class UpsPlan:
-    """The simulation parameters of a UPS: a ``Supply`` with a concrete value for every field."""
+class UpsParameters:
+    """The simulation parameters of a UPS: a ``UpsUnit`` with a concrete value for every field."""
 
     host: str
     name: str
@@ -56,8 +56,8 @@ class UpsPlan:
     waits_for_charge: bool
 
 
-class TimerPlan(NamedTuple):
-    """The simulation parameters of a timer: a ``Timer`` with concrete values."""
+class TimerParameters(NamedTuple):
+    """The simulation parameters of a timer: an ``OnBatteryTimer`` with concrete values."""
 
     after_s: float
     action: str
@@ -65,8 +65,8 @@ class TimerPlan(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class MonitorPlan:
-    """The simulation parameters of a UPS monitor: a ``Monitor`` with concrete values.
+class UpsMonitorParameters:
+    """The simulation parameters of a UPS monitor: a ``UpsMonitor`` with concrete values.
 
     An ``impatient`` monitor does not wait for DEADTIME when it loses its server.
     """
@@ -84,7 +84,7 @@ class MonitorPlan:
     stops: bool = True
     runs_hook: bool = True
     reboots_after_s: float | None = None
-    timers: tuple[TimerPlan, ...] = ()
+    timers: tuple[TimerParameters, ...] = ()
     hook_timeout_s: float = HOOK_TIMEOUT_S
     ignores_poweroff_wait: bool = False
     ignores_ups: bool = False
@@ -102,11 +102,11 @@ class MonitorPlan:
 
 
 @dataclass(frozen=True, slots=True)
-class MachinePlan:
-    """The simulation parameters of a node: a ``Machine`` with concrete values."""
+class MachineParameters:
+    """The simulation parameters of a node: a ``PoweredMachine`` with concrete values."""
 
     supply: str | None
-    monitor: MonitorPlan | None
+    monitor: UpsMonitorParameters | None
     stop_s: float
     boot_s: float
     restore_policy: str
@@ -114,15 +114,15 @@ class MachinePlan:
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class SimulationParameters:
     """The input of one simulation run: a ``PowerSetup`` with no unknown values."""
 
-    supplies: Mapping[str, UpsPlan]
-    machines: Mapping[str, MachinePlan]
+    supplies: Mapping[str, UpsParameters]
+    machines: Mapping[str, MachineParameters]
     network: Mapping[str, str | None]
 
 
-class Harm(NamedTuple):
+class MachineFailureReason(NamedTuple):
     """Why a machine stayed off or lost power in a simulation.
 
     ``other`` is the UPS or machine involved, and ``short_s`` how many seconds were lacking.
@@ -133,7 +133,7 @@ class Harm(NamedTuple):
     short_s: float = 0.0
 
 
-class Run(NamedTuple):
+class SimulationResult(NamedTuple):
     """The result of one simulation run.
 
     ``log`` has (time, machine or UPS, state). ``stalled`` is the 1-based number of the step whose
@@ -141,8 +141,8 @@ class Run(NamedTuple):
     """
 
     log: list[tuple[float, str, str]]
-    lost: dict[str, Harm]
-    hard_cut: dict[str, Harm]
+    lost: dict[str, MachineFailureReason]
+    hard_cut: dict[str, MachineFailureReason]
     stalled: int
 
     def first(self, who: str, *states: str) -> float | None:
@@ -158,12 +158,12 @@ class Run(NamedTuple):
         return paths
 
 
-class _Ups:
-    def __init__(self, name: str, plan: UpsPlan) -> None:
+class _SimulatedUpsState:
+    def __init__(self, name: str, plan: UpsParameters) -> None:
         self.name, self.row, self.plan = name, f"ups/{name}", plan
-        self.host: _Machine
-        self.fed: list[_Machine] = []
-        self.monitors: list[_Monitor] = []
+        self.host: _SimulatedMachineState
+        self.fed: list[_SimulatedMachineState] = []
+        self.monitors: list[_SimulatedMonitorState] = []
         self.left_s = plan.runtime_s
         self.since = 0.0
         self.low = self.dark = self.ordered = self.dropped = False
@@ -173,23 +173,25 @@ class _Ups:
         self.drain = 0
 
 
-class _Machine:
-    def __init__(self, name: str, plan: MachinePlan, feed: _Ups | None) -> None:
+class _SimulatedMachineState:
+    def __init__(self, name: str, plan: MachineParameters, feed: _SimulatedUpsState | None) -> None:
         self.name, self.plan, self.feed = name, plan, feed
-        self.monitor: _Monitor | None = None
-        self.serves: list[_Ups] = []
-        self.mounts: list[_Machine] = []
+        self.monitor: _SimulatedMonitorState | None = None
+        self.serves: list[_SimulatedUpsState] = []
+        self.mounts: list[_SimulatedMachineState] = []
         self.state = "running"
         self.life = self.rounds = 0
         self.was_off = self.refused = self.flag = self.parked = self.restarted = False
         self.rebooted = self.has_stopped = False
         self.reason = ""
-        self.hangs_on: _Machine | None = None
+        self.hangs_on: _SimulatedMachineState | None = None
         self.left_at = self.due_at = 0.0
 
 
-class _Monitor:
-    def __init__(self, plan: MonitorPlan, machine: _Machine, ups: _Ups) -> None:
+class _SimulatedMonitorState:
+    def __init__(
+        self, plan: UpsMonitorParameters, machine: _SimulatedMachineState, ups: _SimulatedUpsState
+    ) -> None:
         self.plan, self.machine, self.ups = plan, machine, ups
         self.alive = self.polling = self.linked = self.logged_in = True
         self.on_battery = self.low = self.syncing = False
@@ -197,22 +199,26 @@ class _Monitor:
 
 
 class _Simulation:
-    def __init__(self, plan: Plan, steps: Sequence[PowerStep], phase: float, patient: bool) -> None:
+    def __init__(
+        self, plan: SimulationParameters, steps: Sequence[PowerEvent], phase: float, patient: bool
+    ) -> None:
         self.steps, self.phase, self.patient = steps, phase, patient
         self.now = 0.0
         self.mains = self.network = True
         self.queue: list[tuple[float, int, Callable[[Any, Any], None], Any, Any]] = []
         self.count = self.done = 0
-        self.awaited: PowerStep | None = None
+        self.awaited: PowerEvent | None = None
         self.log: list[tuple[float, str, str]] = []
-        self.hard_cut: dict[str, Harm] = {}
-        self.supplies = {name: _Ups(name, it) for name, it in plan.supplies.items()}
+        self.hard_cut: dict[str, MachineFailureReason] = {}
+        self.supplies = {name: _SimulatedUpsState(name, it) for name, it in plan.supplies.items()}
         self.machines = {
-            name: _Machine(name, it, None if it.supply is None else self.supplies[it.supply])
+            name: _SimulatedMachineState(
+                name, it, None if it.supply is None else self.supplies[it.supply]
+            )
             for name, it in plan.machines.items()
         }
         self.switches = [None if it is None else self.supplies[it] for it in plan.network.values()]
-        self.on_mains_alone: list[_Machine] = []
+        self.on_mains_alone: list[_SimulatedMachineState] = []
         for ups in self.supplies.values():
             ups.host = self.machines[ups.plan.host]
             ups.host.serves.append(ups)
@@ -220,10 +226,12 @@ class _Simulation:
             (machine.feed.fed if machine.feed else self.on_mains_alone).append(machine)
             machine.mounts = [self.machines[it] for it in machine.plan.mounts_from]
             if watching := machine.plan.monitor:
-                machine.monitor = _Monitor(watching, machine, self.supplies[watching.supply])
+                machine.monitor = _SimulatedMonitorState(
+                    watching, machine, self.supplies[watching.supply]
+                )
                 machine.monitor.ups.monitors.append(machine.monitor)
 
-    def run(self) -> Run:
+    def run(self) -> SimulationResult:
         for ups in self.supplies.values():
             for monitor in ups.monitors if ups.forced else ():
                 # a running primary would have shut its machine down long ago
@@ -241,7 +249,7 @@ class _Simulation:
                 stalled = stalled or self.done + 1
                 self.schedule_awaited_step()
         down = (it for it in self.machines.values() if it.state not in {"running", "dark"})
-        return Run(
+        return SimulationResult(
             self.log, {it.name: self.explain_staying_off(it) for it in down}, self.hard_cut, stalled
         )
 
@@ -270,7 +278,7 @@ class _Simulation:
         self.schedule(self.awaited.after_s, self.apply_step, self.awaited, None)
         self.awaited = None
 
-    def apply_step(self, step: PowerStep, _: None) -> None:
+    def apply_step(self, step: PowerEvent, _: None) -> None:
         if step.what == "mains-fail":
             self.mains_fail()
         elif step.what == "mains-return":
@@ -308,13 +316,13 @@ class _Simulation:
 
     # A UPS
 
-    def account_battery_use(self, ups: _Ups) -> None:
+    def account_battery_use(self, ups: _SimulatedUpsState) -> None:
         """Deduct the battery time used so far; a UPS whose outlets are off uses none."""
         if not self.mains and not ups.dark:
             ups.left_s = max(ups.left_s - (self.now - ups.since), 0.0)
         ups.drain += 1
 
-    def schedule_discharge(self, ups: _Ups) -> None:
+    def schedule_discharge(self, ups: _SimulatedUpsState) -> None:
         ups.since = self.now
         ups.drain += 1
         if ups.dark and ups.left_s > ups.plan.low_s:
@@ -323,7 +331,7 @@ class _Simulation:
         if not self.patient:
             self.schedule(max(ups.left_s, 0.0), self.on_battery_empty, ups, ups.drain)
 
-    def on_battery_low(self, ups: _Ups, drain: int) -> None:
+    def on_battery_low(self, ups: _SimulatedUpsState, drain: int) -> None:
         if drain == ups.drain and not ups.low:
             ups.low = True
             if not ups.dark:
@@ -332,11 +340,11 @@ class _Simulation:
                 if monitor.polling and monitor.linked:
                     self.notify_battery_low(monitor, self.phase * self.polling_delay_s(monitor))
 
-    def on_battery_empty(self, ups: _Ups, drain: int) -> None:
+    def on_battery_empty(self, ups: _SimulatedUpsState, drain: int) -> None:
         if drain == ups.drain and not ups.dark:
             self.outlets_off(ups, ordered=False)
 
-    def order_outlet_cut(self, ups: _Ups) -> None:
+    def order_outlet_cut(self, ups: _SimulatedUpsState) -> None:
         if ups.dark or ups.ordered:
             return
         self.log.append((self.now, ups.row, "ordered"))
@@ -346,7 +354,7 @@ class _Simulation:
             ups.ordered = True
             self.schedule(ups.plan.off_delay_s, self.on_off_delay_elapsed, ups, None)
 
-    def on_off_delay_elapsed(self, ups: _Ups, _: None) -> None:
+    def on_off_delay_elapsed(self, ups: _SimulatedUpsState, _: None) -> None:
         ups.ordered = False
         if self.mains and not ups.plan.cycles_on_mains:
             ups.dropped = True
@@ -355,7 +363,7 @@ class _Simulation:
         if not ups.dark:
             self.outlets_off(ups, ordered=True)
 
-    def outlets_off(self, ups: _Ups, *, ordered: bool) -> None:
+    def outlets_off(self, ups: _SimulatedUpsState, *, ordered: bool) -> None:
         self.account_battery_use(ups)
         ups.dark, ups.dropped = True, False
         self.log.append((self.now, ups.row, "dark"))
@@ -364,12 +372,12 @@ class _Simulation:
             self.schedule_awaited_step()
         self.schedule_outlets_on(ups)
 
-    def schedule_outlets_on(self, ups: _Ups) -> None:
+    def schedule_outlets_on(self, ups: _SimulatedUpsState) -> None:
         if ups.dark and self.mains:
             least_s = RECHARGE_S if ups.plan.waits_for_charge else 0.0
             self.schedule(max(ups.dark_until - self.now, least_s), self.outlets_on, ups, ups.drain)
 
-    def outlets_on(self, ups: _Ups, drain: int) -> None:
+    def outlets_on(self, ups: _SimulatedUpsState, drain: int) -> None:
         if drain == ups.drain and ups.dark:
             ups.dark = False
             if ups.plan.waits_for_charge:
@@ -379,12 +387,12 @@ class _Simulation:
 
     # A machine
 
-    def set_state(self, machine: _Machine, state: str) -> None:
+    def set_state(self, machine: _SimulatedMachineState, state: str) -> None:
         machine.state = state
         machine.life += 1
         self.log.append((self.now, machine.name, state))
 
-    def cut_power(self, machines: list[_Machine], *, ordered: bool) -> None:
+    def cut_power(self, machines: list[_SimulatedMachineState], *, ordered: bool) -> None:
         for machine in machines:
             if machine.state not in {"off", "waiting"} and machine.name not in self.hard_cut:
                 self.hard_cut[machine.name] = self.explain_hard_cut(machine, ordered=ordered)
@@ -400,7 +408,7 @@ class _Simulation:
                     self.schedule(IDLE_LOGIN_S, self.on_login_expired, monitor, monitor.link)
         self.update_network()
 
-    def restore_power(self, machines: list[_Machine]) -> None:
+    def restore_power(self, machines: list[_SimulatedMachineState]) -> None:
         for machine in machines:
             policy = machine.plan.restore_policy
             if policy == "AlwaysOn" or (policy == "LastState" and not machine.was_off):
@@ -411,13 +419,13 @@ class _Simulation:
                 self.set_state(machine, "off")
         self.update_network()
 
-    def start_boot(self, machine: _Machine) -> None:
+    def start_boot(self, machine: _SimulatedMachineState) -> None:
         machine.refused = machine.flag = machine.has_stopped = False
         machine.restarted, machine.reason = True, ""
         self.set_state(machine, "booting")
         self.schedule(machine.plan.boot_s, self.on_boot_finished, machine, machine.life)
 
-    def on_boot_finished(self, machine: _Machine, life: int) -> None:
+    def on_boot_finished(self, machine: _SimulatedMachineState, life: int) -> None:
         if life != machine.life:
             return
         self.set_state(machine, "running")
@@ -433,7 +441,7 @@ class _Simulation:
                 self.decide_to_shut_down(monitor, "stale")
         self.retry_hung_unmounts()
 
-    def start_shutdown(self, machine: _Machine) -> None:
+    def start_shutdown(self, machine: _SimulatedMachineState) -> None:
         self.set_state(machine, "stopping")
         machine.has_stopped = True
         machine.left_at, machine.due_at = self.now, self.now + machine.plan.stop_s
@@ -443,7 +451,7 @@ class _Simulation:
         if self.awaited and self.awaited.while_stopping == machine.name:
             self.schedule_awaited_step()
 
-    def on_shutdown_finished(self, machine: _Machine, life: int) -> None:
+    def on_shutdown_finished(self, machine: _SimulatedMachineState, life: int) -> None:
         if life != machine.life:
             return
         machine.hangs_on = None
@@ -461,7 +469,7 @@ class _Simulation:
         else:
             self.run_shutdown_hook(machine, life)
 
-    def run_shutdown_hook(self, machine: _Machine, life: int) -> None:
+    def run_shutdown_hook(self, machine: _SimulatedMachineState, life: int) -> None:
         if life != machine.life:
             return
         assert machine.monitor
@@ -473,7 +481,7 @@ class _Simulation:
             wait_s = min(wait_s, machine.monitor.plan.hook_timeout_s)
             self.schedule(wait_s, self.on_poweroff_wait_elapsed, machine, machine.life)
 
-    def on_poweroff_wait_elapsed(self, machine: _Machine, life: int) -> None:
+    def on_poweroff_wait_elapsed(self, machine: _SimulatedMachineState, life: int) -> None:
         if life != machine.life:
             return
         assert machine.monitor
@@ -499,11 +507,11 @@ class _Simulation:
             self.update_connections(ups, silent=True)
         self.retry_hung_unmounts()
 
-    def can_reach_server(self, monitor: _Monitor) -> bool:
+    def can_reach_server(self, monitor: _SimulatedMonitorState) -> bool:
         host = monitor.ups.host
         return host.state == "running" and (self.network or host is monitor.machine)
 
-    def update_connections(self, ups: _Ups, *, silent: bool) -> None:
+    def update_connections(self, ups: _SimulatedUpsState, *, silent: bool) -> None:
         if ups.host.state != "running":
             ups.forced = False
         for monitor in ups.monitors:
@@ -527,7 +535,7 @@ class _Simulation:
             if monitor.polling and monitor.on_battery:
                 self.schedule_server_timeout(monitor, NO_ANSWER_S if silent else 0.0)
 
-    def schedule_server_timeout(self, monitor: _Monitor, timeout_s: float) -> None:
+    def schedule_server_timeout(self, monitor: _SimulatedMonitorState, timeout_s: float) -> None:
         """Schedule the shutdown of a monitor that lost its server while the UPS was on battery."""
         plan = monitor.plan
         seconds = self.phase * (plan.alert_poll_s + timeout_s)
@@ -541,32 +549,34 @@ class _Simulation:
             seconds = max(seconds, last_poll_s + plan.first_poll_after(patience_s))
         self.schedule(seconds, self.on_server_timeout, monitor, monitor.link)
 
-    def on_server_timeout(self, monitor: _Monitor, link: int) -> None:
+    def on_server_timeout(self, monitor: _SimulatedMonitorState, link: int) -> None:
         if link == monitor.link:
             self.decide_to_shut_down(monitor, "no-server" if self.network else "no-network")
 
-    def on_login_expired(self, monitor: _Monitor, link: int) -> None:
+    def on_login_expired(self, monitor: _SimulatedMonitorState, link: int) -> None:
         if link == monitor.link:
             self.log_out(monitor)
 
-    def log_out(self, monitor: _Monitor) -> None:
+    def log_out(self, monitor: _SimulatedMonitorState) -> None:
         if monitor.logged_in:
             monitor.logged_in = False
             for primary in monitor.ups.monitors:
                 if primary.syncing and self.are_secondaries_logged_out(primary):
                     self.start_final_delay(primary, primary.machine.life)
 
-    def are_secondaries_logged_out(self, primary: _Monitor) -> bool:
+    def are_secondaries_logged_out(self, primary: _SimulatedMonitorState) -> bool:
         others = (it for it in primary.ups.monitors if it is not primary)
         return not primary.linked or not any(it.logged_in for it in others)
 
     # A monitor
 
-    def polling_delay_s(self, monitor: _Monitor) -> float:
+    def polling_delay_s(self, monitor: _SimulatedMonitorState) -> float:
         plan = monitor.plan
         return monitor.ups.plan.poll_s + (plan.alert_poll_s if monitor.on_battery else plan.poll_s)
 
-    def notify_power_status(self, monitor: _Monitor, *, at_once: bool = False) -> None:
+    def notify_power_status(
+        self, monitor: _SimulatedMonitorState, *, at_once: bool = False
+    ) -> None:
         monitor.news += 1
         if not (monitor.polling and monitor.linked):
             return
@@ -578,28 +588,28 @@ class _Simulation:
         elif monitor.on_battery:
             self.schedule((1 - self.phase) * period, self.on_mains_noticed, monitor, monitor.news)
 
-    def notify_battery_low(self, monitor: _Monitor, seconds: float) -> None:
+    def notify_battery_low(self, monitor: _SimulatedMonitorState, seconds: float) -> None:
         seconds += APCUPSD_CONFIRMS_S if monitor.plan.apcupsd else 0.0
         self.schedule(seconds, self.on_low_noticed, monitor, monitor.news)
 
-    def notify_forced_shutdown(self, monitor: _Monitor) -> None:
+    def notify_forced_shutdown(self, monitor: _SimulatedMonitorState) -> None:
         if monitor.ups.forced and monitor.polling and monitor.linked:
             period = self.polling_delay_s(monitor) - monitor.ups.plan.poll_s
             self.schedule(self.phase * period, self.on_forced_noticed, monitor, monitor.link)
 
-    def on_battery_noticed(self, monitor: _Monitor, news: int) -> None:
+    def on_battery_noticed(self, monitor: _SimulatedMonitorState, news: int) -> None:
         if news == monitor.news and monitor.polling and not monitor.on_battery:
             monitor.on_battery = True
             for timer in monitor.plan.timers:
                 token = (timer, monitor.outage, monitor.machine.life)
                 self.schedule(timer.after_s, self.on_timer_fired, monitor, token)
 
-    def on_mains_noticed(self, monitor: _Monitor, news: int) -> None:
+    def on_mains_noticed(self, monitor: _SimulatedMonitorState, news: int) -> None:
         if news == monitor.news and monitor.polling:
             monitor.on_battery = monitor.low = False
             monitor.outage += 1
 
-    def on_low_noticed(self, monitor: _Monitor, news: int) -> None:
+    def on_low_noticed(self, monitor: _SimulatedMonitorState, news: int) -> None:
         if news != monitor.news or not monitor.polling or monitor.low:
             return
         self.on_battery_noticed(monitor, news)
@@ -613,16 +623,18 @@ class _Simulation:
                 plan.first_poll_after(plan.host_sync_s), self.on_host_sync_timeout, monitor, token
             )
 
-    def on_host_sync_timeout(self, monitor: _Monitor, token: tuple[int, int]) -> None:
+    def on_host_sync_timeout(self, monitor: _SimulatedMonitorState, token: tuple[int, int]) -> None:
         if token == (monitor.outage, monitor.machine.life):
             self.decide_to_shut_down(monitor, "low")
 
-    def on_forced_noticed(self, monitor: _Monitor, link: int) -> None:
+    def on_forced_noticed(self, monitor: _SimulatedMonitorState, link: int) -> None:
         if link == monitor.link and monitor.ups.forced:
             stale = monitor.ups.plan.forced and not monitor.ups.host.restarted
             self.decide_to_shut_down(monitor, "stale" if stale else "forced")
 
-    def on_timer_fired(self, monitor: _Monitor, token: tuple[TimerPlan, int, int]) -> None:
+    def on_timer_fired(
+        self, monitor: _SimulatedMonitorState, token: tuple[TimerParameters, int, int]
+    ) -> None:
         timer, outage, life = token
         machine = monitor.machine
         if life != machine.life or not monitor.alive:
@@ -641,7 +653,7 @@ class _Simulation:
             self.log_out(monitor)
 
     def decide_to_shut_down(
-        self, monitor: _Monitor, reason: str, *, by_timer: bool = False
+        self, monitor: _SimulatedMonitorState, reason: str, *, by_timer: bool = False
     ) -> None:
         if not monitor.polling or (monitor.plan.ignores_ups and not by_timer):
             return
@@ -663,14 +675,14 @@ class _Simulation:
         else:
             self.start_final_delay(monitor, machine.life)
 
-    def start_final_delay(self, monitor: _Monitor, life: int) -> None:
+    def start_final_delay(self, monitor: _SimulatedMonitorState, life: int) -> None:
         machine = monitor.machine
         if monitor.syncing and life == machine.life:
             monitor.syncing = False
             machine.due_at = self.now + monitor.plan.final_delay_s + machine.plan.stop_s
             self.schedule(monitor.plan.final_delay_s, self.run_shutdown_command, monitor, life)
 
-    def run_shutdown_command(self, monitor: _Monitor, life: int) -> None:
+    def run_shutdown_command(self, monitor: _SimulatedMonitorState, life: int) -> None:
         machine = monitor.machine
         if life != machine.life:
             return
@@ -682,76 +694,92 @@ class _Simulation:
 
     # Causes
 
-    def explain_hard_cut(self, machine: _Machine, *, ordered: bool) -> Harm:  # noqa: PLR0911
+    def explain_hard_cut(  # noqa: PLR0911
+        self, machine: _SimulatedMachineState, *, ordered: bool
+    ) -> MachineFailureReason:
         monitor, feed = machine.monitor, machine.feed
         if feed is None:
-            return Harm("no-ups")
+            return MachineFailureReason("no-ups")
         if monitor is None:
-            return Harm("no-monitor")
+            return MachineFailureReason("no-monitor")
         ups, plan = monitor.ups, monitor.plan
         if ups is not feed:
-            return Harm("other-ups", ups.name)
+            return MachineFailureReason("other-ups", ups.name)
         if machine.hangs_on and not (machine.restarted and machine.hangs_on.state == "booting"):
             return self.explain_hung_unmount(machine, machine.hangs_on)
         if plan.ignores_ups and monitor.polling:
-            return Harm("ignores-ups", machine.name)
+            return MachineFailureReason("ignores-ups", machine.name)
         if machine.state == "running" and not monitor.alive:
-            return Harm("fsd-stays" if plan.stops else "shutdown-does-nothing", machine.name)
+            return MachineFailureReason(
+                "fsd-stays" if plan.stops else "shutdown-does-nothing", machine.name
+            )
         if machine.rebooted and ordered:
-            return Harm("reboots-too-early")
+            return MachineFailureReason("reboots-too-early")
         if monitor.polling and not monitor.linked and not monitor.on_battery:
             if not self.network:
-                return Harm("network-not-on-ups")
+                return MachineFailureReason("network-not-on-ups")
             if not ordered and not machine.restarted:
-                return Harm("server-gone", ups.host.name)
+                return MachineFailureReason("server-gone", ups.host.name)
         short_s = max(machine.due_at - self.now, 0.0)
         if monitor.polling or machine.state == "booting":
             short_s = self.polling_delay_s(monitor) + plan.final_delay_s + machine.plan.stop_s
         if machine.restarted:
             cause = "reboots-too-early" if machine.rebooted else "flat-battery"
-            return Harm(cause, "", short_s + machine.plan.boot_s)
-        return Harm("cut-before-down" if ordered else "battery-too-short", ups.host.name, short_s)
+            return MachineFailureReason(cause, "", short_s + machine.plan.boot_s)
+        return MachineFailureReason(
+            "cut-before-down" if ordered else "battery-too-short", ups.host.name, short_s
+        )
 
-    def explain_hung_unmount(self, machine: _Machine, nas: _Machine) -> Harm:
+    def explain_hung_unmount(
+        self, machine: _SimulatedMachineState, nas: _SimulatedMachineState
+    ) -> MachineFailureReason:
         if nas.state == "running":
-            return Harm("network-not-on-ups")
-        return Harm("nas-goes-first", nas.name, machine.due_at - nas.left_at)
+            return MachineFailureReason("network-not-on-ups")
+        return MachineFailureReason("nas-goes-first", nas.name, machine.due_at - nas.left_at)
 
-    def explain_staying_off(self, machine: _Machine) -> Harm:  # noqa: PLR0911
+    def explain_staying_off(self, machine: _SimulatedMachineState) -> MachineFailureReason:  # noqa: PLR0911
         if machine.refused:
             always = machine.plan.restore_policy == "AlwaysOff"
-            return Harm("firmware-stays-off" if always else "firmware-remembers-off")
+            return MachineFailureReason(
+                "firmware-stays-off" if always else "firmware-remembers-off"
+            )
         if machine.hangs_on:
             return self.explain_hung_unmount(machine, machine.hangs_on)
         assert machine.monitor
         ups, plan = machine.monitor.ups, machine.monitor.plan
         host, reason = ups.host, machine.reason
         if reason == "timer":
-            return Harm("timer-stops-alone", machine.name)
+            return MachineFailureReason("timer-stops-alone", machine.name)
         if ups.forced and (reason == "stale" or machine.parked):
-            return Harm("fsd-stays", host.name)
+            return MachineFailureReason("fsd-stays", host.name)
         if ups is not machine.feed:
-            return Harm("other-ups", ups.name)
+            return MachineFailureReason("other-ups", ups.name)
         if reason == "no-network":
-            return Harm("network-not-on-ups")
+            return MachineFailureReason("network-not-on-ups")
         if host.monitor and host.monitor.plan.ignores_ups and host.monitor.polling:
-            return Harm("ignores-ups", host.name)
+            return MachineFailureReason("ignores-ups", host.name)
         if host.monitor and host.flag and not host.monitor.plan.stops:
-            return Harm("shutdown-does-nothing", host.name)
+            return MachineFailureReason("shutdown-does-nothing", host.name)
         if host.state == "off" and host.reason == "timer" and not host.flag:
-            return Harm("timer-stops-alone", host.name)
+            return MachineFailureReason("timer-stops-alone", host.name)
         if host.monitor and host.flag and not host.monitor.plan.runs_hook:
-            return Harm("no-cut-order", host.name)
+            return MachineFailureReason("no-cut-order", host.name)
         if host.hangs_on:
-            return Harm("server-hangs", host.name)
+            return MachineFailureReason("server-hangs", host.name)
         if machine.flag and plan.runs_hook and plan.reboots_after_s is not None:
-            return Harm("wait-too-long")
-        return Harm("ignores-cut-on-mains" if ups.dropped else "stops-alone", host.name)
+            return MachineFailureReason("wait-too-long")
+        return MachineFailureReason(
+            "ignores-cut-on-mains" if ups.dropped else "stops-alone", host.name
+        )
 
 
 def run(
-    plan: Plan, steps: Sequence[PowerStep], phase: float = 0.5, *, patient: bool = False
-) -> Run:
+    plan: SimulationParameters,
+    steps: Sequence[PowerEvent],
+    phase: float = 0.5,
+    *,
+    patient: bool = False,
+) -> SimulationResult:
     """Simulate the power events in ``steps``, and continue until nothing changes any more.
 
     Use ``patient`` to measure how long each shutdown takes when nothing interferes: the outlets

@@ -24,7 +24,14 @@ from blackstart.model.values.observed import Observed
 from blackstart.model.values.text import join_with_and
 from blackstart.model.values.versions import is_version_at_least
 from blackstart.predict.power.readings import UpsReadings, parse_ups_reading
-from blackstart.predict.power.topology import Machine, Monitor, PowerSetup, Seconds, Supply, Timer
+from blackstart.predict.power.topology import (
+    OnBatteryTimer,
+    PoweredMachine,
+    PowerSetup,
+    Seconds,
+    UpsMonitor,
+    UpsUnit,
+)
 from blackstart.runtime.invocation import blackstart_command
 
 Hosts = Mapping[str, HostBootFacts]
@@ -251,7 +258,7 @@ def _with_cause(fact: Observed[T], cause: Cause | None) -> Observed[T]:
     return fact if fact.known or cause is None else fact.model_copy(update={"because": cause})
 
 
-def _build_supply(site: SiteUpsUnits, label: str) -> Supply:
+def _build_supply(site: SiteUpsUnits, label: str) -> UpsUnit:
     declared, readings = site.supplies[label], site.readings(label)
     runtime, low = readings.battery_runtime_s(), readings.low()
     if (lasts_s := declared.low_battery_lasts) is not None:
@@ -265,7 +272,7 @@ def _build_supply(site: SiteUpsUnits, label: str) -> Supply:
         assumed = f"assumed to feed {fed or 'no node'}, as `feeds` is not declared"
         runtime = runtime.model_copy(update={"source": f"{runtime.source} ({assumed})"})
     cause = _why_ups_unread(site, label)
-    return Supply(
+    return UpsUnit(
         host=site.server_of(label),
         name=declared.name,
         runtime_s=_with_cause(runtime, cause),
@@ -281,7 +288,7 @@ def _build_supply(site: SiteUpsUnits, label: str) -> Supply:
 
 def _build_machine(
     site: SiteUpsUnits, name: str, policy: Observed[str], drilled: Seconds | None
-) -> Machine:
+) -> PoweredMachine:
     facts, node = site.hosts.get(name), site.inventory.nodes[name]
     obeyed, monitor, unread = site.obeyed.get(name, {}), None, ""
     cause, stop = _why_host_unread(site, name), node_shutdown_time(site, name, drilled)
@@ -297,7 +304,7 @@ def _build_machine(
         monitor = _build_monitor(name, facts, *next(iter(obeyed.items())))
     else:
         unread = describe_unsupported_ups_monitor(name, facts)
-    return Machine(
+    return PoweredMachine(
         supply=site.feed(name),
         monitor=monitor,
         unread=unread,
@@ -372,12 +379,12 @@ def _file_servers_of(site: SiteUpsUnits, name: str) -> tuple[str, ...]:
     return tuple(node for node in site.inventory.nodes if node in servers and node != name)
 
 
-def _build_monitor(host: str, facts: HostBootFacts, label: str, watched: WatchedUps) -> Monitor:
+def _build_monitor(host: str, facts: HostBootFacts, label: str, watched: WatchedUps) -> UpsMonitor:
     software = running_ups_monitor(facts)
     assert software is not None
     file = f"ssh {host}: {software.monitor_file}"
     exits = software.settings.get("SHUTDOWNEXIT", "yes").lower()
-    return Monitor(
+    return UpsMonitor(
         supply=label,
         primary=watched.primary,
         program=software.program,
@@ -392,7 +399,7 @@ def _build_monitor(host: str, facts: HostBootFacts, label: str, watched: Watched
         ignores_poweroff_wait=software.ignores_poweroff_wait,
         ignores_ups=software.min_supplies == 0,
         timers=tuple(
-            Timer(
+            OnBatteryTimer(
                 after_s=Observed(
                     source=f"ssh {host}: {timer.file}: {timer.name}",
                     value=timer.after_s,

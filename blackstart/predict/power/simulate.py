@@ -5,16 +5,27 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import zip_longest
 
-from blackstart.model.outages.power_history import Change, Outcome, PowerStep, check_history
-from blackstart.predict.power.fixes import Remedies
-from blackstart.predict.power.rules import DECIDED, Run, run
+from blackstart.model.outages.power_history import (
+    PowerEvent,
+    PowerSequenceResult,
+    PowerStateChange,
+    check_history,
+)
+from blackstart.predict.power.fixes import PowerFixFinder
+from blackstart.predict.power.rules import DECIDED, SimulationResult, run
 from blackstart.predict.power.topology import PowerSetup
-from blackstart.predict.power.unknowns import PossibleSetups, Variant, find_unproven_machines
+from blackstart.predict.power.unknowns import (
+    PossibleSetups,
+    SimulationVariant,
+    find_unproven_machines,
+)
 
 USUAL_PHASE = 0.5
 
 
-def play(setup: PowerSetup, history: tuple[PowerStep, ...], phase: float = USUAL_PHASE) -> Outcome:
+def play(
+    setup: PowerSetup, history: tuple[PowerEvent, ...], phase: float = USUAL_PHASE
+) -> PowerSequenceResult:
     """Simulate a sequence of power events until nothing changes any more; return the outcome.
 
     ``phase`` stands for the unknown moments at which the UPS monitors poll: with 0 every shutdown
@@ -41,10 +52,10 @@ def play(setup: PowerSetup, history: tuple[PowerStep, ...], phase: float = USUAL
 
 def simulate_sequence(
     possible: PossibleSetups,
-    variants: Sequence[Variant],
-    history: Sequence[PowerStep],
+    variants: Sequence[SimulationVariant],
+    history: Sequence[PowerEvent],
     phase: float,
-) -> Outcome:
+) -> PowerSequenceResult:
     """Simulate a sequence of power events like ``play``, reusing precomputed setup variants."""
     usual = run(possible.usual, history, phase)
     others = [(it, run(it.plan, history, phase)) for it in variants]
@@ -58,8 +69,8 @@ def simulate_sequence(
     names = list(possible.setup.machines)
     unproven = find_unproven_machines(names, usual, others).missing_inputs_by_machine()
     proven = [it for it in names if it not in unproven]
-    remedies = Remedies(possible, [history], phase)
-    return Outcome(
+    remedies = PowerFixFinder(possible, [history], phase)
+    return PowerSequenceResult(
         changes=agreed_state_changes(possible, usual, [other for _, other in others]),
         lost=remedies.causes_and_fixes(usual.lost, proven, lost=True),
         hard_cut=remedies.causes_and_fixes(usual.hard_cut, proven, lost=False),
@@ -68,8 +79,8 @@ def simulate_sequence(
 
 
 def agreed_state_changes(
-    possible: PossibleSetups, usual: Run, others: Sequence[Run]
-) -> tuple[Change, ...]:
+    possible: PossibleSetups, usual: SimulationResult, others: Sequence[SimulationResult]
+) -> tuple[PowerStateChange, ...]:
     """Return the state changes of each machine and UPS on which all simulation runs agree.
 
     From the first point at which the runs differ, its state is ``unknown``.
@@ -90,4 +101,6 @@ def agreed_state_changes(
             else:
                 changes.append((min(it[0] for it in entries if it), len(usual.log), "unknown", who))
                 break
-    return tuple(Change(at_s=at_s, who=who, state=state) for at_s, _, state, who in sorted(changes))
+    return tuple(
+        PowerStateChange(at_s=at_s, who=who, state=state) for at_s, _, state, who in sorted(changes)
+    )

@@ -58,7 +58,7 @@ FILE_WIDTH, FILE_MARGIN, FILE_COLUMNS = 920, 20, 118
 
 
 @dataclass(frozen=True, slots=True)
-class Lane:
+class PowerTimelineRow:
     """One row of the timeline: the shape that starts at each time, and the windows to mark."""
 
     name: str
@@ -67,7 +67,7 @@ class Lane:
     windows: Sequence[tuple[str, float, float | None]] = ()
 
 
-def _build_lanes(forecast: PowerForecast) -> Iterator[Lane]:
+def _build_lanes(forecast: PowerForecast) -> Iterator[PowerTimelineRow]:
     outlook = forecast.outlook
 
     def state_changes_of(who: str) -> list[tuple[float, str]]:
@@ -76,7 +76,9 @@ def _build_lanes(forecast: PowerForecast) -> Iterator[Lane]:
 
     for supply in forecast.supplies:
         fed = ", ".join(name for name, its in forecast.machines.items() if its == supply)
-        yield Lane(f"UPS {supply}", fed and f"feeds {fed}", state_changes_of(f"ups/{supply}"))
+        yield PowerTimelineRow(
+            f"UPS {supply}", fed and f"feeds {fed}", state_changes_of(f"ups/{supply}")
+        )
     notes = {name: "has no UPS" for name, its in forecast.machines.items() if its is None}
     for need in outlook.needs:
         if need.needs_s is not None and need.gives_s is not None:
@@ -92,10 +94,10 @@ def _build_lanes(forecast: PowerForecast) -> Iterator[Lane]:
             for it in outlook.windows
             if name in (*it.lost, *it.unproven, *it.close_calls)
         ]
-        yield Lane(name, notes.get(name, ""), state_changes_of(name), windows)
+        yield PowerTimelineRow(name, notes.get(name, ""), state_changes_of(name), windows)
 
 
-class Axis:
+class TimeAxis:
     """The chart's time axis, which maps seconds since the power failure to percent of the width.
 
     A stretch without events is compressed if it is longer than all shorter stretches together.
@@ -132,7 +134,7 @@ def draw_timeline(forecast: PowerForecast) -> Element | None:
     moments = {*ends, *(at for lane in lanes for at, _ in lane.shapes)}
     if not any(moments):
         return None
-    axis = Axis(moments)
+    axis = TimeAxis(moments)
     svg = Element("svg", {"class": "power", "width": "100%", "role": "img"})
     SubElement(svg, "title").text = "Timeline of an outage that outlasts the battery"
     size = {"width": "6", "height": "6", "patternUnits": "userSpaceOnUse"}
@@ -149,7 +151,7 @@ def draw_timeline(forecast: PowerForecast) -> Element | None:
     return svg
 
 
-def _draw_lane(svg: Element, axis: Axis, lane: Lane, top: int) -> None:
+def _draw_lane(svg: Element, axis: TimeAxis, lane: PowerTimelineRow, top: int) -> None:
     label = _draw_text(svg, lane.name, "0", top + 15, "name")
     if lane.note and len(lane.name) < LABEL - 10:
         note = SubElement(label, "tspan", {"class": "faint", "font-weight": "normal"})
@@ -187,7 +189,7 @@ def _draw_shape(  # noqa: PLR0913 - a keyword each
     )
 
 
-def _draw_axis(svg: Element, axis: Axis, ends: Sequence[float], top: int) -> int:
+def _draw_axis(svg: Element, axis: TimeAxis, ends: Sequence[float], top: int) -> int:
     """Draw the time axis with as many labels as fit, window boundaries first; return its bottom."""
     SubElement(svg, "line", {"class": "grid"}, x1="0", x2="100%", y1=f"{top}", y2=f"{top}")
     lines: tuple[list[float], ...] = ([], [])

@@ -15,7 +15,7 @@ from blackstart.model.values.observed import Observed, Record
 Seconds = Observed[float]
 
 
-class Supply(Record):
+class UpsUnit(Record):
     """One UPS. ``host`` is the machine that has its data cable and runs its driver and server."""
 
     host: str
@@ -38,7 +38,7 @@ class Supply(Record):
     """Whether the UPS recharges before it switches its outlets on (``battery.charge.restart``)."""
 
 
-class Timer(Record):
+class OnBatteryTimer(Record):
     """A timer that fires after ``after_s`` seconds on battery (upssched, or apcupsd's TIMEOUT)."""
 
     after_s: Seconds
@@ -48,7 +48,7 @@ class Timer(Record):
     """Whether the return of mains power cancels the timer."""
 
 
-class Monitor(Record):
+class UpsMonitor(Record):
     """The UPS monitor that shuts a machine down. ``supply`` is a key of ``PowerSetup.supplies``."""
 
     supply: str
@@ -72,7 +72,7 @@ class Monitor(Record):
     """
     reboots_after_s: float | None = None
     """POWEROFF_WAIT: the seconds that the hook sleeps before it reboots the machine."""
-    timers: tuple[Timer, ...] = ()
+    timers: tuple[OnBatteryTimer, ...] = ()
     hook_timeout_s: float = HOOK_TIMEOUT_S
     """The time after which systemd kills the shutdown hooks and powers the machine off."""
     ignores_poweroff_wait: bool = False
@@ -81,11 +81,11 @@ class Monitor(Record):
     """Whether ``MINSUPPLIES`` is 0, so that only a timer shuts the machine down."""
 
 
-class Machine(Record):
+class PoweredMachine(Record):
     """A node and its UPS monitor. ``supply`` is the UPS that feeds it, or ``None`` for no UPS."""
 
     supply: str | None
-    monitor: Monitor | None
+    monitor: UpsMonitor | None
     """``None`` if the node has no UPS monitor, or if ``unread`` says why it is unknown."""
     unread: str = ""
     because: Cause | None = None
@@ -106,6 +106,6 @@ class PowerSetup(Record):
     ``network`` maps each switch or router between the machines to its UPS, or to ``None``.
     """
 
-    supplies: Mapping[str, Supply]
-    machines: Mapping[str, Machine]
+    supplies: Mapping[str, UpsUnit]
+    machines: Mapping[str, PoweredMachine]
     network: Mapping[str, str | None] = {}

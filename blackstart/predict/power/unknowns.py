@@ -17,14 +17,14 @@ from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.model.values.versions import is_version_at_least
 from blackstart.predict.power.rules import (
     APCUPSD_FAST_POLL_S,
-    MachinePlan,
-    MonitorPlan,
-    Plan,
-    Run,
-    TimerPlan,
-    UpsPlan,
+    MachineParameters,
+    SimulationParameters,
+    SimulationResult,
+    TimerParameters,
+    UpsMonitorParameters,
+    UpsParameters,
 )
-from blackstart.predict.power.topology import Machine, Monitor, PowerSetup
+from blackstart.predict.power.topology import PoweredMachine, PowerSetup, UpsMonitor
 
 FOREVER_S = 1e7
 """The upper extreme for an unknown duration."""
@@ -33,7 +33,7 @@ NO_READING = 65535
 POLICIES = ("AlwaysOn", "LastState", "AlwaysOff")
 
 
-class _Kind(NamedTuple):
+class _InputKind(NamedTuple):
     """A kind of simulation input, such as a shutdown time.
 
     ``choices`` are the values to try if it is unknown, the typical one first. ``hint`` tells the
@@ -45,8 +45,8 @@ class _Kind(NamedTuple):
     hint: str
 
 
-def _duration_input(what: str, usual_s: float, hint: str) -> _Kind:
-    return _Kind(what, (usual_s, 0.0, FOREVER_S), hint)
+def _duration_input(what: str, usual_s: float, hint: str) -> _InputKind:
+    return _InputKind(what, (usual_s, 0.0, FOREVER_S), hint)
 
 
 _UPSMON_HINT = "make /etc/nut/upsmon.conf on {host} readable for the inventory's user"
@@ -62,7 +62,7 @@ _SUPPLY_INPUTS = {
     ),
     "off_delay_s": _duration_input("off delay", 20.0, "set offdelay in ups.conf on {host}"),
     "on_delay_s": _duration_input("on delay", 30.0, "set ondelay in ups.conf on {host}"),
-    "cycles_on_mains": _Kind(
+    "cycles_on_mains": _InputKind(
         "ability to cycle the outlets on mains power",
         (True, False),
         "test the UPS with a lamp as its only load, and declare {key}.cycles_on_mains",
@@ -75,7 +75,7 @@ _MACHINE_INPUTS = {
         "measure the shutdown time with the ups-shutdown drill, or declare {key}.stop_budget",
     ),
     "boot_s": _duration_input("boot time", 60.0, "declare {key}.boot_budget"),
-    "restore_policy": _Kind(
+    "restore_policy": _InputKind(
         "power restore policy",
         ("AlwaysOn", "AlwaysOff"),
         "declare the BMC of {host}, or {key}.power_returns",
@@ -87,13 +87,13 @@ _MONITOR_INPUTS = {
     "host_sync_s": _duration_input("HOSTSYNC", 15.0, _UPSMON_HINT),
     "final_delay_s": _duration_input("FINALDELAY", 5.0, _UPSMON_HINT),
     "dead_time_s": _duration_input("DEADTIME", 15.0, _UPSMON_HINT),
-    "stops": _Kind(
+    "stops": _InputKind(
         "effect of the shutdown command",
         (True, False),
         "make the shutdown command call /sbin/shutdown -h +0 directly, or run the "
         "ups-shutdown drill",
     ),
-    "runs_hook": _Kind(
+    "runs_hook": _InputKind(
         "shutdown hook",
         (True, False),
         "make the shutdown hook's files on {host} readable by the ssh user",
@@ -107,25 +107,25 @@ _APCUPSD = {
 _TIMER = _duration_input(
     "upssched timer", 300.0, "set the timer in whole seconds in upssched.conf on {host}"
 )
-_ACTION = _Kind(
+_ACTION = _InputKind(
     "upssched timer action",
     ("nothing", "force", "stop"),
     "make the CMDSCRIPT in upssched.conf on {host} call upsmon -c fsd directly for that timer",
 )
-_VERSION = _Kind("NUT version", ("2.8.0", "2.8.1"), "check that upsmon -V works on {host}")
-_LOGIN = _Kind(
+_VERSION = _InputKind("NUT version", ("2.8.0", "2.8.1"), "check that upsmon -V works on {host}")
+_LOGIN = _InputKind(
     "effect of SHUTDOWNEXIT",
     (True, False),
     "upgrade NUT on {host}, or remove SHUTDOWNEXIT from upsmon.conf",
 )
-_UNREAD = _Kind(
+_UNREAD = _InputKind(
     "UPS monitor",
     ("usual", "hasty", "none"),
     "declare {host} as a node, with an ssh login that can read its UPS configuration",
 )
 
 
-class Fact(NamedTuple):
+class SimulationInput(NamedTuple):
     """One input of the simulation. If it is unknown, ``value`` is ``None`` and ``problem`` says
     why.
 
@@ -134,7 +134,7 @@ class Fact(NamedTuple):
 
     of: str
     field: str
-    kind: _Kind
+    kind: _InputKind
     host: str
     source: str
     value: Any
@@ -158,7 +158,9 @@ class Fact(NamedTuple):
         return isinstance(self.kind.choices[0], float)
 
 
-def _make_fact(of: str, field: str, kind: _Kind, host: str, seen: Observed[Any]) -> Fact:
+def _make_fact(
+    of: str, field: str, kind: _InputKind, host: str, seen: Observed[Any]
+) -> SimulationInput:
     value: Any = seen.value
     problem = "" if seen.known else seen.error or "no value"
     if not problem and isinstance(kind.choices[0], float):
@@ -168,7 +170,9 @@ def _make_fact(of: str, field: str, kind: _Kind, host: str, seen: Observed[Any])
     if not problem and field == "restore_policy" and value not in POLICIES:
         problem = f"{seen.source} reports {value}"
     because = None if seen.known else seen.because
-    return Fact(of, field, kind, host, seen.source, None if problem else value, problem, because)
+    return SimulationInput(
+        of, field, kind, host, seen.source, None if problem else value, problem, because
+    )
 
 
 def _parse_version(text: str) -> str:
@@ -177,7 +181,7 @@ def _parse_version(text: str) -> str:
     return match[0] if match else ""
 
 
-def _monitor_facts(name: str, monitor: Monitor) -> Iterator[Fact]:
+def _monitor_facts(name: str, monitor: UpsMonitor) -> Iterator[SimulationInput]:
     nut = monitor.program == "nut"
     for field, kind in _MONITOR_INPUTS.items():
         # apcupsd has no equivalent of these settings, unless its doshutdown script sleeps.
@@ -207,11 +211,11 @@ def _monitor_facts(name: str, monitor: Monitor) -> Iterator[Fact]:
             yield _make_fact(name, "stays_logged_in", _LOGIN, name, seen)
 
 
-class Variant(NamedTuple):
+class SimulationVariant(NamedTuple):
     """A simulation plan that tries non-typical values for the unknown inputs in ``changed``."""
 
-    plan: Plan
-    changed: tuple[Fact, ...]
+    plan: SimulationParameters
+    changed: tuple[SimulationInput, ...]
     joint: bool = False
 
     @property
@@ -234,7 +238,7 @@ class PossibleSetups:
                 problem = f"the UPS is attached to {supply.host}, which is not a declared node"
                 cause = Cause(supply.host, problem, _UNREAD.hint.format(host=supply.host))
                 unknown = Observed[Any](source="inventory", error=problem, because=cause)
-                self.machines[supply.host] = Machine(
+                self.machines[supply.host] = PoweredMachine(
                     supply=name,
                     monitor=None,
                     unread=problem,
@@ -246,7 +250,7 @@ class PossibleSetups:
         self.facts = tuple(self._collect_facts())
         self.usual = self._build_plan({})
 
-    def _collect_facts(self) -> Iterator[Fact]:
+    def _collect_facts(self) -> Iterator[SimulationInput]:
         for name, supply in self.setup.supplies.items():
             for field, kind in _SUPPLY_INPUTS.items():
                 yield _make_fact(f"ups/{name}", field, kind, supply.host, getattr(supply, field))
@@ -260,7 +264,7 @@ class PossibleSetups:
                 monitor = Observed[str](source=name, error=machine.unread, because=machine.because)
                 yield _make_fact(name, "monitor", _UNREAD, name, monitor)
 
-    def _build_plan(self, chosen: Mapping[tuple[str, str], Any]) -> Plan:
+    def _build_plan(self, chosen: Mapping[tuple[str, str], Any]) -> SimulationParameters:
         values: dict[str, dict[str, Any]] = {}
         for fact in self.facts:
             usual = fact.kind.choices[0] if fact.problem else fact.value
@@ -272,7 +276,7 @@ class PossibleSetups:
                 # The battery may be low immediately, but it still lasts for the low-battery time.
                 own["runtime_s"] = max(own["runtime_s"], own["low_s"])
             own["low_s"] = min(own["low_s"], own["runtime_s"])
-            supplies[name] = UpsPlan(
+            supplies[name] = UpsParameters(
                 supply.host,
                 supply.name,
                 forced=supply.forced,
@@ -280,7 +284,7 @@ class PossibleSetups:
                 **own,
             )
         machines = {
-            name: MachinePlan(
+            name: MachineParameters(
                 machine.supply,
                 self._monitor_plan(name, values[name]),
                 values[name].get("stop_s", 0.0),
@@ -290,24 +294,30 @@ class PossibleSetups:
             )
             for name, machine in self.machines.items()
         }
-        return Plan(supplies, machines, self.setup.network)
+        return SimulationParameters(supplies, machines, self.setup.network)
 
-    def _monitor_plan(self, name: str, own: Mapping[str, Any]) -> MonitorPlan | None:
+    def _monitor_plan(self, name: str, own: Mapping[str, Any]) -> UpsMonitorParameters | None:
         machine = self.machines[name]
         if (monitor := machine.monitor) is None:
             served = [key for key, it in self.setup.supplies.items() if it.host == name]
             supply = next(iter([*served, *filter(None, [machine.supply])]), None)
             if supply is None or own.get("monitor", "none") == "none":
                 return None
-            hasty = (TimerPlan(0.0, "stop", cancelled=False),) if own["monitor"] == "hasty" else ()
-            return MonitorPlan(supply, primary=bool(served), timers=hasty)
+            hasty = (
+                (TimerParameters(0.0, "stop", cancelled=False),)
+                if own["monitor"] == "hasty"
+                else ()
+            )
+            return UpsMonitorParameters(supply, primary=bool(served), timers=hasty)
         nut = monitor.program == "nut"
         own = {"alert_poll_s": APCUPSD_FAST_POLL_S, **own}
         timers = (
-            TimerPlan(own[f"timer {number}"], own.get(f"action {number}", it.action), it.cancelled)
+            TimerParameters(
+                own[f"timer {number}"], own.get(f"action {number}", it.action), it.cancelled
+            )
             for number, it in enumerate(monitor.timers)
         )
-        return MonitorPlan(
+        return UpsMonitorParameters(
             monitor.supply,
             monitor.primary,
             apcupsd=not nut,
@@ -331,7 +341,7 @@ class PossibleSetups:
                 names.add(name)
         return names
 
-    def variants(self) -> list[Variant]:
+    def variants(self) -> list[SimulationVariant]:
         """Return the alternatives to the typical plan, to find out which unknown inputs matter.
 
         First each unknown input is varied alone, then several at once. Machines that nothing else
@@ -339,7 +349,7 @@ class PossibleSetups:
         """
         central = self.ups_units_and_depended_on_machines()
         unknown = [it for it in self.facts if it.problem]
-        groups: dict[tuple[str, str], list[Fact]] = {}
+        groups: dict[tuple[str, str], list[SimulationInput]] = {}
         for fact in unknown:
             groups.setdefault((fact.of if fact.of in central else "", fact.field), []).append(fact)
         choices = [
@@ -355,7 +365,7 @@ class PossibleSetups:
                 if joint and joint not in choices:
                     choices.append(joint)
         return [
-            Variant(
+            SimulationVariant(
                 self._build_plan({(it.of, it.field): value for it, value in chosen}),
                 tuple(it for it, _ in chosen),
                 joint=number >= singles,
@@ -368,9 +378,9 @@ class PossibleSetups:
 class UnprovenMachines:
     """For each machine, the unknown inputs on which its outcome depends."""
 
-    by_machine: dict[str, dict[Fact, None]]
+    by_machine: dict[str, dict[SimulationInput, None]]
 
-    def record_differing_outcome(self, name: str, variant: Variant) -> None:
+    def record_differing_outcome(self, name: str, variant: SimulationVariant) -> None:
         """Record that the machine has a different outcome in this variant."""
         if variant.joint and name in self.by_machine:
             return
@@ -386,7 +396,10 @@ class UnprovenMachines:
 
 
 def machines_with_other_outcome(
-    names: Iterable[str], usual: Run, variant: Variant, other: Run
+    names: Iterable[str],
+    usual: SimulationResult,
+    variant: SimulationVariant,
+    other: SimulationResult,
 ) -> list[str]:
     """Return the machines whose outcome in a variant's run differs from the typical run."""
     if usual.stalled != other.stalled:
@@ -402,7 +415,9 @@ def machines_with_other_outcome(
 
 
 def find_unproven_machines(
-    names: Sequence[str], usual: Run, others: Iterable[tuple[Variant, Run]]
+    names: Sequence[str],
+    usual: SimulationResult,
+    others: Iterable[tuple[SimulationVariant, SimulationResult]],
 ) -> UnprovenMachines:
     """Return which of these machines have an unproven outcome, and because of which inputs."""
     doubts = UnprovenMachines({})

@@ -1,6 +1,7 @@
 """Read pending upgrades, and compare a system before and after one. Nothing here changes a host.
 
-Entry point: ``report.Upgrading``, used by ``verify --before upgrade`` and ``--after upgrade``.
+Entry point: ``report.UpgradeVerifier``, used by ``verify --before upgrade`` and ``--after
+upgrade``.
 
 - ``collect``, ``package_plan``: read a host's apt or dnf plan into the records in ``pending``.
 - ``releases``: which distribution releases an upgrade must not skip.

@@ -11,14 +11,14 @@ from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.results.cause import Cause
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import Assessment, assess_in_place
+from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess_in_place
 from blackstart.observe.hoststate.changes import StateChanges
 from blackstart.observe.hoststate.diagnosis import with_diagnoses
 from blackstart.observe.hoststate.model import ErrorKind, error_kind
 from blackstart.observe.hoststate.startup.lost_races import with_lost_races
 from blackstart.predict.upgrades import comparison
 from blackstart.predict.upgrades.rollback import (
-    HostReading,
+    HostUpgradeFacts,
     kernel_rollback,
 )
 from blackstart.predict.upgrades.run import (
@@ -30,14 +30,14 @@ from blackstart.predict.upgrades.run import (
 )
 from blackstart.predict.upgrades.store import (
     STATES,
-    KeptState,
+    PreUpgradeState,
     load_state,
     save_state,
 )
 from blackstart.runtime.directories import site_path
 
 
-def compare_states(run: UpgradeRun, hosts: Mapping[str, HostReading]) -> None:
+def compare_states(run: UpgradeRun, hosts: Mapping[str, HostUpgradeFacts]) -> None:
     """Compare each host with its saved pre-upgrade state."""
     hosts = _without_unsaved_guests(run, hosts)
     run.document = {"when": "after", "hosts": {host: {} for host in hosts}}
@@ -64,8 +64,8 @@ def compare_states(run: UpgradeRun, hosts: Mapping[str, HostReading]) -> None:
 
 
 def _without_unsaved_guests(
-    run: UpgradeRun, hosts: Mapping[str, HostReading]
-) -> dict[str, HostReading]:
+    run: UpgradeRun, hosts: Mapping[str, HostUpgradeFacts]
+) -> dict[str, HostUpgradeFacts]:
     """List and omit the guests that have neither a login nor a saved state."""
     optional = (hosts.keys() & run.inventory.guests) - {*hosts_with_login(run.inventory)}
     unsaved = sorted(it for it in optional if not any(map(Path.exists, run.state_files(it))))
@@ -85,7 +85,7 @@ def _report_missing_state(run: UpgradeRun, host: str, problem: str, first: str =
 
 
 def _compare_with_saved_state(
-    run: UpgradeRun, host: str, file: Path, kept: KeptState, reading: HostReading
+    run: UpgradeRun, host: str, file: Path, kept: PreUpgradeState, reading: HostUpgradeFacts
 ) -> None:
     result = assess_in_place(
         run.inventory, host, kept.state, reading.state, run.now.date()
@@ -122,7 +122,7 @@ def _compare_with_saved_state(
             save_state(file, kept.model_copy(update={"passed_at": run.now}))
 
 
-def _describe_coverage(run: UpgradeRun, result: Assessment) -> Iterator[str]:
+def _describe_coverage(run: UpgradeRun, result: RecoveryAssessment) -> Iterator[str]:
     """Yield what came back, what was tolerated, and what was not compared."""
     yield result.describe_pass(run.inventory.compare)
     yield from (f"tolerated: {it.text} ({reason})" for it, reason in result.tolerated)
@@ -142,7 +142,7 @@ def _report_waiting_kernel(run: UpgradeRun, host: str, changes: StateChanges) ->
 
 
 def _rollback_options_after(
-    run: UpgradeRun, host: str, reading: HostReading, changes: StateChanges
+    run: UpgradeRun, host: str, reading: HostUpgradeFacts, changes: StateChanges
 ) -> list[str]:
     kernels = changes.kernel[:1] if changes.kernel else ()
     ways = [run.describe_rollback(host, kernel_rollback(reading, it)) for it in kernels]

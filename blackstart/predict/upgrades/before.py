@@ -15,7 +15,7 @@ from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.predict.upgrades.rollback import (
-    HostReading,
+    HostUpgradeFacts,
 )
 from blackstart.predict.upgrades.run import (
     KEPT,
@@ -25,7 +25,7 @@ from blackstart.predict.upgrades.run import (
 )
 from blackstart.predict.upgrades.store import (
     STATES,
-    KeptState,
+    PreUpgradeState,
     load_state,
     save_state,
 )
@@ -38,8 +38,8 @@ STALE = timedelta(days=7)
 
 
 def save_states(
-    run: UpgradeRun, hosts: Mapping[str, HostReading], due: Mapping[str, str]
-) -> Mapping[str, HostReading]:
+    run: UpgradeRun, hosts: Mapping[str, HostUpgradeFacts], due: Mapping[str, str]
+) -> Mapping[str, HostUpgradeFacts]:
     """Save each host's state, and return the hosts that will be compared."""
     hosts = _without_closed_guests(run, hosts)
     run.document = {"when": "before", "hosts": {host: {} for host in hosts}}
@@ -59,8 +59,8 @@ def _incomplete_parts(state: HostState) -> set[str]:
 
 
 def _without_closed_guests(
-    run: UpgradeRun, hosts: Mapping[str, HostReading]
-) -> dict[str, HostReading]:
+    run: UpgradeRun, hosts: Mapping[str, HostUpgradeFacts]
+) -> dict[str, HostUpgradeFacts]:
     """List and omit the guests that have no login and could not be entered."""
     remaining, logins = dict(hosts), hosts_with_login(run.inventory)
     for host, reading in hosts.items():
@@ -90,7 +90,7 @@ def _save_host_state(run: UpgradeRun, host: str, state: HostState) -> str:
                 or _incomplete_parts(state) - _incomplete_parts(old.state)
             ):
                 text = _archive_old_state(file, old)
-            old = KeptState(taken_at=run.now, state=state)
+            old = PreUpgradeState(taken_at=run.now, state=state)
             save_state(file, old)
     except UnusableFile as error:
         run.add_finding(KEPT, host, Verdict.FAIL, problem=str(error), fix=run.rm_command(file))
@@ -111,7 +111,7 @@ def _save_host_state(run: UpgradeRun, host: str, state: HostState) -> str:
 
 
 def _why_keep_old_state(
-    run: UpgradeRun, file: Path, old: KeptState, state: HostState, changes: StateChanges
+    run: UpgradeRun, file: Path, old: PreUpgradeState, state: HostState, changes: StateChanges
 ) -> str:
     passed = old.passed_at is not None and run.now - old.passed_at > SAME_EVENING
     if passed or run.now - old.taken_at > STALE:
@@ -128,7 +128,7 @@ def _why_keep_old_state(
     )
 
 
-def _archive_old_state(file: Path, old: KeptState) -> str:
+def _archive_old_state(file: Path, old: PreUpgradeState) -> str:
     previous = file.with_name(f"{file.name}.previous")
     save_state(previous, old)
     return f"the state saved on {format_time(old.taken_at)} was moved to {previous}"

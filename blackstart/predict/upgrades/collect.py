@@ -28,16 +28,16 @@ from blackstart.model.results.cause import Cause
 from blackstart.model.values.observed import Observed, propagate_unknown, unknown_record
 from blackstart.observe.collect.host.access import with_access_checks
 from blackstart.observe.collect.host.modules import IN_USE
-from blackstart.observe.collect.host.subject import Lines, Reader, derive_fact
+from blackstart.observe.collect.host.subject import FactParser, Lines, derive_fact
 from blackstart.observe.collect.host.timeouts import explain_timeout, run_with_retry
 from blackstart.pace import paced
 from blackstart.predict.upgrades.package_plan import StaleLists, group_by_first_word, read_plan
 from blackstart.predict.upgrades.pending import (
-    ForeignRules,
-    Ground,
+    ForeignRoutingRules,
+    PathFreeSpace,
     PendingUpgrade,
-    Space,
     UpgradePlan,
+    UpgradePrerequisites,
 )
 from blackstart.runtime.redaction import mask
 
@@ -113,7 +113,7 @@ def parse_pending_upgrade(host: str, answers: Mapping[str, SectionOutput]) -> Pe
     masked = {
         name: replace(it, error=mask(it.error)) if it.error else it for name, it in answers.items()
     }
-    reader = Reader(host, SECTIONS, masked)
+    reader = FactParser(host, SECTIONS, masked)
     checked = explain_timeout(reader.fact("due_checker", parse_release_checker))
     return PendingUpgrade(
         plan=_parse_plan_fact(host, reader),
@@ -124,7 +124,7 @@ def parse_pending_upgrade(host: str, answers: Mapping[str, SectionOutput]) -> Pe
     )
 
 
-def _parse_plan_fact(host: str, reader: Reader) -> Observed[UpgradePlan]:
+def _parse_plan_fact(host: str, reader: FactParser) -> Observed[UpgradePlan]:
     """Parse a host's upgrade plan into a fact.
 
     An error gets a shared cause, so that it is reported once rather than by every check.
@@ -141,16 +141,16 @@ def _parse_plan_fact(host: str, reader: Reader) -> Observed[UpgradePlan]:
     return plan.model_copy(update={"because": Cause(f"packages of {host}", problem, fix)})
 
 
-def parse_upgrade_conditions(lines: Lines) -> Ground:
+def parse_upgrade_conditions(lines: Lines) -> UpgradePrerequisites:
     """Parse the host's free space, kernel sizes, initrd tools and Docker's live-restore setting.
 
     The lines are ``space PATH DEVICE BLOCK FREE``, ``image BYTES``, ``initrd BYTES``, ``copy
     PATH``, ``maker NAME`` and ``live-restore``. Raises ``ValueError``.
     """
     rows = group_by_first_word(lines)
-    return Ground(
+    return UpgradePrerequisites(
         spaces=tuple(
-            Space(path=path.rstrip("/"), device=device, free=int(block) * int(free))
+            PathFreeSpace(path=path.rstrip("/"), device=device, free=int(block) * int(free))
             for path, device, block, free in map(str.split, rows["space"])
         ),
         sizes={kind: int(size) for kind in ("image", "initrd") for size in rows[kind]},
@@ -160,7 +160,7 @@ def parse_upgrade_conditions(lines: Lines) -> Ground:
     )
 
 
-def parse_routing_rules(lines: Lines) -> ForeignRules:
+def parse_routing_rules(lines: Lines) -> ForeignRoutingRules:
     """Parse a host's routing policy rules, and whether systemd-networkd would remove them.
 
     The lines are ``setting FILE [VALUE]``, ``tunnel NAME`` and ``rule PRIORITY``. As in systemd,
@@ -171,7 +171,7 @@ def parse_routing_rules(lines: Lines) -> ForeignRules:
     for name, _, value in (row.partition(" ") for row in rows["setting"]):
         files.setdefault(name, value.strip().lower())
     values = ["yes", *(value for _, value in sorted(files.items()) if value)]
-    return ForeignRules(
+    return ForeignRoutingRules(
         removed=values[-1] not in ("0", "no", "n", "false", "f", "off"),
         tunnels=tuple(rows["tunnel"]),
         priorities=tuple(rows["rule"]),

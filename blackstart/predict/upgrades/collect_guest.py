@@ -16,8 +16,8 @@ from ipaddress import ip_address
 from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
-from blackstart.drivers.base import CommandRunner, Site
-from blackstart.drivers.guest_shell import GuestRunner
+from blackstart.drivers.base import CommandRunner, SiteDrivers
+from blackstart.drivers.guest_shell import GuestCommandRunner
 from blackstart.drivers.sections import (
     LOGIN_S,
     SectionOutput,
@@ -33,10 +33,16 @@ from blackstart.predict.upgrades.downloads import (
     HttpError,
     fetch_mirror_list,
 )
-from blackstart.predict.upgrades.model import Image, Package, Upgrade
+from blackstart.predict.upgrades.model import ContainerImage, GuestUpgrade, Package
 from blackstart.predict.upgrades.package_plan import packages_under_heading
 from blackstart.predict.upgrades.pending import DAY_S
-from blackstart.predict.upgrades.registry import Engine, Manifest, Reference, Repository, remedy_for
+from blackstart.predict.upgrades.registry import (
+    DockerRegistrySettings,
+    ImageManifest,
+    ImageReference,
+    RepositoryClient,
+    remedy_for,
+)
 
 _SHELL = ShellFile(__file__)
 APT_SECONDS = {"installed": 20, "sources": 30, "plan": 120}
@@ -46,17 +52,17 @@ MAX_MIRRORS = 4
 Lines = tuple[str, ...]
 
 
-def read_guest_upgrade(site: Site, guest: str) -> Upgrade:
+def read_guest_upgrade(site: SiteDrivers, guest: str) -> GuestUpgrade:
     """Return the pending upgrade of a declared guest. Raises ``Unproven`` with a remedy."""
     runner, address = _runner_for(site, guest), str(site.inventory.guests[guest].address)
     try:
         upgrade = read_package_upgrade(runner, guest, address)
-        images: list[Image] = []
+        images: list[ContainerImage] = []
         notes = list(upgrade.notes)
         for label, declared in site.inventory.compose.items():
             if declared.guest == guest:
                 lines = _read_compose_project(runner, guest, declared.directory)
-                project = _Project.read(label, address, lines)
+                project = _ComposeImages.read(label, address, lines)
                 images += project.pending_images(declared.services)
                 notes += project.notes
     except DriverError as error:
@@ -74,7 +80,7 @@ def read_guest_upgrade(site: Site, guest: str) -> Upgrade:
     return upgrade.model_copy(update={"images": tuple(images), "notes": tuple(notes)})
 
 
-def _runner_for(site: Site, guest: str) -> CommandRunner:
+def _runner_for(site: SiteDrivers, guest: str) -> CommandRunner:
     inventory = site.inventory
     declared = inventory.guests[guest]
     if inventory.ssh_of(guest) is not None:
@@ -85,11 +91,11 @@ def _runner_for(site: Site, guest: str) -> CommandRunner:
             "a Proxmox VE host with an ssh login",
             fix="give the guest `ssh: true` in the inventory",
         )
-    return GuestRunner(site.runner, declared.node, declared.vmid, declared.kind)
+    return GuestCommandRunner(site.runner, declared.node, declared.vmid, declared.kind)
 
 
 def _access_remedy(runner: CommandRunner) -> str:
-    if not isinstance(runner, GuestRunner):
+    if not isinstance(runner, GuestCommandRunner):
         return "check that the guest is running and that its ssh login works"
     agent = "" if runner.kind == "lxc" else " with its guest agent"
     return f"check that the guest runs on {runner.node}{agent}, or declare it with `ssh: true`"
@@ -134,7 +140,7 @@ def read_sources(runner: CommandRunner, guest: str, address: str, slowness: int 
 
 def read_package_upgrade(
     runner: CommandRunner, guest: str, address: str, slowness: int = 1
-) -> Upgrade:
+) -> GuestUpgrade:
     """Return what ``apt-get dist-upgrade`` would do; ``slowness`` multiplies the timeouts.
 
     Raises ``Unproven``, ``DriverError``, and ``ValueError`` for unexpected output.
@@ -167,7 +173,7 @@ def read_package_upgrade(
     for heading, words in _LEFT_OUT.items():
         if names := packages_under_heading(plan, heading):
             notes.append(f"{words}: {', '.join(names)}")
-    return Upgrade(
+    return GuestUpgrade(
         guest=guest,
         packages=tuple(_parse_downloads(plan, sources, installed)),
         removed=removed,
@@ -341,14 +347,14 @@ def _read_compose_project(runner: CommandRunner, guest: str, directory: str) -> 
     return answer.lines
 
 
-def parse_engine(info: str, platform: str) -> tuple[Engine, str]:
+def parse_engine(info: str, platform: str) -> tuple[DockerRegistrySettings, str]:
     """Parse the ``engine`` and ``platform`` lines of the script ``project``, without their tags."""
     server, config, machine = json.loads(info)
     indexes = config["IndexConfigs"]
     if platform.endswith("/arm") and (arm := re.match(r"arm(v\d)", machine)):
         platform += f"/{arm[1]}"
     default_host = urlsplit(server).netloc
-    engine = Engine(
+    engine = DockerRegistrySettings(
         default_name=next((it for it in indexes if indexes[it].get("Official")), default_host),
         default_host=default_host,
         mirrors=tuple(config.get("Mirrors") or ()),
@@ -359,13 +365,17 @@ def parse_engine(info: str, platform: str) -> tuple[Engine, str]:
 
 
 def query_registries(
-    engine: Engine, address: str, reference: Reference, known: set[str], platform: str
-) -> tuple[str, Manifest | None]:
+    engine: DockerRegistrySettings,
+    address: str,
+    reference: ImageReference,
+    known: set[str],
+    platform: str,
+) -> tuple[str, ImageManifest | None]:
     """Look for a newer image; return the URL and result of the first server that answers."""
     errors: list[DriverError] = []
     for url in (_rewrite_loopback_url(it, address) for it in engine.urls(reference)):
         try:
-            return url, Repository(url).fetch_manifest_if_new(known, reference.tag, platform)
+            return url, RepositoryClient(url).fetch_manifest_if_new(known, reference.tag, platform)
         except DriverError as error:
             errors.append(error)
     # If an insecure registry's certificate was refused, its plain http error is only noise.
@@ -379,12 +389,12 @@ class _Container(NamedTuple):
 
 
 @dataclass
-class _Project:
+class _ComposeImages:
     """One Compose project: the images that its files name, and those that its containers use."""
 
     label: str
     address: str
-    engine: Engine
+    engine: DockerRegistrySettings
     platform: str
     services: Mapping[str, Mapping[str, str]]
     containers: list[_Container]
@@ -393,7 +403,7 @@ class _Project:
     notes: list[str] = field(default_factory=list)
 
     @classmethod
-    def read(cls, label: str, address: str, lines: Lines) -> _Project:
+    def read(cls, label: str, address: str, lines: Lines) -> _ComposeImages:
         def lines_with_tag(word: str) -> list[str]:
             return [it.removeprefix(f"{word} ") for it in lines if it.startswith(f"{word} ")]
 
@@ -407,9 +417,9 @@ class _Project:
             label, address, engine, platform, _parse_compose_services(lines), containers, pulled_as
         )
 
-    def pending_images(self, declared: tuple[str, ...]) -> list[Image]:
+    def pending_images(self, declared: tuple[str, ...]) -> list[ContainerImage]:
         """Return the new images for the services that are declared or have a container."""
-        images: dict[tuple[str, str], Image] = {}
+        images: dict[tuple[str, str], ContainerImage] = {}
         for service in dict.fromkeys((*declared, *sorted(it.service for it in self.containers))):
             image = self._pending_image(service)
             if image is None:
@@ -419,7 +429,7 @@ class _Project:
             images[image.name, image.manifest] = image
         return list(images.values())
 
-    def _pending_image(self, service: str) -> Image | None:
+    def _pending_image(self, service: str) -> ContainerImage | None:
         keys = self.services.get(service, {})
         text = keys.get("image", "")
         containers = [it for it in self.containers if it.service == service]
@@ -435,7 +445,7 @@ class _Project:
         if reason is not None:
             self.notes.append(f"{self.label}/{service} keeps its image: {reason}")
             return None
-        reference = Reference.parse(text)
+        reference = ImageReference.parse(text)
         ids = {it.image_id for it in containers}
         known = {*ids, *self.pulled_as.get(min(ids), ())} if len(ids) == 1 else set()
         try:
@@ -453,7 +463,7 @@ class _Project:
             return None
         if manifest is None:
             return None
-        return Image(
+        return ContainerImage(
             project=self.label,
             services=(service,),
             reference=text,
@@ -481,7 +491,7 @@ def _why_not_pulled(keys: Mapping[str, str], *, unchanged: bool, never_pulled: b
     if "@" in text or re.fullmatch(r"(sha256:)?[0-9a-f]{64}", text):
         note = "" if unchanged else ", and a change of the digest is not rehearsed"
         return f"the image is pinned by digest{note}"
-    reference = Reference.parse(text)
+    reference = ImageReference.parse(text)
     present = policy in ("missing", "if_not_present") and unchanged and reference.tag != "latest"
     if present or policy in ("never", "build"):
         return f"the service has `pull_policy: {policy}`"

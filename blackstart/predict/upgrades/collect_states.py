@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from blackstart.drivers import sections
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count
@@ -20,11 +20,11 @@ from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import EVERYTHING, READ_S, StateReader
 from blackstart.observe.hoststate.readers import guest_readers, host_readers
-from blackstart.observe.hoststate.recovery import Policy
+from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
 from blackstart.observe.hoststate.startup.lost_races import read_lost_races
-from blackstart.observe.hoststate.waiting import HostWait, boot_budget_s, longest_wait_s
+from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s, longest_wait_s
 from blackstart.predict.upgrades import read_rollback
-from blackstart.predict.upgrades.rollback import HostReading
+from blackstart.predict.upgrades.rollback import HostUpgradeFacts
 
 WAY_BACK_S = sections.max_duration_s(read_rollback.SECTIONS) + sections.LOGIN_S
 
@@ -35,10 +35,10 @@ def host_timeout_s(inventory: Inventory) -> float:
 
 
 def read_hosts(
-    site: Site,
+    site: SiteDrivers,
     saved: Mapping[str, HostState] | None = None,
     report: Callable[[str], None] = lambda _: None,
-) -> dict[str, HostReading]:
+) -> dict[str, HostUpgradeFacts]:
     """Read all hosts and guests in parallel; an unreachable one has only unknown facts.
 
     ``saved`` has the states from before the upgrade, and is ``None`` when those are to be read.
@@ -65,19 +65,19 @@ def read_hosts(
     return {host: it.model_copy(update={"state": states[host]}) for host, it in readings.items()}
 
 
-def unreadable_host_reading(why: str | Exception) -> HostReading:
+def unreadable_host_reading(why: str | Exception) -> HostUpgradeFacts:
     """Return a reading in which every fact is unknown for this reason."""
     unknown = unknown_fact("ssh", why)
     parts: dict[str, Any] = dict.fromkeys(EVERYTHING, unknown)
-    return HostReading(state=HostState(**parts), menu=unknown, root=unknown)
+    return HostUpgradeFacts(state=HostState(**parts), menu=unknown, root=unknown)
 
 
 def _read_host(
-    site: Site,
+    site: SiteDrivers,
     reader: StateReader,
     saved: Mapping[str, HostState] | None,
     report: Callable[[str], None],
-) -> HostReading:
+) -> HostUpgradeFacts:
     reasons: dict[str, Any] = {}
     if saved is None:
         state = reader.read_baseline()
@@ -92,19 +92,21 @@ def _read_host(
     except DriverError as error:
         return unreadable_host_reading(error).model_copy(update={"state": state, **reasons})
     menu, root = read_rollback.parse_rollback_options(answers)
-    return HostReading(state=state, menu=menu, root=root, **reasons)
+    return HostUpgradeFacts(state=state, menu=menu, root=root, **reasons)
 
 
 def _read_after_upgrade(
-    site: Site, reader: StateReader, before: HostState, report: Callable[[str], None]
+    site: SiteDrivers, reader: StateReader, before: HostState, report: Callable[[str], None]
 ) -> tuple[HostState, dict[str, Any]]:
     """Wait for a host to recover; return its state, and the logs and races of its losses."""
     inventory, clock, host = site.inventory, site.clock, reader.host
     today = datetime.fromtimestamp(clock.wall(), UTC).date()
     assess = partial(assess_in_place, inventory, host, before, today=today)
     deadline = clock.monotonic() + boot_budget_s(inventory, host)
-    policy = Policy(deadline, inventory.hold, inventory.settle)
-    result = HostWait(reader, before, assess, policy, clock.monotonic).run(clock.sleep, report)
+    policy = RecoveryWaitPolicy(deadline, inventory.hold, inventory.settle)
+    result = HostRecoveryWaiter(reader, before, assess, policy, clock.monotonic).run(
+        clock.sleep, report
+    )
     logs = read_logs(reader.runner, host, result.owners, before)
     races = read_lost_races(reader.runner, result.with_logs(logs))
     return result.after, {"logs": logs, "races": races}

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import Assessment
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.categories import category_of, known_categories
-from blackstart.observe.hoststate.recovery import Status
-from blackstart.observe.hoststate.subject import Category
+from blackstart.observe.hoststate.recovery import PendingReason
+from blackstart.observe.hoststate.subject import StateTopicGroup
 
 _CLAIMS = {
     "packages": "The upgrade is complete, and has not removed Proxmox's own packages.",
@@ -28,42 +28,48 @@ _CLAIMS = {
     "other_subjects": "Everything else that is compared is as it was before the upgrade.",
 }
 _REPORTED_AS = {
-    Category.SYSTEM: "modules",
-    Category.GUESTS: "containers",
-    Category.SERVICES: "answers",
-    Category.ADDRESSES: "network_settings",
-    Category.OTHER: "other_subjects",
+    StateTopicGroup.SYSTEM: "modules",
+    StateTopicGroup.GUESTS: "containers",
+    StateTopicGroup.SERVICES: "answers",
+    StateTopicGroup.ADDRESSES: "network_settings",
+    StateTopicGroup.OTHER: "other_subjects",
 }
 """The categories whose check does not have their own name."""
 _NAME = "{}_survive_the_upgrade".format
-CHECKS: Mapping[Category, str] = {
-    category: _NAME(_REPORTED_AS.get(category, category.name.lower())) for category in Category
+CHECKS: Mapping[StateTopicGroup, str] = {
+    category: _NAME(_REPORTED_AS.get(category, category.name.lower()))
+    for category in StateTopicGroup
 }
 CLAIMS: Mapping[str, str] = {_NAME(name): claim for name, claim in _CLAIMS.items()}
 
 
 def comparison_findings(
-    result: Assessment, evidence: tuple[str, ...], retry_command: str
+    result: RecoveryAssessment, evidence: tuple[str, ...], retry_command: str
 ) -> Iterator[Finding]:
     """Yield a finding for each cause of a loss, and a pass for each unaffected check."""
 
     def finding(check: str, verdict: Verdict, **more: Any) -> Finding:
-        more = {"severity": Severity.CRITICAL, "breaks": Breaks.BOOT, "evidence": evidence, **more}
+        more = {
+            "severity": Severity.CRITICAL,
+            "breaks": FindingImpact.BOOT,
+            "evidence": evidence,
+            **more,
+        }
         return Finding(
             check=check,
             target=result.host,
             verdict=verdict,
             claim=CLAIMS[check],
-            origin=Origin.UPGRADE,
+            origin=FindingOrigin.UPGRADE,
             **more,
         )
 
     for item in result.results(still_starting=Verdict.UNPROVEN):
         fix = item.problem.fix_on(result.host)
-        if item.status in (Status.STARTING, Status.RECOVERING):
+        if item.status in (PendingReason.STARTING, PendingReason.RECOVERING):
             fix = f"wait a minute, then run: {retry_command}"
         # Changed files are only listed, so being unable to read them hides no regression.
-        minor = {"severity": Severity.WARNING, "breaks": Breaks.VISIBILITY}
+        minor = {"severity": Severity.WARNING, "breaks": FindingImpact.VISIBILITY}
         yield finding(
             _check_of(item.problem.part),
             item.verdict,
@@ -73,7 +79,7 @@ def comparison_findings(
             items=(item.item,),
             path=item.path,
             services=item.services,
-            **minor if category_of(item.problem.part) is Category.FILES else {},
+            **minor if category_of(item.problem.part) is StateTopicGroup.FILES else {},
         )
     lost = (it for loss in result.losses for it in (loss.problem, *loss.consequences))
     affected = {_check_of(it.part) for it in (*lost, *result.unread)}

@@ -72,7 +72,7 @@ class Corrupt(Rejected):
     """A download has the wrong size or digest."""
 
 
-class _Connections(HTTPAdapter):
+class _DownloadAdapter(HTTPAdapter):
     def init_poolmanager(self, *args: object, **settings: object) -> None:
         context = allow_private_cas(urllib3.util.create_urllib3_context())
         super().init_poolmanager(*args, ssl_context=context, **settings)  # type: ignore[arg-type]
@@ -107,7 +107,7 @@ def request(
     sent = {"Accept-Encoding": "identity", "User-Agent": "blackstart", **(headers or {})}
     for _ in range(MAX_REDIRECTS + 1):
         with ExitStack() as stack:
-            connections = _Connections()
+            connections = _DownloadAdapter()
             stack.callback(connections.close)
             response = stack.enter_context(_send(connections, method, url, sent, proxy))
             status = response.status_code

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from blackstart.predict.upgrades.model import Upgrade
+from blackstart.predict.upgrades.model import GuestUpgrade
 
 
 @dataclass(frozen=True, slots=True)
-class Installed:
+class InstalledPackages:
     """The packages that are installed in a copy, keyed by ``NAME:ARCHITECTURE``.
 
     - ``by_hand``: the names of those marked as manually installed. Libraries are left out, because
@@ -22,7 +22,7 @@ class Installed:
     stand_in_for: Mapping[str, frozenset[str]]
 
     @classmethod
-    def read(cls, text: str) -> Installed:
+    def read(cls, text: str) -> InstalledPackages:
         """Parse the output of the ``packages`` part of jobs.sh. Raises ``ValueError``."""
         versions, others, libraries, manual = {}, {}, set(), set()
         for line in text.splitlines():
@@ -48,13 +48,15 @@ def _package_name(key: str) -> str:
     return key.partition(":")[0]
 
 
-def packages_in_upgrade(keys: Iterable[str], upgrade: Upgrade) -> list[str]:
+def packages_in_upgrade(keys: Iterable[str], upgrade: GuestUpgrade) -> list[str]:
     """Return those of the package ``keys`` that the upgrade installs or removes."""
     names = {it.name for it in upgrade.packages} | {*map(_package_name, upgrade.removed)}
     return [key for key in keys if _package_name(key) in names]
 
 
-def deviations_from_plan(before: Installed, after: Installed, upgrade: Upgrade) -> Iterator[str]:
+def deviations_from_plan(
+    before: InstalledPackages, after: InstalledPackages, upgrade: GuestUpgrade
+) -> Iterator[str]:
     """Describe each package that the upgrade of the copy did not change as planned."""
     for package in upgrade.packages:
         version = after.versions.get(package.key)
@@ -69,7 +71,7 @@ def deviations_from_plan(before: Installed, after: Installed, upgrade: Upgrade) 
     )
 
 
-def removed_manual_packages(before: Installed, after: Installed) -> list[str]:
+def removed_manual_packages(before: InstalledPackages, after: InstalledPackages) -> list[str]:
     """Return the manually installed packages that were removed without a replacement."""
     new = (key for key, it in after.versions.items() if before.versions.get(key) != it)
     replaced = {name for key in new for name in after.stand_in_for[key]}

@@ -28,7 +28,7 @@ class JobState(Enum):
 
 
 @dataclass
-class Job:
+class JobTracker:
     """Follows a started job through the outputs of the ``poll`` script; the caller does the I/O.
 
     ``prompt_s`` is how long the job may wait for input without printing anything.

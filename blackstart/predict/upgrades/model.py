@@ -38,11 +38,11 @@ class Package(Record):
 
     @property
     def key(self) -> str:
-        """Return ``NAME:ARCHITECTURE``, the key in ``Upgrade.installed``."""
+        """Return ``NAME:ARCHITECTURE``, the key in ``GuestUpgrade.installed``."""
         return f"{self.name}:{self.architecture}"
 
 
-class Image(Record):
+class ContainerImage(Record):
     """A container image that ``docker compose pull`` would download."""
 
     project: str
@@ -65,7 +65,7 @@ class Image(Record):
     """Bytes to download."""
 
 
-class Upgrade(Record):
+class GuestUpgrade(Record):
     """The pending upgrade of a guest, according to its current package lists and its registries."""
 
     guest: str
@@ -73,7 +73,7 @@ class Upgrade(Record):
     removed: tuple[str, ...] = ()
     """Packages that the upgrade removes, as apt names them: ``NAME``, or ``NAME:ARCHITECTURE`` for
     a foreign architecture."""
-    images: tuple[Image, ...] = ()
+    images: tuple[ContainerImage, ...] = ()
     installed: dict[str, str] = Field(default_factory=dict)
     """The version of each package that the guest has now, by ``NAME:ARCHITECTURE``."""
     lists_age_s: float | None = None
@@ -92,7 +92,7 @@ class Upgrade(Record):
         return sum(it.size for it in self.packages) + sum(it.size for it in self.images)
 
 
-def summarise_upgrade_size(upgrade: Upgrade) -> str:
+def summarise_upgrade_size(upgrade: GuestUpgrade) -> str:
     """Summarise the size of an upgrade, as in ``3 packages, 1 image``."""
     parts = {"package": upgrade.packages, "removal": upgrade.removed, "image": upgrade.images}
     return ", ".join(f"{len(it)} {what}{'s' * (len(it) > 1)}" for what, it in parts.items() if it)

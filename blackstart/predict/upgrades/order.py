@@ -6,23 +6,23 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
-from blackstart.model.network.address_map import Role, address_map
+from blackstart.model.network.address_map import ServerRole, address_map
 from blackstart.model.outages.impact import impact
-from blackstart.model.outages.operation import REBOOT, Act
+from blackstart.model.outages.operation import REBOOT, PlannedOperation
 from blackstart.model.site.hosting import node_of
 from blackstart.model.site.inventory import DhcpServer, Inventory, NameServer
 from blackstart.observe.hoststate.changes import join_first_names
 
 
 @dataclass(frozen=True, slots=True)
-class Turn:
+class NodeUpgradeStep:
     """One node in the upgrade order; ``carries`` describes what its reboot takes down."""
 
     node: str
     carries: tuple[str, ...]
 
 
-def upgrade_order(inventory: Inventory, here: Collection[str] = ()) -> tuple[Turn, ...]:
+def upgrade_order(inventory: Inventory, here: Collection[str] = ()) -> tuple[NodeUpgradeStep, ...]:
     """Order the nodes so that a bad upgrade shows first where it does the least harm.
 
     The node that hosts the least goes first. A file server follows its clients, and the computer
@@ -40,18 +40,18 @@ def upgrade_order(inventory: Inventory, here: Collection[str] = ()) -> tuple[Tur
         )
 
     return tuple(
-        Turn(node, tuple(_describe_reboot_impact(inventory, node)))
+        NodeUpgradeStep(node, tuple(_describe_reboot_impact(inventory, node)))
         for node in sorted(inventory.nodes, key=risk_sort_key)
     )
 
 
 def _running_guests(inventory: Inventory, node: str) -> tuple[str, ...]:
-    return impact(Act(kind=REBOOT, node=node), inventory).guests
+    return impact(PlannedOperation(kind=REBOOT, node=node), inventory).guests
 
 
 def _mount_clients(inventory: Inventory, node: str) -> list[str]:
     """Return the other nodes that mount shares from this node, directly or in a guest."""
-    down = impact(Act(kind=REBOOT, node=node), inventory)
+    down = impact(PlannedOperation(kind=REBOOT, node=node), inventory)
     mounts = (mount for name, mount in inventory.mounts.items() if down.includes(f"mount/{name}"))
     return sorted({node_of(inventory, mount.host) for mount in mounts} - {node})
 
@@ -82,7 +82,7 @@ def _site_services(inventory: Inventory, node: str) -> Iterator[str]:
         places = [host and machines.node_of(host) for host in hosts]
         if node in places:
             yield f"the only {service}" if {*places} == {node} else f"a {service} server"
-    for role in (Role.GATEWAY,) if servers["DNS"] else Role:
+    for role in (ServerRole.GATEWAY,) if servers["DNS"] else ServerRole:
         if node in map(machines.node_of, machines.providers(role)):
             yield f"a {role}"
     if any(node_of(inventory, it.host) == node for it in inventory.supplies.values()):

@@ -168,7 +168,7 @@ class UpgradePlan(Record):
         return "; ".join(text for text, applies in parts.items() if applies)
 
 
-class Space(Record):
+class PathFreeSpace(Record):
     """The free bytes at a path. Paths with the same ``device`` share them."""
 
     path: str
@@ -176,7 +176,7 @@ class Space(Record):
     free: int
 
 
-class Ground(Record):
+class UpgradePrerequisites(Record):
     """The conditions on a host that an upgrade depends on: free space, initrd tools and Docker.
 
     - ``sizes``: the bytes of the running kernel's ``image`` and ``initrd``.
@@ -185,14 +185,14 @@ class Ground(Record):
     - ``live_restore``: whether containers keep running while Docker restarts.
     """
 
-    spaces: tuple[Space, ...] = ()
+    spaces: tuple[PathFreeSpace, ...] = ()
     sizes: Mapping[str, int] = {}
     copies: tuple[str, ...] = ()
     initrd_makers: tuple[str, ...] = ()
     live_restore: bool = False
 
 
-class ForeignRules(Record):
+class ForeignRoutingRules(Record):
     """Routing policy rules that systemd-networkd did not create.
 
     ``removed`` means that networkd deletes them when it starts. ``tunnels`` are the WireGuard
@@ -208,12 +208,12 @@ class PendingUpgrade(Record):
     """The pending upgrade of one host. ``plan`` is unknown without recent package lists."""
 
     plan: Observed[UpgradePlan]
-    ground: Observed[Ground]
+    ground: Observed[UpgradePrerequisites]
     obstacles: Observed[tuple[str, ...]]
     """The failures that the vendor's release checker (``pve8to9``) reports."""
     checker: Observed[str]
     """The name of the release checker, or empty if none was run."""
-    rules: Observed[ForeignRules]
+    rules: Observed[ForeignRoutingRules]
 
 
 def abbreviate_names(names: Iterable[str]) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from blackstart.drivers.sections import HIDDEN, SectionOutput, ShellFile, shell_section
 from blackstart.drivers.timeouts import observe
 from blackstart.model.values.observed import Observed
-from blackstart.predict.upgrades.rollback import BootMenu, Root
+from blackstart.predict.upgrades.rollback import BootMenu, RootVolume
 
 _SH = ShellFile(__file__)
 SECTIONS = (
@@ -50,12 +50,12 @@ def _parse_boot_menu(answer: SectionOutput) -> BootMenu:
     )
 
 
-def _parse_root_volume(answer: SectionOutput) -> Root:
+def _parse_root_volume(answer: SectionOutput) -> RootVolume:
     rows = _tagged_rows(answer)
     last = dict(rows)
     kind, _, source = last["root"].partition(" ")
     boot_kind, _, boot_source = last["boot"].partition(" ")
-    root = Root(
+    root = RootVolume(
         kind=kind,
         volume=source,
         snapshot=last.get("snapshot", ""),
@@ -79,7 +79,7 @@ def _parse_root_volume(answer: SectionOutput) -> Root:
 
 def parse_rollback_options(
     answers: Mapping[str, SectionOutput],
-) -> tuple[Observed[BootMenu], Observed[Root]]:
+) -> tuple[Observed[BootMenu], Observed[RootVolume]]:
     """Parse the output of ``SECTIONS`` into the boot menu and the root file system."""
     menu, root = SECTIONS
     return (

@@ -38,7 +38,7 @@ from blackstart.predict.upgrades.downloads import (
     unnamed_temporary_file,
     with_retries,
 )
-from blackstart.predict.upgrades.model import Digest, Image, Size
+from blackstart.predict.upgrades.model import ContainerImage, Digest, Size
 from blackstart.runtime.redaction import register_secret
 
 MANIFESTS = (
@@ -64,7 +64,7 @@ T = TypeVar("T")
 # --- Image references, and where Docker looks for them.
 
 
-class Reference(NamedTuple):
+class ImageReference(NamedTuple):
     """An image reference, ``[HOST/]PATH[:TAG]``; ``host`` is empty if the reference has none."""
 
     host: str
@@ -72,7 +72,7 @@ class Reference(NamedTuple):
     tag: str
 
     @classmethod
-    def parse(cls, text: str) -> Reference:
+    def parse(cls, text: str) -> ImageReference:
         """Parse an image reference. Raises ``ValueError`` if it is invalid or has a digest."""
         match = _REFERENCE.fullmatch(text)
         if match is None:
@@ -81,7 +81,7 @@ class Reference(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Engine:
+class DockerRegistrySettings:
     """The registry settings of a Docker engine, from ``docker info``.
 
     ``default_name`` is the default registry as written in references, and ``default_host`` its
@@ -94,14 +94,14 @@ class Engine:
     insecure: Collection[str] = ()
     insecure_networks: Collection[str] = ()
 
-    def fully_qualified(self, reference: Reference) -> Reference:
+    def fully_qualified(self, reference: ImageReference) -> ImageReference:
         """Qualify a reference with the default registry, and ``library/`` for official images."""
         host, path, tag = reference
         if host not in ("", self.default_name, self.default_host):
             return reference
-        return Reference(self.default_name, path if "/" in path else f"library/{path}", tag)
+        return ImageReference(self.default_name, path if "/" in path else f"library/{path}", tag)
 
-    def urls(self, reference: Reference) -> list[str]:
+    def urls(self, reference: ImageReference) -> list[str]:
         """Return the repository's URL at each server that the engine would try, in order."""
         host, path, _ = self.fully_qualified(reference)
         servers = []
@@ -136,7 +136,7 @@ class _Descriptor(BaseModel):
     platform: _Platform = _Platform()
 
 
-class _Document(BaseModel):
+class _ManifestOrIndex(BaseModel):
     """A registry document: an image index, which has ``manifests``, or one image's manifest."""
 
     media_type: str = Field(default="", alias="mediaType")
@@ -145,7 +145,7 @@ class _Document(BaseModel):
     layers: list[_Descriptor] = []
 
 
-class Manifest(NamedTuple):
+class ImageManifest(NamedTuple):
     """The manifest of one image, exactly as the registry sent it, with the blobs that it lists."""
 
     digest: str
@@ -179,7 +179,7 @@ def _select_for_platform(entries: list[_Descriptor], platform: str) -> _Descript
     return max(fitting, key=lambda it: it.platform.variant or default)
 
 
-class Repository:
+class RepositoryClient:
     """A client for one registry repository (``https://HOST/v2/PATH``); raises ``DriverError``."""
 
     def __init__(self, url: str) -> None:
@@ -188,7 +188,7 @@ class Repository:
 
     def fetch_manifest_if_new(
         self, known: Collection[str], tag: str, platform: str
-    ) -> Manifest | None:
+    ) -> ImageManifest | None:
         """Return the manifest of a tag, or ``None`` if one of its digests is already ``known``."""
         # HEAD requests do not count towards a registry's pull limit.
         if (
@@ -205,7 +205,7 @@ class Repository:
         digests |= {manifest.digest, manifest.config.digest}
         return manifest if digests.isdisjoint(known) else None
 
-    def fetch_manifest(self, digest: str) -> Manifest:
+    def fetch_manifest(self, digest: str) -> ImageManifest:
         """Download and verify the manifest with this digest."""
         return self._build_manifest(digest, *self._fetch_document(digest))
 
@@ -215,21 +215,21 @@ class Repository:
             f"blobs/{digest}", partial(save_verified_body, file=file, size=size, digest=digest)
         )
 
-    def _build_manifest(self, digest: str, body: bytes, parsed: _Document) -> Manifest:
+    def _build_manifest(self, digest: str, body: bytes, parsed: _ManifestOrIndex) -> ImageManifest:
         if parsed.config is None or parsed.media_type not in MANIFESTS:
             raise NotOffered(
                 f"the image on {server_of(self.url)} is neither OCI nor Docker schema 2"
             )
-        return Manifest(digest, parsed.media_type, body, parsed.config, parsed.layers)
+        return ImageManifest(digest, parsed.media_type, body, parsed.config, parsed.layers)
 
-    def _fetch_document(self, name: str) -> tuple[bytes, _Document]:
+    def _fetch_document(self, name: str) -> tuple[bytes, _ManifestOrIndex]:
         """Download and verify a manifest or index, by tag or digest."""
         body, headers = self._request_with_login(
             f"manifests/{name}", lambda it: (read_small_body(it), it.headers)
         )
         expected = name if ":" in name else headers.get("Docker-Content-Digest", "")
         try:
-            parsed = _Document.model_validate_json(body)
+            parsed = _ManifestOrIndex.model_validate_json(body)
         except ValidationError:
             raise Rejected(f"{server_of(self.url)} sent an invalid manifest") from None
         algorithm = "sha512" if expected.startswith("sha512:") else "sha256"
@@ -331,13 +331,13 @@ def remedy_for(error: DriverError) -> str:
 # --- The archive for `docker load`.
 
 
-def fetch_image(image: Image) -> BinaryIO:
+def fetch_image(image: ContainerImage) -> BinaryIO:
     """Download an image into a temporary archive for ``docker load``; the caller must close it.
 
     The archive is an OCI image layout, which containerd's image store reads, plus the
     ``manifest.json`` that the classic store reads. Raises ``Unproven``.
     """
-    repository = Repository(image.url)
+    repository = RepositoryClient(image.url)
     try:
         with unnamed_temporary_file(image.reference, image.size) as file:
             manifest = repository.fetch_manifest(image.manifest)
@@ -358,7 +358,7 @@ def fetch_image(image: Image) -> BinaryIO:
         ) from None
 
 
-def _oci_layout_files(image: Image, manifest: Manifest) -> Mapping[str, bytes]:
+def _oci_layout_files(image: ContainerImage, manifest: ImageManifest) -> Mapping[str, bytes]:
     entry = {
         "mediaType": manifest.media_type,
         "digest": manifest.digest,

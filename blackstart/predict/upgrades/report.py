@@ -13,7 +13,7 @@ from blackstart.predict.upgrades.before import (
     save_states,
 )
 from blackstart.predict.upgrades.rollback import (
-    HostReading,
+    HostUpgradeFacts,
 )
 from blackstart.predict.upgrades.run import (
     UpgradeRun,
@@ -26,10 +26,10 @@ from blackstart.predict.upgrades.steps import (
 GUEST_RUNS = "guest_is_running"
 
 
-class Upgrading(UpgradeRun):
+class UpgradeVerifier(UpgradeRun):
     """Performs the stages of an upgrade's verification."""
 
-    def before(self, hosts: Mapping[str, HostReading], due: Mapping[str, str]) -> None:
+    def before(self, hosts: Mapping[str, HostUpgradeFacts], due: Mapping[str, str]) -> None:
         """Save each host's state, and report the rollback options and the upgrade order."""
         report_upgrade_order(self, save_states(self, hosts, due))
 
@@ -38,7 +38,7 @@ class Upgrading(UpgradeRun):
         if verdict is not Verdict.PASS and self.step_lines:
             withhold_steps(self, options)
 
-    def after(self, hosts: Mapping[str, HostReading]) -> None:
+    def after(self, hosts: Mapping[str, HostUpgradeFacts]) -> None:
         """Compare each host with its saved pre-upgrade state."""
         compare_states(self, hosts)
 

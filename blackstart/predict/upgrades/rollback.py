@@ -31,7 +31,7 @@ class BootMenu(Record):
     unified: tuple[str, ...]
 
 
-class Root(Record):
+class RootVolume(Record):
     """A host's root volume: its file system or volume type, and its newest ``snapshot``.
 
     ``free_mib`` is the free space in its volume group. ``plain_boot`` means that GRUB can write to
@@ -46,18 +46,18 @@ class Root(Record):
     plain_boot: bool = True
 
 
-class HostReading(Record):
+class HostUpgradeFacts(Record):
     """Everything that ``verify`` reads from a host before and after an upgrade."""
 
     state: HostState
     menu: Observed[BootMenu]
-    root: Observed[Root]
+    root: Observed[RootVolume]
     logs: dict[str, list[str]] = {}  # noqa: RUF012 - pydantic copies it
     races: dict[str, LostRace] = {}  # noqa: RUF012
     """The log of each unit or container that has lost something in the upgrade."""
 
 
-READINGS: TypeAdapter[dict[str, HostReading]] = TypeAdapter(dict[str, HostReading])
+READINGS: TypeAdapter[dict[str, HostUpgradeFacts]] = TypeAdapter(dict[str, HostUpgradeFacts])
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +77,7 @@ class RollbackOption:
         return f"{self.text}: {self.command}" if self.command else self.text
 
 
-def kernel_rollback(host: HostReading, release: str) -> RollbackOption:
+def kernel_rollback(host: HostUpgradeFacts, release: str) -> RollbackOption:
     """Return how to boot this kernel release once on the host."""
     system, menu = host.state.system.value, host.menu.value
     if system is not None and system.container:
@@ -138,7 +138,7 @@ def _grub_rollback(menu: BootMenu, release: str, *, plain: bool) -> RollbackOpti
     return RollbackOption(f"boot kernel {release} {how}", f"{grub}-reboot {shlex.quote(entry)}")
 
 
-def snapshot_rollback(seen: Observed[Root], name: str) -> RollbackOption:
+def snapshot_rollback(seen: Observed[RootVolume], name: str) -> RollbackOption:
     """Describe the root's newest snapshot, with the command that creates one called ``name``."""
     root = seen.value
     if root is None:

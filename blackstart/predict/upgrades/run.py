@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from blackstart.model.results.cause import Cause
-from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.model import HostState
@@ -33,7 +33,7 @@ CLAIMS: Mapping[str, str] = {
 """The descriptions of the checks that exist only before or after an upgrade."""
 
 
-class NamedHosts(Protocol):
+class CommandLineHosts(Protocol):
     """Hosts that are named on the command line instead of in an inventory."""
 
     @property
@@ -63,7 +63,7 @@ class UpgradeRun:
     """
 
     inventory: Inventory
-    named: NamedHosts | None
+    named: CommandLineHosts | None
     now: datetime
     everything: bool = False
     findings: list[Finding] = field(default_factory=list)
@@ -88,13 +88,13 @@ class UpgradeRun:
 
     def add_finding(self, check: str, host: str, verdict: Verdict, **more: Any) -> None:
         """Record a finding, by default as a warning."""
-        more = {"severity": Severity.WARNING, "breaks": Breaks.VISIBILITY, **more}
+        more = {"severity": Severity.WARNING, "breaks": FindingImpact.VISIBILITY, **more}
         finding = Finding(
             check=check,
             target=host,
             verdict=verdict,
             claim=CLAIMS[check],
-            origin=Origin.UPGRADE,
+            origin=FindingOrigin.UPGRADE,
             **more,
         )
         self.findings.append(finding)

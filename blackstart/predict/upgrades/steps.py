@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from blackstart.model.results.verdict import Verdict
 from blackstart.predict.upgrades.order import upgrade_order
 from blackstart.predict.upgrades.rollback import (
-    HostReading,
+    HostUpgradeFacts,
     RollbackOption,
     kernel_rollback,
     snapshot_rollback,
@@ -20,7 +20,7 @@ from blackstart.predict.upgrades.run import (
 from blackstart.runtime.invocation import blackstart_command
 
 
-def report_upgrade_order(run: UpgradeRun, hosts: Mapping[str, HostReading]) -> None:
+def report_upgrade_order(run: UpgradeRun, hosts: Mapping[str, HostUpgradeFacts]) -> None:
     """Report each node's steps and rollback options, in the order of the upgrades."""
     turns = upgrade_order(run.inventory, run.named.here if run.named else ())
     run.document["order"] = []
@@ -58,11 +58,11 @@ def withhold_steps(run: UpgradeRun, options: Iterable[str]) -> None:
         turn["steps"] = {}
 
 
-def _snapshot_option(run: UpgradeRun, reading: HostReading) -> RollbackOption:
+def _snapshot_option(run: UpgradeRun, reading: HostUpgradeFacts) -> RollbackOption:
     return snapshot_rollback(reading.root, f"before-upgrade-{run.now:%Y%m%d-%H%M}")
 
 
-def _report_rollback_options(run: UpgradeRun, host: str, reading: HostReading) -> list[str]:
+def _report_rollback_options(run: UpgradeRun, host: str, reading: HostUpgradeFacts) -> list[str]:
     system = reading.state.system.value
     if system is None:
         return ["unknown, because the host could not be read"]
@@ -78,7 +78,7 @@ def _report_rollback_options(run: UpgradeRun, host: str, reading: HostReading) -
 
 
 def _upgrade_steps(
-    run: UpgradeRun, node: str, reading: HostReading | None, *, alone: bool
+    run: UpgradeRun, node: str, reading: HostUpgradeFacts | None, *, alone: bool
 ) -> Iterator[tuple[str, str]]:
     if not alone:
         yield "before", run.command(f"--before reboot:{node}")

@@ -21,7 +21,7 @@ FORMAT = 5
 """Formats 1 to 4 lack some fields, which all have defaults."""
 
 
-class KeptState(Record):
+class PreUpgradeState(Record):
     """The saved pre-upgrade state of one host. ``passed_at`` is when a comparison first passed."""
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
@@ -30,12 +30,12 @@ class KeptState(Record):
     state: HostState
 
 
-def load_state(file: Path) -> KeptState | None:
+def load_state(file: Path) -> PreUpgradeState | None:
     """Load a saved state, or return ``None`` if there is no file. Raises ``UnusableFile``."""
-    return load_record(file, KeptState)
+    return load_record(file, PreUpgradeState)
 
 
-def save_state(file: Path, kept: KeptState) -> None:
+def save_state(file: Path, kept: PreUpgradeState) -> None:
     """Write a state to a file that only its owner can read. Raises ``OSError``."""
     for directory in (site_path(STATES), file.parent):
         private_directory(directory)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from blackstart.model.outages.boot_graph import BootGraphPartKind, Part
-from blackstart.model.outages.boot_schedule import Expected
+from blackstart.model.outages.boot_graph import BootComponent, BootGraphPartKind
+from blackstart.model.outages.boot_schedule import PredictedReadyTime
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count
 from blackstart.predict.graph.cycles import BootDependencyCycle
-from blackstart.predict.graph.outlook import Outlook
+from blackstart.predict.graph.outlook import ColdStartAnalysis
 
 _TITLES = {
     BootGraphPartKind.POWER: "power",
@@ -24,7 +24,7 @@ _TITLES = {
 }
 
 
-def title(part: Part) -> str:
+def title(part: BootComponent) -> str:
     """Return a component's display name: ``/mnt/nas on pve1``, ``start of maas``, ``dns/maas``."""
     words = _TITLES.get(part.kind, "{kind}/{label}")
     on = (
@@ -35,13 +35,13 @@ def title(part: Part) -> str:
     return words.format(kind=part.kind, label=part.label, on=on)
 
 
-def provider_title(provider: Part, consumer: Part) -> str:
+def provider_title(provider: BootComponent, consumer: BootComponent) -> str:
     """Return a provider's display name, without its machine if that is the consumer's."""
     is_local = (provider.host, provider.guest) == (consumer.host, consumer.guest)
     return provider.label if is_local else title(provider)
 
 
-def format_time_bound(item: Expected) -> str:
+def format_time_bound(item: PredictedReadyTime) -> str:
     """Format when a component is up: ``≤ 80s`` if measured, ``≥ 30s`` if partly unknown."""
     if item.at_s == 0:
         return ""
@@ -53,7 +53,7 @@ def describe_cycle_effect(cycle: BootDependencyCycle) -> str:
     return "waits for itself" if cycle.deadlock else "starts too early"
 
 
-def count_problems(outlook: Outlook) -> list[str]:
+def count_problems(outlook: ColdStartAnalysis) -> list[str]:
     """Return a phrase with a count for each kind of problem that the boot graph has."""
     counts = (
         (outlook.cycles, count(len(outlook.cycles), "cycle")),

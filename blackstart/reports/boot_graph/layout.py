@@ -10,15 +10,15 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from blackstart.model.outages.boot_graph import (
+    BootComponent,
+    BootDependency,
+    BootDependencyKind,
     BootGraph,
     BootGraphPartKind,
-    Link,
-    LinkKind,
-    Part,
     reachable_parts,
 )
 from blackstart.predict.graph.cycles import BootDependencyCycle
-from blackstart.predict.graph.outlook import Outlook
+from blackstart.predict.graph.outlook import ColdStartAnalysis
 
 WIDTHS = (0.75, 1.05, 1.95, 2.0, 2.35, 1.9, 1.75)
 HEADS = (
@@ -47,10 +47,10 @@ def column_left_edge(column: int) -> float:
 
 
 @dataclass(frozen=True, slots=True)
-class Box:
+class ComponentBox:
     """The position of a component's box: its column, its vertical centre and its lane."""
 
-    part: Part
+    part: BootComponent
     column: int
     middle: float
     lane: str
@@ -67,7 +67,7 @@ class Box:
 
 
 @dataclass(frozen=True, slots=True)
-class Lane:
+class MachineLane:
     """The horizontal band that one machine occupies in the picture.
 
     ``cycles`` are the dependency cycles that begin on this machine; they are listed at its top.
@@ -80,16 +80,16 @@ class Lane:
 
 
 @dataclass
-class Layout:
+class GraphLayout:
     """The layout of the picture: boxes by component, lanes from the top, and the total height.
 
     ``uses`` has the vertical centre of each observed dependency's row.
     """
 
-    boxes: dict[str, Box] = field(default_factory=dict)
-    lanes: list[Lane] = field(default_factory=list)
+    boxes: dict[str, ComponentBox] = field(default_factory=dict)
+    lanes: list[MachineLane] = field(default_factory=list)
     height: float = 0.0
-    uses: dict[Link, float] = field(default_factory=dict)
+    uses: dict[BootDependency, float] = field(default_factory=dict)
 
     @property
     def columns(self) -> int:
@@ -113,14 +113,16 @@ def box_id_for_part(graph: BootGraph, part: str) -> str | None:
     return part
 
 
-def is_local_store(graph: BootGraph, part: Part) -> bool:
+def is_local_store(graph: BootGraph, part: BootComponent) -> bool:
     """Return whether a component is a storage that depends only on its own machine."""
     return part.kind is BootGraphPartKind.STORE and len(graph.needs[part.id]) == 1
 
 
 def guests_in_start_order(graph: BootGraph) -> tuple[str, ...]:
     """Return the ids of the guests in start order, host by host."""
-    later = {link.before: link.after for link in graph.links if link.kind is LinkKind.AFTER}
+    later = {
+        link.before: link.after for link in graph.links if link.kind is BootDependencyKind.AFTER
+    }
     starts = [part.id for part in graph.parts if part.kind is BootGraphPartKind.START]
     found: list[str] = []
     for start in starts:
@@ -133,10 +135,10 @@ def guests_in_start_order(graph: BootGraph) -> tuple[str, ...]:
     return tuple(f"{BootGraphPartKind.GUEST}/{turn.partition('/')[2]}" for turn in found)
 
 
-def layout(outlook: Outlook) -> Layout:
+def layout(outlook: ColdStartAnalysis) -> GraphLayout:
     """Compute the position of every box and lane in the picture."""
     graph = outlook.graph
-    found = Layout()
+    found = GraphLayout()
     order = {guest: place for place, guest in enumerate(guests_in_start_order(graph))}
     parts = [
         part
@@ -157,23 +159,25 @@ def layout(outlook: Outlook) -> Layout:
             found.uses[link] = _row_centre(begins, row)
         rows += len(uses) + 1 if uses else 0
         bottom = begins + rows * ROW + 0.1
-        found.lanes.append(Lane(host, y, bottom, cycles))
+        found.lanes.append(MachineLane(host, y, bottom, cycles))
         y = bottom + 0.12
     found.height = y + BOTTOM
     _place_power_box(found, graph, y)
     return found
 
 
-def _place_power_box(found: Layout, graph: BootGraph, bottom: float) -> None:
+def _place_power_box(found: GraphLayout, graph: BootGraph, bottom: float) -> None:
     for part in graph.parts:
         if part.kind is BootGraphPartKind.POWER:
-            found.boxes[part.id] = Box(part, 0, (TOP + bottom) / 2, "")
+            found.boxes[part.id] = ComponentBox(part, 0, (TOP + bottom) / 2, "")
 
 
-def _place_lane_boxes(found: Layout, parts: Sequence[Part], lane: str, top: float) -> int:
+def _place_lane_boxes(
+    found: GraphLayout, parts: Sequence[BootComponent], lane: str, top: float
+) -> int:
     """Place a lane's boxes below ``top``, and return the number of rows that they take."""
     guests = _group_guests_with_services(parts)
-    columns: dict[int, list[Part]] = {1: [], 2: [], 3: [], 5: [], 6: []}
+    columns: dict[int, list[BootComponent]] = {1: [], 2: [], 3: [], 5: [], 6: []}
     for part in parts:
         column = _column_of(part)
         if column in columns and (part.guest is None or column == 6):
@@ -187,14 +191,16 @@ def _place_lane_boxes(found: Layout, parts: Sequence[Part], lane: str, top: floa
     for band, height in guests:
         for place, part in enumerate(band):
             at = row if place == 0 else row + place - 1
-            found.boxes[part.id] = Box(part, _column_of(part), _row_centre(top, at), lane)
+            found.boxes[part.id] = ComponentBox(part, _column_of(part), _row_centre(top, at), lane)
         row += height
     middle = (rows - beside) // 2
     for column in (1, 3, 5, 6):
         for place, part in enumerate(columns[column]):
-            found.boxes[part.id] = Box(part, column, _row_centre(top, middle + place), lane)
+            found.boxes[part.id] = ComponentBox(
+                part, column, _row_centre(top, middle + place), lane
+            )
     for place, part in enumerate(columns[2], 1):
-        found.boxes[part.id] = Box(part, 2, _row_centre(top, middle + place), lane)
+        found.boxes[part.id] = ComponentBox(part, 2, _row_centre(top, middle + place), lane)
     return rows
 
 
@@ -202,9 +208,11 @@ def _row_centre(top: float, row: int) -> float:
     return top + (row + 0.5) * ROW
 
 
-def _group_guests_with_services(parts: Sequence[Part]) -> list[tuple[list[Part], int]]:
+def _group_guests_with_services(
+    parts: Sequence[BootComponent],
+) -> list[tuple[list[BootComponent], int]]:
     """Group each guest with its services, and return each group with its number of rows."""
-    found: list[tuple[list[Part], int]] = []
+    found: list[tuple[list[BootComponent], int]] = []
     for guest in parts:
         if guest.kind is BootGraphPartKind.GUEST:
             served = [x for x in parts if x.guest == guest.guest and _column_of(x) == 5]
@@ -212,7 +220,7 @@ def _group_guests_with_services(parts: Sequence[Part]) -> list[tuple[list[Part],
     return found
 
 
-def _column_of(part: Part) -> int:
+def _column_of(part: BootComponent) -> int:
     if part.kind in SERVED or (part.kind is BootGraphPartKind.MOUNT and part.guest is not None):
         return 5
     return {
@@ -236,16 +244,16 @@ TRUNKS = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class EdgeLine:
     """A line through ``points`` between two boxes; ``cycle`` is whether it is part of a cycle."""
 
     points: tuple[Point, ...]
-    kind: LinkKind
+    kind: BootDependencyKind
     cycle: bool
     back: bool
 
 
-def connector_lines(outlook: Outlook, found: Layout) -> Iterator[Line]:
+def connector_lines(outlook: ColdStartAnalysis, found: GraphLayout) -> Iterator[EdgeLine]:
     """Yield the lines to draw, cycles last so that they are on top.
 
     Dependencies that follow from others are omitted, such as that of a guest on its node.
@@ -259,7 +267,7 @@ def connector_lines(outlook: Outlook, found: Layout) -> Iterator[Line]:
         {
             (_box_id(graph, link.before), _box_id(graph, link.after))
             for link in shown
-            if link.kind is LinkKind.NEEDS
+            if link.kind is BootDependencyKind.NEEDS
         },
     )
     done: set[tuple[str, str]] = set()
@@ -267,17 +275,17 @@ def connector_lines(outlook: Outlook, found: Layout) -> Iterator[Line]:
     for link in sorted(shown, key=lambda link: (link.before, link.after) in around):
         ends = (_box_id(graph, link.before), _box_id(graph, link.after))
         cycle = around.get((link.before, link.after))
-        kept = cycle is not None or link.kind is not LinkKind.NEEDS or ends in needed
+        kept = cycle is not None or link.kind is not BootDependencyKind.NEEDS or ends in needed
         if ends in plain and kept and (ends not in done or cycle is not None):
             done.add(ends)
             yield _route_line(found, routes, ends, link, cycle)
 
 
 def _is_link_drawn(
-    graph: BootGraph, link: Link, around: dict[tuple[str, str], BootDependencyCycle]
+    graph: BootGraph, link: BootDependency, around: dict[tuple[str, str], BootDependencyCycle]
 ) -> bool:
     """Return whether a link is drawn; start order, leases and quorum are shown in other ways."""
-    if link.kind is LinkKind.AFTER and (link.before, link.after) not in around:
+    if link.kind is BootDependencyKind.AFTER and (link.before, link.after) not in around:
         return False
     return (
         box_id_for_part(graph, link.before) is not None
@@ -304,20 +312,22 @@ def _transitive_reduction(pairs: set[tuple[str, str]]) -> set[tuple[str, str]]:
 
 
 def _route_line(
-    found: Layout,
+    found: GraphLayout,
     routes: _Routes,
     ends: tuple[str, str],
-    link: Link,
+    link: BootDependency,
     cycle: BootDependencyCycle | None,
-) -> Line:
+) -> EdgeLine:
     one, other = found.boxes[ends[0]], found.boxes[ends[1]]
     if one.column < other.column:
         points = _route_forward(routes, one, other)
-        return Line(points, link.kind, cycle is not None, back=False)
-    return Line(_route_backward(found, one, other, cycle), link.kind, cycle is not None, back=True)
+        return EdgeLine(points, link.kind, cycle is not None, back=False)
+    return EdgeLine(
+        _route_backward(found, one, other, cycle), link.kind, cycle is not None, back=True
+    )
 
 
-def _route_forward(routes: _Routes, one: Box, other: Box) -> tuple[Point, ...]:
+def _route_forward(routes: _Routes, one: ComponentBox, other: ComponentBox) -> tuple[Point, ...]:
     """Return the points of a left-to-right line, which turns just before the box ``other``."""
     if abs(one.middle - other.middle) < 0.01:
         return ((one.right, one.middle), (other.left, other.middle))
@@ -330,7 +340,7 @@ def _route_forward(routes: _Routes, one: Box, other: Box) -> tuple[Point, ...]:
     )
 
 
-def _assign_routes(found: Layout) -> _Routes:
+def _assign_routes(found: GraphLayout) -> _Routes:
     """Give each box its own offset in the gap between columns, so that lines do not overlap."""
     columns: dict[int, list[float]] = {}
     for box in found.boxes.values():
@@ -343,7 +353,7 @@ def _assign_routes(found: Layout) -> _Routes:
 
 
 def _route_backward(
-    found: Layout, one: Box, other: Box, cycle: BootDependencyCycle | None
+    found: GraphLayout, one: ComponentBox, other: ComponentBox, cycle: BootDependencyCycle | None
 ) -> tuple[Point, ...]:
     """Return the points of a right-to-left line, which runs back above the lane of ``other``."""
     lane = next(lane for lane in found.lanes if lane.name == other.lane)
@@ -360,7 +370,7 @@ def _route_backward(
     )
 
 
-def return_line_height(lane: Lane, cycle: BootDependencyCycle | None) -> float:
+def return_line_height(lane: MachineLane, cycle: BootDependencyCycle | None) -> float:
     """Return the y coordinate of a line that runs back above a lane; each cycle has its own."""
     begins = lane.top + LANE_HEAD
     if cycle is not None and cycle in lane.cycles:

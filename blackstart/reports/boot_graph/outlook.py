@@ -12,16 +12,21 @@ from typing import Any
 
 from rich.console import Console
 
-from blackstart.model.outages.boot_graph import BootGraphPartKind, Link, LinkKind, Order
+from blackstart.model.outages.boot_graph import (
+    BootDependency,
+    BootDependencyKind,
+    BootGraphPartKind,
+    LateProviderRisk,
+)
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.printable import printable
 from blackstart.model.values.text import join_first
 from blackstart.predict.forecast import report as forecast
-from blackstart.predict.forecast.expectation import Expectation
+from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.predict.graph.cycles import BootDependencyCycle
-from blackstart.predict.graph.failures import Shared
-from blackstart.predict.graph.outlook import Outlook
+from blackstart.predict.graph.failures import SharedFailurePoints
+from blackstart.predict.graph.outlook import ColdStartAnalysis
 from blackstart.reports.boot_graph.labels import (
     count_problems,
     describe_cycle_effect,
@@ -43,11 +48,11 @@ Line = tuple[str, str, str]
 
 def print_outlook(
     console: Console,
-    outlook: Outlook,
+    outlook: ColdStartAnalysis,
     *,
     everything: bool,
     inventory: str = "FILE",
-    expected: Expectation | None = None,
+    expected: ExplainedForecast | None = None,
 ) -> None:
     """Print the predicted cold start; ``everything`` lifts the limit of five lines per label.
 
@@ -58,7 +63,10 @@ def print_outlook(
 
 
 def outlook_lines(
-    outlook: Outlook, most: int | None, inventory: str = "FILE", expected: Expectation | None = None
+    outlook: ColdStartAnalysis,
+    most: int | None,
+    inventory: str = "FILE",
+    expected: ExplainedForecast | None = None,
 ) -> Iterator[Line]:
     """Yield the lines of the terminal output, with at most ``most`` lines per label."""
     word, style = _WORDS[outlook.verdict]
@@ -96,12 +104,12 @@ def outlook_lines(
     yield "next", _suggest_next_step(outlook, inventory), ""
 
 
-def _format_headline(outlook: Outlook) -> str:
+def _format_headline(outlook: ColdStartAnalysis) -> str:
     size = f"{len(outlook.graph.parts)} components, {len(outlook.graph.links)} dependencies"
     return f"cold start of {outlook.graph.site}: {', '.join([*count_problems(outlook), size])}"
 
 
-def _cycle_lines(outlook: Outlook, cycle: BootDependencyCycle) -> Iterator[Line]:
+def _cycle_lines(outlook: ColdStartAnalysis, cycle: BootDependencyCycle) -> Iterator[Line]:
     first, *others = [_part_title(outlook, part) for part in cycle.parts]
     chain = ", which waits for ".join([*reversed(others), first])
     yield "cycle", f"{first} {describe_cycle_effect(cycle)}: it waits for {chain}", "bold red"
@@ -110,7 +118,7 @@ def _cycle_lines(outlook: Outlook, cycle: BootDependencyCycle) -> Iterator[Line]
     yield "", f"  fix: {cycle.fix}", ""
 
 
-def _never_starting_lines(outlook: Outlook, most: int | None) -> Iterator[Line]:
+def _never_starting_lines(outlook: ColdStartAnalysis, most: int | None) -> Iterator[Line]:
     for part in outlook.graph.parts:
         if part.never is not None:
             said = f"{title(part)}: {part.never} ({'; '.join(part.evidence)})"
@@ -120,24 +128,24 @@ def _never_starting_lines(outlook: Outlook, most: int | None) -> Iterator[Line]:
         yield "never", f"would not start: {names}", "bold red"
 
 
-def _observed_lines(outlook: Outlook, most: int | None) -> Iterator[tuple[str, str]]:
+def _observed_lines(outlook: ColdStartAnalysis, most: int | None) -> Iterator[tuple[str, str]]:
     """Yield the observed dependencies that are not open races, labelled with their order."""
-    for order in Order:
-        if order is not Order.RACE:
+    for order in LateProviderRisk:
+        if order is not LateProviderRisk.RACE:
             links = (link for link in outlook.graph.uses if link.order is order)
             yield from _limit_lines(order, [_describe_use(outlook, link) for link in links], most)
     texts = [f"what the services on {host} use: {why}" for host, why in outlook.unobserved.items()]
     yield from _limit_lines("not read", [*map(printable, texts)], most)
 
 
-def _describe_use(outlook: Outlook, link: Link) -> str:
+def _describe_use(outlook: ColdStartAnalysis, link: BootDependency) -> str:
     consumer, provider = outlook.graph.by_id[link.after], outlook.graph.by_id[link.before]
     text = f"{title(consumer)} uses {provider_title(provider, consumer)} ({link.why})"
-    needs_evidence = link.order in (Order.TESTED, Order.UNKNOWN)
+    needs_evidence = link.order in (LateProviderRisk.TESTED, LateProviderRisk.UNKNOWN)
     return printable(f"{text}; {link.evidence[0]}" if needs_evidence else text)
 
 
-def _stage_lines(outlook: Outlook) -> Iterator[tuple[str, str]]:
+def _stage_lines(outlook: ColdStartAnalysis) -> Iterator[tuple[str, str]]:
     label = "order"
     for stage in outlook.prediction.stages():
         last = max(stage.parts, key=lambda item: item.at_s)
@@ -147,9 +155,11 @@ def _stage_lines(outlook: Outlook) -> Iterator[tuple[str, str]]:
         label = ""
 
 
-def _guest_start_order_lines(outlook: Outlook) -> Iterator[tuple[str, str]]:
+def _guest_start_order_lines(outlook: ColdStartAnalysis) -> Iterator[tuple[str, str]]:
     """Yield each host's guests in start order, with the delays between them."""
-    after = {link.before: link for link in outlook.graph.links if link.kind is LinkKind.AFTER}
+    after = {
+        link.before: link for link in outlook.graph.links if link.kind is BootDependencyKind.AFTER
+    }
     later = {link.after for link in after.values()}
     for part in outlook.graph.parts:
         if part.kind is not BootGraphPartKind.START or part.id in later or part.id not in after:
@@ -163,7 +173,7 @@ def _guest_start_order_lines(outlook: Outlook) -> Iterator[tuple[str, str]]:
         yield "guests", f"start order on {part.host}: {''.join(words)}"
 
 
-def _critical_path_lines(outlook: Outlook) -> Iterator[tuple[str, str]]:
+def _critical_path_lines(outlook: ColdStartAnalysis) -> Iterator[tuple[str, str]]:
     """Yield the critical path: the chain of components up to the one that starts last."""
     steps: list[str] = []
     reached_s = 0.0
@@ -176,14 +186,14 @@ def _critical_path_lines(outlook: Outlook) -> Iterator[tuple[str, str]]:
 
 
 def _describe_failure_impact(
-    outlook: Outlook, part: str, takes: Sequence[str], groups: Sequence[str]
+    outlook: ColdStartAnalysis, part: str, takes: Sequence[str], groups: Sequence[str]
 ) -> str:
     names = join_first([_part_title(outlook, other) for other in takes], MOST)
     lost = f"; too few members remain in {', '.join(groups)}" if groups else ""
     return f"losing {_part_title(outlook, part)} also takes down {names}{lost}"
 
 
-def _describe_redundant_group(outlook: Outlook, pair: Shared) -> str:
+def _describe_redundant_group(outlook: ColdStartAnalysis, pair: SharedFailurePoints) -> str:
     who = f"{pair.name} (needs {pair.needed} of {', '.join(pair.members)})"
     if not pair.starts:
         return f"{who} would not start at all"
@@ -196,14 +206,14 @@ def _describe_redundant_group(outlook: Outlook, pair: Shared) -> str:
     return f"{who} has shared points of failure: {domains}"
 
 
-def _describe_source_of_times(outlook: Outlook) -> str:
+def _describe_source_of_times(outlook: ColdStartAnalysis) -> str:
     drills = sorted({own.drill for own in outlook.prediction.own.values()})
     if not drills:
         return "based only on configured delays, because no drill has booted a machine here yet"
     return f"counted from the return of power, as measured in {', '.join(drills)}"
 
 
-def _suggest_next_step(outlook: Outlook, inventory: str) -> str:
+def _suggest_next_step(outlook: ColdStartAnalysis, inventory: str) -> str:
     """Return the suggested next step, with a command that works with or without a checkout."""
     file = shlex.quote(inventory)
     if outlook.races and not (outlook.cycles or outlook.never):
@@ -224,11 +234,11 @@ def _limit_lines(label: str, texts: Sequence[str], most: int | None) -> Iterator
         yield "more", f"{len(texts) - most} more of these; --all shows them"
 
 
-def _part_title(outlook: Outlook, part: str) -> str:
+def _part_title(outlook: ColdStartAnalysis, part: str) -> str:
     return title(outlook.graph.by_id[part])
 
 
-def outlook_as_json(outlook: Outlook) -> Mapping[str, Any]:
+def outlook_as_json(outlook: ColdStartAnalysis) -> Mapping[str, Any]:
     """Return the predicted cold start as plain data, for JSON output."""
     return {
         "site": outlook.graph.site,

@@ -17,18 +17,18 @@ from matplotlib.patches import FancyArrowPatch, FancyBboxPatch, Patch, Rectangle
 from matplotlib.path import Path as Way
 
 from blackstart.model.outages.boot_graph import (
+    BootComponent,
+    BootDependency,
+    BootDependencyKind,
     BootGraph,
     BootGraphPartKind,
-    Link,
-    LinkKind,
-    Order,
-    Part,
+    LateProviderRisk,
 )
-from blackstart.model.outages.boot_schedule import Expected
+from blackstart.model.outages.boot_schedule import PredictedReadyTime
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.graph.cycles import parts_that_never_start
-from blackstart.predict.graph.outlook import Outlook
+from blackstart.predict.graph.outlook import ColdStartAnalysis
 from blackstart.reports.boot_graph.labels import (
     count_problems,
     describe_cycle_effect,
@@ -46,9 +46,9 @@ from blackstart.reports.boot_graph.layout import (
     SERVED,
     TOP,
     WIDTHS,
-    Box,
-    Layout,
-    Line,
+    ComponentBox,
+    EdgeLine,
+    GraphLayout,
     box_id_for_part,
     column_left_edge,
     connector_lines,
@@ -60,7 +60,7 @@ from blackstart.ui import style
 
 
 @dataclass(frozen=True, slots=True)
-class Marks:
+class BoxAnnotations:
     """The labels on the left and right of each box, and the boxes to highlight."""
 
     left: Mapping[str, str]
@@ -70,11 +70,11 @@ class Marks:
     unknown: frozenset[str]
 
 
-def box_labels_and_highlights(outlook: Outlook) -> Marks:
+def box_labels_and_highlights(outlook: ColdStartAnalysis) -> BoxAnnotations:
     """Compute the labels and highlights of all boxes."""
     graph = outlook.graph
     when = {item.part: item for item in outlook.prediction.expected()}
-    return Marks(
+    return BoxAnnotations(
         left={part.id: _left_label(part) for part in graph.parts},
         right={part.id: _right_label(graph, part, when) for part in graph.parts},
         never=parts_that_never_start(graph),
@@ -87,13 +87,15 @@ def _box_ids(graph: BootGraph, parts: Iterable[str]) -> frozenset[str]:
     return frozenset(box for part in parts if (box := box_id_for_part(graph, part)) is not None)
 
 
-def _left_label(part: Part) -> str:
+def _left_label(part: BootComponent) -> str:
     if part.kind in SERVED or part.kind is BootGraphPartKind.STORE:
         return f"{'storage' if part.kind is BootGraphPartKind.STORE else part.kind} {part.label}"
     return part.label
 
 
-def _right_label(graph: BootGraph, part: Part, when: Mapping[str, Expected]) -> str:
+def _right_label(
+    graph: BootGraph, part: BootComponent, when: Mapping[str, PredictedReadyTime]
+) -> str:
     """Return a box's right-hand label: its start delay, lease or quorum, and when it is up."""
     words: list[str] = []
     if part.kind is BootGraphPartKind.GUEST:
@@ -101,7 +103,7 @@ def _right_label(graph: BootGraph, part: Part, when: Mapping[str, Expected]) -> 
         words += [
             f"then {format_duration(link.delay_s)}"
             for link in graph.links
-            if link.kind is LinkKind.AFTER and link.before == start and link.delay_s
+            if link.kind is BootDependencyKind.AFTER and link.before == start and link.delay_s
         ]
     needed = {graph.by_id[link.before].kind for link in graph.needs[part.id]}
     words += [
@@ -121,13 +123,13 @@ EM = {SIZE: 0.0625, SMALL: 0.053}
 _WORDS = {Verdict.PASS: "GO", Verdict.FAIL: "NO-GO", Verdict.UNPROVEN: "UNPROVEN"}
 
 
-def draw(outlook: Outlook, path: Path) -> None:
+def draw(outlook: ColdStartAnalysis, path: Path) -> None:
     """Write the boot graph to an SVG file, atomically."""
     with style.figure_style():
         style.save_svg(figure_of(outlook), path)
 
 
-def figure_of(outlook: Outlook) -> Figure:
+def figure_of(outlook: ColdStartAnalysis) -> Figure:
     """Draw the boot graph as a matplotlib figure."""
     found = layout(outlook)
     figure = style.new_figure(found.width, found.height)
@@ -149,7 +151,7 @@ def figure_of(outlook: Outlook) -> Figure:
     return figure
 
 
-def _draw_uses(axes: Axes, graph: BootGraph, rows: Mapping[Link, float]) -> None:
+def _draw_uses(axes: Axes, graph: BootGraph, rows: Mapping[BootDependency, float]) -> None:
     """Draw a lane's observed dependencies: in each row the order, the provider and its user."""
     if not rows:
         return
@@ -159,19 +161,24 @@ def _draw_uses(axes: Axes, graph: BootGraph, rows: Mapping[Link, float]) -> None
     for link, y in rows.items():
         provider, consumer = graph.by_id[link.before], graph.by_id[link.after]
         left, right, is_race = (
-            Box(provider, 2, y, ""),
-            Box(consumer, 3, y, ""),
-            link.order is Order.RACE,
+            ComponentBox(provider, 2, y, ""),
+            ComponentBox(consumer, 3, y, ""),
+            link.order is LateProviderRisk.RACE,
         )
         labels = {
             provider.id: provider_title(provider, consumer),
             consumer.id: title(consumer) if consumer.guest else consumer.label,
         }
-        marks = Marks(labels, {}, frozenset(), frozenset(), frozenset())
+        marks = BoxAnnotations(labels, {}, frozenset(), frozenset(), frozenset())
         _draw_box(axes, left, marks)
         _draw_box(axes, right, marks)
         points = (left.right, y), (right.left, y)
-        _draw_line(axes, Line(points, link.kind, cycle=False, back=link.order is not Order.ORDERED))
+        _draw_line(
+            axes,
+            EdgeLine(
+                points, link.kind, cycle=False, back=link.order is not LateProviderRisk.ORDERED
+            ),
+        )
         axes.text(
             *(column_left_edge(1), y),
             f"✗ {link.order}" if is_race else str(link.order),
@@ -182,7 +189,7 @@ def _draw_uses(axes: Axes, graph: BootGraph, rows: Mapping[Link, float]) -> None
         )
 
 
-def _draw_title_and_legend(axes: Axes, outlook: Outlook, found: Layout) -> None:
+def _draw_title_and_legend(axes: Axes, outlook: ColdStartAnalysis, found: GraphLayout) -> None:
     colour = style.GOOD if outlook.verdict is Verdict.PASS else style.DOWN
     axes.text(
         *(MARGIN, 0.32),
@@ -215,12 +222,12 @@ def _draw_title_and_legend(axes: Axes, outlook: Outlook, found: Layout) -> None:
     axes.text(MARGIN, found.height - 0.2, note, fontsize=SMALL, color=style.FAINT, va="center")
 
 
-def _format_subtitle(outlook: Outlook) -> str:
+def _format_subtitle(outlook: ColdStartAnalysis) -> str:
     stages = [] if outlook.never else [f"{len(outlook.prediction.stages())} stages"]
     return ", ".join([*count_problems(outlook), *stages])
 
 
-def _draw_lane(axes: Axes, outlook: Outlook, found: Layout, number: int) -> None:
+def _draw_lane(axes: Axes, outlook: ColdStartAnalysis, found: GraphLayout, number: int) -> None:
     lane = found.lanes[number]
     axes.add_patch(
         Rectangle(
@@ -262,8 +269,8 @@ def shorten(text: str, width: float, size: float) -> str:
     return text if len(text) <= most else f"{text[: most - 1]}…"
 
 
-def _draw_line(axes: Axes, line: Line) -> None:
-    wants = line.kind is LinkKind.WANTS
+def _draw_line(axes: Axes, line: EdgeLine) -> None:
+    wants = line.kind is BootDependencyKind.WANTS
     colour = style.DOWN if line.cycle else style.FAINT
     if not line.cycle and not wants:
         colour = "#555B62"
@@ -283,7 +290,7 @@ def _draw_line(axes: Axes, line: Line) -> None:
     axes.add_patch(arrow)
 
 
-def _draw_box(axes: Axes, box: Box, marks: Marks) -> None:
+def _draw_box(axes: Axes, box: ComponentBox, marks: BoxAnnotations) -> None:
     part = box.part.id
     never, cyclic, gap = part in marks.never, part in marks.cyclic, part in marks.unknown
     width = WIDTHS[box.column]

@@ -32,9 +32,9 @@ from blackstart.reports.drill.allure_results import (
     results_in,
     write_metadata,
 )
-from blackstart.reports.drill.contents import Contents, load_report_contents
+from blackstart.reports.drill.contents import ReportContents, load_report_contents
 from blackstart.reports.drill.drill_pages import DRILLS, update_drill_pages
-from blackstart.reports.drill.overview import MARK, Allure
+from blackstart.reports.drill.overview import MARK, AllureLinks
 from blackstart.reports.drill.sites import StatusReader
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.permissions import write_private
@@ -176,7 +176,7 @@ def render(  # noqa: PLR0913 - a keyword each
         raise UsageError(
             f"{out} contains files that are not a report; choose a new folder with --out"
         )
-    _write_own_pages(out, found, Allure(missing=UNFINISHED))
+    _write_own_pages(out, found, AllureLinks(missing=UNFINISHED))
     say(f"report: {out / INDEX}")
     try:
         launcher = allure_program.allure_launch_command(retry=not after_drill)
@@ -187,7 +187,7 @@ def render(  # noqa: PLR0913 - a keyword each
     except NoReport as error:
         if not after_drill:
             say(f"the Allure report was not generated: {error}")
-        allure = Allure(missing=str(error))
+        allure = AllureLinks(missing=str(error))
     _write_overview(out, found, allure)
     return out / INDEX
 
@@ -202,7 +202,7 @@ def render_without_allure(drills: Path, since: float, out: Path, later: str) -> 
         raise NoReport(f"nothing to show: no drills in {drills}")
     if not _may_replace_folder(out):
         raise UsageError(f"{out} contains files that are not a report; move that folder elsewhere")
-    _write_own_pages(out, found, Allure(missing=later))
+    _write_own_pages(out, found, AllureLinks(missing=later))
     return out / INDEX
 
 
@@ -212,15 +212,15 @@ def versions() -> dict[str, str]:
     return found | {"Python": platform.python_version(), "Allure": ALLURE_VERSION}
 
 
-def _write_own_pages(out: Path, found: Contents, allure: Allure) -> None:
+def _write_own_pages(out: Path, found: ReportContents, allure: AllureLinks) -> None:
     out.mkdir(parents=True, exist_ok=True)
     _write_overview(out, found, allure)  # first, because it marks the folder as a report
     update_drill_pages((drill.directory for drill in found.all_drills), out / DRILLS)
 
 
 def _generate_allure(
-    launcher: list[str], found: Contents, results: Path, out: Path, *, single_file: bool
-) -> Allure:
+    launcher: list[str], found: ReportContents, results: Path, out: Path, *, single_file: bool
+) -> AllureLinks:
     """Generate the Allure report in ``out``, whose parent is an empty temporary directory."""
     aside, reports = out.parent, results.resolve().parent / HISTORY
     staged, history, config = aside / "results", aside / HISTORY, aside / "allurerc.json"
@@ -240,7 +240,7 @@ def _generate_allure(
     patch_allure_page(out / INDEX, single_file=single_file)
     (out / INDEX).rename(out / PAGE)
     save_report(history, reports)
-    return Allure(PAGE, _drill_urls_in_allure(staged, out), served=not single_file)
+    return AllureLinks(PAGE, _drill_urls_in_allure(staged, out), served=not single_file)
 
 
 def _allure_configuration(history: Path, single_file: bool) -> dict[str, Any]:
@@ -292,7 +292,7 @@ def _may_replace_folder(out: Path) -> bool:
     return any(mark in text for mark in REPORTS)
 
 
-def _write_overview(out: Path, found: Contents, allure: Allure) -> None:
+def _write_overview(out: Path, found: ReportContents, allure: AllureLinks) -> None:
     """Write the overview. Without a new Allure page, it links to the previous one."""
     if allure.missing and (out / PAGE).is_file():
         allure = replace(allure, page=PAGE)

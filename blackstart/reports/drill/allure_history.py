@@ -17,9 +17,9 @@ from allure_commons.utils import md5
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.allure_results import STATUS, drill_of
-from blackstart.reports.drill.contents import Contents
-from blackstart.reports.drill.latest import Latest
-from blackstart.reports.history.record import Attempt
+from blackstart.reports.drill.contents import ReportContents
+from blackstart.reports.drill.latest import LatestResult
+from blackstart.reports.history.record import DrillHistoryEntry
 from blackstart.runtime.permissions import write_private
 
 MAX_RUNS = 30
@@ -37,7 +37,7 @@ def history_id(result: Mapping[str, Any]) -> str:
 
 
 def stage_history(
-    contents: Contents, latest: Mapping[str, Latest], reports: Path, staged: Path
+    contents: ReportContents, latest: Mapping[str, LatestResult], reports: Path, staged: Path
 ) -> None:
     """Write the history that Allure reads; ``reports`` is the file with that of past reports."""
     durations = {path.name: drill.duration_s for path, drill in contents.stored.items()}
@@ -69,7 +69,7 @@ def _run(test: Mapping[str, Any]) -> str:
     return drill_of(test) or str(test.get("id"))
 
 
-def _point_of_drill(key: str, name: str, attempt: Attempt, duration_s: float) -> _Point:
+def _point_of_drill(key: str, name: str, attempt: DrillHistoryEntry, duration_s: float) -> _Point:
     start, duration = round(attempt.started.timestamp() * 1000), round(duration_s * 1000)
     test = {
         "id": md5(attempt.drill),

@@ -15,16 +15,16 @@ import allure_commons
 import pytest
 from allure_commons.model2 import TestResult
 
-from blackstart.drills.safety.options import Note
+from blackstart.drills.safety.options import ProgressMessage
 from blackstart.errors import BlackstartError
 from blackstart.model.results.questions import TITLES
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
-from blackstart.observe.suites.model import Outcome
+from blackstart.observe.suites.model import SuiteTestOutcome
 from blackstart.reports.drill import allure_steps
-from blackstart.reports.drill.allure_steps import Step
-from blackstart.reports.drill.directory import Recorded, read_directory
-from blackstart.reports.drill.summary import Summary, summary_of
+from blackstart.reports.drill.allure_steps import AllureStep
+from blackstart.reports.drill.directory import RecordedDrill, read_directory
+from blackstart.reports.drill.summary import DrillSummary, summary_of
 
 JUDGING = "judge"
 
@@ -41,14 +41,14 @@ class Failed(AssertionError):
     __module__ = "builtins"
 
 
-TEST_ERRORS: dict[Outcome, type[BaseException]] = {
-    Outcome.FAILED: Failed,
-    Outcome.UNPROVEN: Unproven,
-    Outcome.SKIPPED: pytest.skip.Exception,
+TEST_ERRORS: dict[SuiteTestOutcome, type[BaseException]] = {
+    SuiteTestOutcome.FAILED: Failed,
+    SuiteTestOutcome.UNPROVEN: Unproven,
+    SuiteTestOutcome.SKIPPED: pytest.skip.Exception,
 }
 
 
-class _QuestionsFirst:
+class _SummaryStepsFirstPlugin:
     """An Allure plugin that moves the questions, which are answered last, above the phases."""
 
     @allure_commons.hookimpl(tryfirst=True)
@@ -57,7 +57,7 @@ class _QuestionsFirst:
         result.steps.sort(key=lambda step: step.name.partition(": ")[0] not in TITLES.values())
 
 
-_QUESTIONS_FIRST = _QuestionsFirst()
+_QUESTIONS_FIRST = _SummaryStepsFirstPlugin()
 
 
 @dataclass
@@ -86,7 +86,7 @@ class AllureObserver:
 
     def note(self, text: str) -> None:
         """Add a note as a substep of the current phase; judgements become steps at the end."""
-        data = Note.of(text).data
+        data = ProgressMessage.of(text).data
         if "outcome" in data:  # one test of a testinfra suite
             kind, step = TEST_ERRORS.get(data["outcome"]), allure.step(text)
             step.__enter__()
@@ -120,7 +120,7 @@ class AllureObserver:
             allure.attach.file(str(item.path), item.name, item.mime, suffix)
 
 
-def _add_allure_labels(recorded: Recorded, summary: Summary) -> None:
+def _add_allure_labels(recorded: RecordedDrill, summary: DrillSummary) -> None:
     allure.dynamic.epic(allure_steps.EPIC)
     allure.dynamic.feature(summary.fault)
     allure.dynamic.story(summary.scenario.partition("[")[0])
@@ -136,7 +136,7 @@ def _add_allure_labels(recorded: Recorded, summary: Summary) -> None:
         allure.dynamic.parameter(allure_steps.WORLD, summary.kind.value)
 
 
-def _report_step_to_allure(step: Step) -> None:
+def _report_step_to_allure(step: AllureStep) -> None:
     opened = allure.step(step.title)
     opened.__enter__()
     for inner in step.steps:

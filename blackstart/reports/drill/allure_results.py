@@ -30,10 +30,10 @@ from blackstart.model.results.questions import TITLES
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.reports.drill import allure_steps
-from blackstart.reports.drill.allure_steps import Step
+from blackstart.reports.drill.allure_steps import AllureStep
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.key_points import list_causes
-from blackstart.reports.drill.summary import Summary, summary_of
+from blackstart.reports.drill.summary import DrillSummary, summary_of
 
 STATUS = {
     Verdict.PASS: Status.PASSED,
@@ -90,7 +90,9 @@ def drill_of(result: Mapping[str, Any]) -> str | None:
     return None
 
 
-def write_metadata(results: Path, summaries: Iterable[Summary], versions: dict[str, str]) -> None:
+def write_metadata(
+    results: Path, summaries: Iterable[DrillSummary], versions: dict[str, str]
+) -> None:
     """Write Allure's ``environment.properties``, ``categories.json`` and ``executor.json``."""
     results.mkdir(parents=True, exist_ok=True)
     lines = [
@@ -103,7 +105,7 @@ def write_metadata(results: Path, summaries: Iterable[Summary], versions: dict[s
     (results / "executor.json").write_text(json.dumps(executor, indent=1))
 
 
-def environment(summaries: Iterable[Summary], versions: dict[str, str]) -> dict[str, str]:
+def environment(summaries: Iterable[DrillSummary], versions: dict[str, str]) -> dict[str, str]:
     """Return ``environments`` as one table; with several sites, each key names its site."""
     by_site = environments(summaries)
     return {
@@ -113,15 +115,15 @@ def environment(summaries: Iterable[Summary], versions: dict[str, str]) -> dict[
     } | versions
 
 
-def environments(summaries: Iterable[Summary]) -> dict[str, dict[str, str]]:
+def environments(summaries: Iterable[DrillSummary]) -> dict[str, dict[str, str]]:
     """Return for each site which parts were real and which were stand-ins in its drills."""
-    by_site: dict[str, list[Summary]] = {}
+    by_site: dict[str, list[DrillSummary]] = {}
     for summary in summaries:
         by_site.setdefault(summary.site, []).append(summary)
     return {site: _merge_environments(drills) for site, drills in by_site.items()}
 
 
-def _merge_environments(shown: list[Summary]) -> dict[str, str]:
+def _merge_environments(shown: list[DrillSummary]) -> dict[str, str]:
     gathered: dict[str, list[str]] = {"Site": []}
     for summary in shown:
         gathered["Site"].append(summary.site)
@@ -208,7 +210,7 @@ def _test_parameter_id(test: str) -> str:
     return test.partition("[")[2].removesuffix("]")
 
 
-def _allure_labels(summary: Summary) -> list[Label]:
+def _allure_labels(summary: DrillSummary) -> list[Label]:
     path = summary.test.partition("::")[0]
     found = {
         LabelType.EPIC: allure_steps.EPIC,
@@ -222,7 +224,7 @@ def _allure_labels(summary: Summary) -> list[Label]:
     return [Label(name=name, value=value) for name, value in found.items()]
 
 
-def _to_allure_step(step: Step) -> TestStepResult:
+def _to_allure_step(step: AllureStep) -> TestStepResult:
     made = TestStepResult(name=step.title, status=STATUS[step.verdict])
     made.start, made.stop = _to_milliseconds(step.began), _to_milliseconds(step.ended)
     if step.message and step.verdict is not Verdict.PASS:
@@ -232,7 +234,7 @@ def _to_allure_step(step: Step) -> TestStepResult:
 
 
 def _attach_drill_files(
-    result: TestResult, summary: Summary, directory: Path, logger: AllureFileLogger
+    result: TestResult, summary: DrillSummary, directory: Path, logger: AllureFileLogger
 ) -> None:
     differences = allure_steps.differences_as_csv(summary)
     if differences is not None:

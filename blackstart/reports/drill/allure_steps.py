@@ -15,7 +15,7 @@ from pathlib import Path
 
 from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
 from blackstart.drills.safety.journal import FILE_NAME as JOURNAL
-from blackstart.drills.safety.journal import Entry
+from blackstart.drills.safety.journal import JournalEntry
 from blackstart.model.results.host_comparison import COLUMNS, STEP
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
@@ -25,7 +25,7 @@ from blackstart.reports.drill import memory_curve, service_times
 from blackstart.reports.drill.directory import (
     RECOVERY,
     TIMELINE,
-    Recorded,
+    RecordedDrill,
     read_directory,
     service_logs,
 )
@@ -33,7 +33,7 @@ from blackstart.reports.drill.key_points import key_points_of, recovery_s
 from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
-from blackstart.reports.drill.summary import Summary
+from blackstart.reports.drill.summary import DrillSummary
 
 EPIC = "blackstart"
 DIFFERENCES = "Differences after the drill"
@@ -45,7 +45,7 @@ QUIET = {"phase.begin", "phase.end", "judgement", "differences", STEP, "drill.be
 
 
 @dataclass
-class Step:
+class AllureStep:
     """A step in a drill's Allure result. Times are Unix times; ``message`` explains a failure."""
 
     title: str
@@ -53,11 +53,11 @@ class Step:
     message: str = ""
     began: float | None = None
     ended: float | None = None
-    steps: list[Step] = field(default_factory=list)
+    steps: list[AllureStep] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)
-class Exhibit:
+class Attachment:
     """A file to attach to an Allure result, with its title and media type."""
 
     name: str
@@ -65,17 +65,19 @@ class Exhibit:
     mime: str
 
 
-def title(summary: Summary) -> str:
+def title(summary: DrillSummary) -> str:
     """Return the title of a drill's Allure result, marked unless the drill was real."""
     return summary.kind.prefix + summary.scenario
 
 
-def question_steps(recorded: Recorded, summary: Summary) -> list[Step]:
+def question_steps(recorded: RecordedDrill, summary: DrillSummary) -> list[AllureStep]:
     """Return an Allure step for each of the owner's questions."""
-    return [Step(str(row), row.verdict, row.details) for row in rows_of_drill(recorded, summary)]
+    return [
+        AllureStep(str(row), row.verdict, row.details) for row in rows_of_drill(recorded, summary)
+    ]
 
 
-def invariant_steps(summary: Summary) -> list[Step]:
+def invariant_steps(summary: DrillSummary) -> list[AllureStep]:
     """Return an Allure step for each invariant, with a substep for each target."""
     by_name: dict[str, list[Judgement]] = {}
     for item in summary.invariants:
@@ -83,10 +85,10 @@ def invariant_steps(summary: Summary) -> list[Step]:
     return [_invariant_step(name, found) for name, found in by_name.items()]
 
 
-def _invariant_step(name: str, found: list[Judgement]) -> Step:
+def _invariant_step(name: str, found: list[Judgement]) -> AllureStep:
     verdict = worst(item.verdict for item in found)
     wrong = [item.target for item in found if item.verdict is not Verdict.PASS]
-    return Step(
+    return AllureStep(
         title=f"{name}: {len(found) - len(wrong)} of {len(found)} passed",
         verdict=verdict,
         message=f"did not pass: {', '.join(wrong)}",
@@ -94,22 +96,22 @@ def _invariant_step(name: str, found: list[Judgement]) -> Step:
     )
 
 
-def _judgement_step(item: Judgement) -> Step:
+def _judgement_step(item: Judgement) -> AllureStep:
     held = item.verdict is Verdict.PASS
-    return Step(
+    return AllureStep(
         title=f"{item.target}: {item.reason}" if held else item.target,
         verdict=item.verdict,
         message=item.reason,
-        steps=[Step(line, Verdict.PASS) for line in item.evidence],
+        steps=[AllureStep(line, Verdict.PASS) for line in item.evidence],
     )
 
 
-def allure_phase_steps(recorded: Recorded) -> list[Step]:
+def allure_phase_steps(recorded: RecordedDrill) -> list[AllureStep]:
     """Return an Allure step for each phase and its journal entries; unfinished is unproven."""
-    found: list[Step] = []
+    found: list[AllureStep] = []
     for entry in recorded.drill_entries:
         if entry.step == "phase.begin":
-            found.append(Step(entry.data["phase"], Verdict.UNPROVEN, began=entry.wall))
+            found.append(AllureStep(entry.data["phase"], Verdict.UNPROVEN, began=entry.wall))
             found[-1].message = "the journal does not record the end of this phase"
         elif entry.step == "phase.end" and found:
             found[-1].ended = entry.wall
@@ -117,7 +119,7 @@ def allure_phase_steps(recorded: Recorded) -> list[Step]:
             found[-1].verdict = Verdict.PASS if done else Verdict.UNPROVEN
             found[-1].message = "" if done else entry.data["ended"]
         elif entry.step not in QUIET and found:
-            line = Step(
+            line = AllureStep(
                 _format_journal_entry(entry), Verdict.PASS, began=entry.wall, ended=entry.wall
             )
             found[-1].steps.append(line)
@@ -126,31 +128,32 @@ def allure_phase_steps(recorded: Recorded) -> list[Step]:
     return [*found, *_recover_steps(recorded.recover_entries)]
 
 
-def _recover_steps(entries: tuple[Entry, ...]) -> list[Step]:
+def _recover_steps(entries: tuple[JournalEntry, ...]) -> list[AllureStep]:
     """Return the step for a later ``blackstart recover``, if there was one."""
     if not entries:
         return []
     held = all(entry.data["holds"] for entry in entries if entry.step == "recover.ended")
     return [
-        Step(
+        AllureStep(
             "reverted later by blackstart recover",
             Verdict.PASS if held and entries[-1].step == "recover.ended" else Verdict.UNPROVEN,
             began=entries[0].wall,
             ended=entries[-1].wall,
             steps=[
-                Step(_format_journal_entry(item), Verdict.PASS, began=item.wall) for item in entries
+                AllureStep(_format_journal_entry(item), Verdict.PASS, began=item.wall)
+                for item in entries
             ],
         )
     ]
 
 
-def _format_journal_entry(entry: Entry) -> str:
+def _format_journal_entry(entry: JournalEntry) -> str:
     shown = {key: value for key, value in entry.data.items() if isinstance(value, str | bool)}
     words = [f"{key} {value}" for key, value in shown.items() if value != ""]
     return f"{entry.step}: {', '.join(words)}" if words else entry.step
 
 
-def list_attachments(directory: Path) -> list[Exhibit]:
+def list_attachments(directory: Path) -> list[Attachment]:
     """Return the drill's files to attach to its Allure result, the most useful first."""
     candidates = (
         *((name, file.name, "text/plain") for name, file in service_logs(directory).items()),
@@ -167,13 +170,13 @@ def list_attachments(directory: Path) -> list[Exhibit]:
         ),
     )
     return [
-        Exhibit(name, directory / file, mime)
+        Attachment(name, directory / file, mime)
         for name, file, mime in candidates
         if (directory / file).exists()
     ]
 
 
-def differences_as_csv(summary: Summary) -> str | None:
+def differences_as_csv(summary: DrillSummary) -> str | None:
     """Return the differences after a drill as CSV; ``None`` if the site was not compared."""
     if not summary.compared:
         return None
@@ -190,7 +193,7 @@ def _html_table(*rows: tuple[str, ...]) -> str:
     return f"<table>{''.join(f'<tr>{line}</tr>' for line in lines)}</table>"
 
 
-def measured_parameters(recorded: Recorded, summary: Summary) -> dict[str, str]:
+def measured_parameters(recorded: RecordedDrill, summary: DrillSummary) -> dict[str, str]:
     """Return the fault's strength and the recovery time, for Allure's list of parameters."""
     parameters = summary.strength.formatted()
     if not summary.twin and (took_s := recovery_s(recorded, summary)) is not None:
@@ -200,7 +203,7 @@ def measured_parameters(recorded: Recorded, summary: Summary) -> dict[str, str]:
     return parameters
 
 
-def _memory_paragraphs(recorded: Recorded) -> list[str]:
+def _memory_paragraphs(recorded: RecordedDrill) -> list[str]:
     curve = memory_curve.memory_curve_of(recorded)
     if curve is None:
         return []
@@ -211,7 +214,7 @@ def _memory_paragraphs(recorded: Recorded) -> list[str]:
     ]
 
 
-def html_description(summary: Summary, directory: Path) -> str:
+def html_description(summary: DrillSummary, directory: Path) -> str:
     """Return a drill's description for Allure, as HTML with embedded charts."""
     recorded = read_directory(directory)
     gist = key_points_of(recorded, summary)

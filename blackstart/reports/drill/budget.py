@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from blackstart.model.outages.subjects import Subject
+from blackstart.model.outages.subjects import ProbeTargetNode
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
-from blackstart.reports.drill.summary import Summary
+from blackstart.reports.drill.summary import DrillSummary
 
 
-class Budget(NamedTuple):
+class TimeBudget(NamedTuple):
     """A time limit. ``key`` names its place in the inventory, unless it is the scenario's."""
 
     seconds: float
@@ -22,7 +22,9 @@ class Budget(NamedTuple):
         return f"{text}, the {self.key}" if self.key else text
 
 
-def applied_budget(summary: Summary, subjects: Iterable[Subject], took_s: float | None) -> Budget:
+def applied_budget(
+    summary: DrillSummary, subjects: Iterable[ProbeTargetNode], took_s: float | None
+) -> TimeBudget:
     """Return the budget after which the drill stopped waiting, or would have stopped.
 
     That is the longest budget of what stayed down, or else of what went down, unless the
@@ -45,10 +47,10 @@ def applied_budget(summary: Summary, subjects: Iterable[Subject], took_s: float 
         was_waived = summary.verdict is Verdict.PASS and (took_s or 0.0) > longest.seconds
         if longest.seconds < summary.budget_s and not was_waived:
             return longest
-    return Budget(summary.budget_s)
+    return TimeBudget(summary.budget_s)
 
 
-def _budget_of(subject: Subject) -> Budget:
+def _budget_of(subject: ProbeTargetNode) -> TimeBudget:
     kind, _, name = subject.name.partition("/")
     key = f"boot_budget of {name}" if kind == "node" else f"limit for {subject.name}"
-    return Budget(subject.budget_s, key)
+    return TimeBudget(subject.budget_s, key)

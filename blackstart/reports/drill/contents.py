@@ -19,19 +19,24 @@ from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.predict.power.page import saved_forecast_files
 from blackstart.reports.drill.allure_results import drill_of, results_in
-from blackstart.reports.drill.budget import Budget, applied_budget
+from blackstart.reports.drill.budget import TimeBudget, applied_budget
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.key_points import Gist, key_points_of, recovery_s
+from blackstart.reports.drill.key_points import DrillHighlights, key_points_of, recovery_s
 from blackstart.reports.drill.memory_curve import MemoryCurve, memory_curve_of
 from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.questions import describe_origin, rows_of_drill
-from blackstart.reports.drill.sites import SiteReview, StatusReader, review_drills, review_real_site
-from blackstart.reports.drill.summary import Summary, summary_of
+from blackstart.reports.drill.sites import (
+    ReportedSite,
+    StatusReader,
+    review_drills,
+    review_real_site,
+)
+from blackstart.reports.drill.summary import DrillSummary, summary_of
 from blackstart.reports.drill.timeline_table import Timeline, timeline_of
-from blackstart.reports.history.record import STORED_DRILLS, Attempt, StoredDrill
-from blackstart.reports.questions import Row
+from blackstart.reports.history.record import STORED_DRILLS, DrillHistoryEntry, StoredDrill
+from blackstart.reports.questions import CategoryResultRow
 from blackstart.reports.survival.collect import survival_of_drills
-from blackstart.reports.survival.model import Survival
+from blackstart.reports.survival.model import SurvivalTable
 
 BY_STATUS = {"passed": Verdict.PASS, "failed": Verdict.FAIL, "skipped": None}
 FOUND = "blackstart.errors.Found: "
@@ -39,32 +44,32 @@ FOUND = "blackstart.errors.Found: "
 
 
 @dataclass(frozen=True, slots=True)
-class Details:
+class DrillDetails:
     """What a report shows about a readable drill.
 
     ``took_s`` is its recovery time, which counts from ``origin``, like the times in ``rows``.
     """
 
-    summary: Summary
-    gist: Gist
+    summary: DrillSummary
+    gist: DrillHighlights
     took_s: float | None
-    budget: Budget
+    budget: TimeBudget
     marks: tuple[str, ...]
     timeline: Timeline | None
     hold_note: str = ""
     memory: MemoryCurve | None = None
-    rows: tuple[Row, ...] = ()
+    rows: tuple[CategoryResultRow, ...] = ()
     origin: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class Drill:
+class ReportedDrill:
     """A drill in a report, without its samples. An earlier or unreadable one has no details."""
 
     directory: Path
     verdict: Verdict
     reason: str
-    details: Details | None = None
+    details: DrillDetails | None = None
 
     @property
     def has_open_fault(self) -> bool:
@@ -74,7 +79,7 @@ class Drill:
 
 
 @dataclass(frozen=True, slots=True)
-class Test:
+class ReportedTest:
     """A test without a drill, such as a check."""
 
     name: str
@@ -83,7 +88,7 @@ class Test:
 
 
 @dataclass(frozen=True, slots=True)
-class Contents:
+class ReportContents:
     """The drills and tests that a report shows, oldest first.
 
     - ``results``: pytest's Allure results.
@@ -96,26 +101,26 @@ class Contents:
     """
 
     results: Sequence[Mapping[str, Any]]
-    drills: Sequence[Drill]
-    earlier: Sequence[Drill]
-    tests: Sequence[Test]
+    drills: Sequence[ReportedDrill]
+    earlier: Sequence[ReportedDrill]
+    tests: Sequence[ReportedTest]
     skipped: int
     kind: SiteKind
-    sites: Sequence[SiteReview]
-    latest_run: Sequence[Drill]
+    sites: Sequence[ReportedSite]
+    latest_run: Sequence[ReportedDrill]
     stored: Mapping[Path, StoredDrill]
     forecasts: Sequence[Path] = ()
-    survival: Sequence[Survival] = ()
+    survival: Sequence[SurvivalTable] = ()
 
     @property
-    def all_drills(self) -> Sequence[Drill]:
+    def all_drills(self) -> Sequence[ReportedDrill]:
         """All drills, the oldest first."""
         return sorted((*self.earlier, *self.drills), key=lambda drill: drill.directory.name)
 
 
 def load_report_contents(
     results: Path, drills: Path, since: float = 0.0, read_status: StatusReader | None = None
-) -> Contents:
+) -> ReportContents:
     """Read the Allure results and the stored drills of one kind: real, twin or simulated.
 
     The latest run has the drills of ``results``, or those that began at the Unix time ``since`` or
@@ -148,11 +153,11 @@ def load_report_contents(
     tests = [test for test in map(_parse_test_result, others) if test is not None]
     powered = {site.name for site in sites if kind is not SiteKind.TWIN}
     today = datetime.now(UTC).date()
-    return Contents(
+    return ReportContents(
         results=given,
         drills=list(shown.values()),
         earlier=[
-            Drill(path, drill.attempt.verdict, drill.attempt.reason)
+            ReportedDrill(path, drill.attempt.verdict, drill.attempt.reason)
             for path, drill in stored.items()
             if path not in shown
         ],
@@ -196,15 +201,15 @@ def _drills_of_run(
     ]
 
 
-def _current_drills(site: SiteReview) -> Iterator[Attempt]:
+def _current_drills(site: ReportedSite) -> Iterator[DrillHistoryEntry]:
     for line, result in site.latest:
         yield from (result, line.newest_drill, line.deciding_drill)
         yield from (attempt for attempt in line.attempts if attempt.open_faults)
 
 
 def _load_drill(
-    directory: Path, result: Mapping[str, Any] | None, attempt: Attempt | None
-) -> Drill:
+    directory: Path, result: Mapping[str, Any] | None, attempt: DrillHistoryEntry | None
+) -> ReportedDrill:
     """Read a drill. ``attempt`` is its entry in the record, which later evidence may amend."""
     test = None if result is None else _parse_test_result(result)
     try:
@@ -213,7 +218,7 @@ def _load_drill(
         gist = key_points_of(recorded, summary)
     except READ_ERRORS as error:
         verdict = worst([Verdict.UNPROVEN, *([test.verdict] if test else [])])
-        return Drill(directory, verdict, f"the drill's files cannot be read: {error}")
+        return ReportedDrill(directory, verdict, f"the drill's files cannot be read: {error}")
     reason = summary.reason if summary.verdict is Verdict.PASS else gist.cause
     if summary.open_faults:
         reason = f"{gist.cause}: {summary.reason}"
@@ -223,7 +228,7 @@ def _load_drill(
     elif attempt is not None and attempt.verdict is not summary.verdict:
         verdict, reason = attempt.verdict, attempt.reason
     took_s = recovery_s(recorded, summary)
-    details = Details(
+    details = DrillDetails(
         summary=summary,
         gist=gist,
         took_s=took_s,
@@ -235,11 +240,11 @@ def _load_drill(
         rows=rows_of_drill(recorded, summary),
         origin=describe_origin(recorded),
     )
-    return Drill(directory, verdict, reason, details)
+    return ReportedDrill(directory, verdict, reason, details)
 
 
-def _parse_test_result(result: Mapping[str, Any]) -> Test | None:
-    """Convert an Allure result to a ``Test``, or ``None`` if the test was skipped."""
+def _parse_test_result(result: Mapping[str, Any]) -> ReportedTest | None:
+    """Convert an Allure result to a ``ReportedTest``, or ``None`` if the test was skipped."""
     message = (result.get("statusDetails") or {}).get("message") or "no reason is recorded"
     verdict = BY_STATUS.get(result.get("status", ""), Verdict.UNPROVEN)
     if verdict is None:
@@ -247,4 +252,4 @@ def _parse_test_result(result: Mapping[str, Any]) -> Test | None:
     if message.startswith(FOUND):
         verdict = Verdict.FAIL
     reason = re.sub(r"^[\w.]+: ", "", message.strip())
-    return Test(result["name"], verdict, "" if verdict is Verdict.PASS else reason)
+    return ReportedTest(result["name"], verdict, "" if verdict is Verdict.PASS else reason)

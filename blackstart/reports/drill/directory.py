@@ -10,15 +10,22 @@ from typing import Any, TypeVar
 
 from pydantic import TypeAdapter, ValidationError
 
-from blackstart.drills.safety.journal import FILE_NAME, TWIN_OF, Entry, Reading, read, site_kind_in
+from blackstart.drills.safety.journal import (
+    FILE_NAME,
+    TWIN_OF,
+    JournalEntry,
+    ParsedJournal,
+    read,
+    site_kind_in,
+)
 from blackstart.drills.safety.journal_append import TOLD
 from blackstart.drills.safety.open_faults import PUT_BACK
 from blackstart.errors import JournalError
-from blackstart.model.outages.samples import Series
-from blackstart.model.outages.subjects import Subject
+from blackstart.model.outages.samples import ProbeSeries
+from blackstart.model.outages.subjects import ProbeTargetNode
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.site_kind import SiteKind
-from blackstart.model.snapshots.differences import Difference
+from blackstart.model.snapshots.differences import FactDifference
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.runtime.invocation import blackstart_command
 
@@ -31,28 +38,28 @@ NO_PICTURES = "no-pictures.txt"
 
 T = TypeVar("T")
 
-_SERIES = TypeAdapter(tuple[Series, ...])
-_SUBJECTS = TypeAdapter(tuple[Subject, ...])
-_DIFFERENCES = TypeAdapter(tuple[Difference, ...])
+_SERIES = TypeAdapter(tuple[ProbeSeries, ...])
+_SUBJECTS = TypeAdapter(tuple[ProbeTargetNode, ...])
+_DIFFERENCES = TypeAdapter(tuple[FactDifference, ...])
 
 
 @dataclass(frozen=True)
-class Recorded:
+class RecordedDrill:
     """The contents of a drill's directory; ``unreadable`` names the files with invalid data."""
 
     directory: Path
-    journal: Reading
-    series: tuple[Series, ...]
+    journal: ParsedJournal
+    series: tuple[ProbeSeries, ...]
     facts_before: SiteFacts | None
     unreadable: tuple[str, ...]
 
     @cached_property
-    def begin_entry(self) -> Entry:
+    def begin_entry(self) -> JournalEntry:
         """The first line of the journal."""
         return self.journal.entries[0]
 
     @cached_property
-    def drill_entries(self) -> tuple[Entry, ...]:
+    def drill_entries(self) -> tuple[JournalEntry, ...]:
         """The journal entries that the drill itself wrote.
 
         Entries that ``recover`` or a notification added later are left out, because their times are
@@ -63,14 +70,14 @@ class Recorded:
         return entries[: later[0]] if later else entries
 
     @property
-    def recover_entries(self) -> tuple[Entry, ...]:
+    def recover_entries(self) -> tuple[JournalEntry, ...]:
         """The journal entries of ``blackstart recover``; empty if it was not needed."""
         return tuple(
             it for it in self.journal.entries[len(self.drill_entries) :] if it.step != TOLD
         )
 
     @property
-    def last_drill_entry(self) -> Entry:
+    def last_drill_entry(self) -> JournalEntry:
         """The last journal entry that the drill itself wrote."""
         return self.drill_entries[-1]
 
@@ -90,13 +97,13 @@ class Recorded:
         return str(self.begin_entry.data.get(TWIN_OF) or self.begin_entry.data["site"])
 
     @property
-    def end_entry(self) -> Entry | None:
+    def end_entry(self) -> JournalEntry | None:
         """The ``drill.end`` entry; ``None`` if the drill did not finish."""
         ends = self.journal.of("drill.end")
         return ends[-1] if ends else None
 
     @property
-    def subjects(self) -> tuple[Subject, ...]:
+    def subjects(self) -> tuple[ProbeTargetNode, ...]:
         """The probed subjects, as the inventory declared them."""
         return _SUBJECTS.validate_python(self.begin_entry.data.get("subjects", []))
 
@@ -107,7 +114,7 @@ class Recorded:
         return tuple(Judgement.model_validate(entry.data) for entry in found)
 
     @property
-    def differences(self) -> tuple[Difference, ...]:
+    def differences(self) -> tuple[FactDifference, ...]:
         """All differences between the site before and after the drill, including volatile ones."""
         steps = self.journal.of("differences")
         return _DIFFERENCES.validate_python(steps[-1].data["differences"]) if steps else ()
@@ -134,7 +141,7 @@ class Recorded:
         return {}
 
 
-def read_directory(directory: Path) -> Recorded:
+def read_directory(directory: Path) -> RecordedDrill:
     """Read a drill's directory.
 
     Raises ``JournalError`` when the journal is missing, damaged before its last line, or does not
@@ -145,7 +152,7 @@ def read_directory(directory: Path) -> Recorded:
     if not journal.entries or journal.entries[0].step != "drill.begin":
         raise JournalError(f"{directory / FILE_NAME}: the journal does not begin with drill.begin")
     unreadable: list[str] = []
-    return Recorded(
+    return RecordedDrill(
         directory=directory,
         journal=journal,
         series=_load_json_file(directory / SAMPLES, _parse_series, unreadable) or (),
@@ -156,7 +163,7 @@ def read_directory(directory: Path) -> Recorded:
     )
 
 
-def read_subjects(directory: Path) -> tuple[Subject, ...]:
+def read_subjects(directory: Path) -> tuple[ProbeTargetNode, ...]:
     """Read only the subjects that a drill probed; none if its journal is unreadable."""
     try:
         begin = read(directory / FILE_NAME).entries[0]
@@ -174,7 +181,7 @@ def service_logs(directory: Path) -> dict[str, Path]:
 
 
 @lru_cache(maxsize=1)
-def _parse_series(content: bytes) -> tuple[Series, ...]:
+def _parse_series(content: bytes) -> tuple[ProbeSeries, ...]:
     """Parse ``samples.json``. Cached, because every report of a drill reads the same large file."""
     return _SERIES.validate_json(content)
 

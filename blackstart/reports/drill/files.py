@@ -7,12 +7,12 @@ from pathlib import Path
 
 from blackstart.errors import missing_dependency_error
 from blackstart.reports.drill import memory_curve
-from blackstart.reports.drill.directory import NO_PICTURES, Recorded, read_directory
-from blackstart.reports.drill.summary import Summary, summary_of, write_summary
+from blackstart.reports.drill.directory import NO_PICTURES, RecordedDrill, read_directory
+from blackstart.reports.drill.summary import DrillSummary, summary_of, write_summary
 from blackstart.runtime.permissions import make_tree_private, write_private
 
 
-def write_files(directory: Path, *, pictures: bool = True) -> Summary:
+def write_files(directory: Path, *, pictures: bool = True) -> DrillSummary:
     """Write a drill's ``summary.json`` and its charts, readable only by their owner.
 
     Raises ``JournalError`` if the journal cannot be read, and ``OSError`` if writing fails.
@@ -28,7 +28,7 @@ def write_files(directory: Path, *, pictures: bool = True) -> Summary:
     return summary
 
 
-def _draw_charts(recorded: Recorded, summary: Summary) -> None:
+def _draw_charts(recorded: RecordedDrill, summary: DrillSummary) -> None:
     """Draw the charts, or write a file that says what must be installed to draw them."""
     try:
         from blackstart.reports.drill import recovery_chart as recovery  # noqa: PLC0415 - an extra
@@ -45,7 +45,7 @@ def _draw_charts(recorded: Recorded, summary: Summary) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class EvidenceFiles:
+class EvidenceFileWriter:
     """A drill observer that writes the summary and, with ``pictures``, the slow-to-draw charts."""
 
     pictures: bool = True

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
-from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.questions import repeats_comparison
 from blackstart.model.results.verdict import Verdict
@@ -15,10 +15,10 @@ from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import join_first
 from blackstart.observe.suites.judge import NAME as SUITE
 from blackstart.reports.drill.budget import applied_budget
-from blackstart.reports.drill.directory import Recorded
+from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.previous_times import recovery_times_of
 from blackstart.reports.drill.service_times import describe_last, slowest_first
-from blackstart.reports.drill.summary import Summary
+from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.findings.drill_runs import finding_ids
 
 MOST = 5
@@ -26,7 +26,7 @@ MOST = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Gist:
+class DrillHighlights:
     """The key points of one drill, as text for a report.
 
     ``recovery`` compares the recovery time with its objective (RTO). ``share`` is their ratio, or
@@ -39,7 +39,7 @@ class Gist:
     to_do: tuple[str, ...]
 
 
-def key_points_of(recorded: Recorded, summary: Summary) -> Gist:
+def key_points_of(recorded: RecordedDrill, summary: DrillSummary) -> DrillHighlights:
     """Return the key points of a drill."""
     took_s = recovery_s(recorded, summary)
     budget = applied_budget(summary, recorded.subjects, took_s)
@@ -65,12 +65,12 @@ def key_points_of(recorded: Recorded, summary: Summary) -> Gist:
     else:
         said = f"no probe saw an outage ({budget})"
     share = None if took_s is None or summary.twin else took_s / budget.seconds
-    return Gist(
+    return DrillHighlights(
         explain_verdict(recorded, summary), said, share, tuple(_next_steps(recorded, summary))
     )
 
 
-def describe_recovered(summary: Summary) -> str:
+def describe_recovered(summary: DrillSummary) -> str:
     """Say what a drill's recovery time covers, which is not everything if a host lost something."""
     if not any(
         it.name in (CAME_BACK, SUITE, MONITORS_AGREE)
@@ -80,7 +80,7 @@ def describe_recovered(summary: Summary) -> str:
     return f"only the {'timed' if summary.services else 'probed'} hosts and services"
 
 
-def warnings_of(summary: Summary) -> Iterator[str]:
+def warnings_of(summary: DrillSummary) -> Iterator[str]:
     """Yield each difference that may be intended, and each service that came back late."""
     for host in summary.hosts:
         yield from (f"{host.host}: {row.details}" for row in host.rows if row.result == "warning")
@@ -95,7 +95,7 @@ def warnings_of(summary: Summary) -> Iterator[str]:
             )
 
 
-def describe_gaps(summaries: Iterable[Summary], *, everything: bool = False) -> Iterator[str]:
+def describe_gaps(summaries: Iterable[DrillSummary], *, everything: bool = False) -> Iterator[str]:
     """Yield what these drills did not compare, once: a line for each host, or for each gap."""
     by_host: dict[str, dict[str, str]] = {}
     for summary in summaries:
@@ -106,11 +106,11 @@ def describe_gaps(summaries: Iterable[Summary], *, everything: bool = False) -> 
             named = ((gap, gap.partition(": ")[0]) for gap in host.uncompared)
             own |= {gap: name for gap, name in named if name not in known}
     for name, gaps in by_host.items():
-        texts = Coverage(not_compared=tuple(gaps)).describe_gaps(everything=everything)
+        texts = ComparisonCoverage(not_compared=tuple(gaps)).describe_gaps(everything=everything)
         yield from (f"{name}: {text}" for text in texts)
 
 
-def recovery_s(recorded: Recorded, summary: Summary) -> float | None:
+def recovery_s(recorded: RecordedDrill, summary: DrillSummary) -> float | None:
     """Return the seconds until everything had recovered, or ``None`` if that is unknown."""
     marks = summary.marks
     if marks.recovered_at is None or marks.injected_at is None:
@@ -121,7 +121,7 @@ def recovery_s(recorded: Recorded, summary: Summary) -> float | None:
     return marks.recovered_at - marks.injected_at
 
 
-def explain_verdict(recorded: Recorded, summary: Summary) -> str:
+def explain_verdict(recorded: RecordedDrill, summary: DrillSummary) -> str:
     """Explain a drill's verdict in one phrase.
 
     If several things did not recover, it names only those that the others run on.
@@ -141,7 +141,7 @@ def explain_verdict(recorded: Recorded, summary: Summary) -> str:
     return f"did not recover: {named}" + f" (dependents also down: {behind})" * bool(behind)
 
 
-def unrecovered_subjects(summary: Summary) -> frozenset[str]:
+def unrecovered_subjects(summary: DrillSummary) -> frozenset[str]:
     """Return the probed subjects that went down and had not recovered when the drill ended."""
     return frozenset(
         item.subject
@@ -156,14 +156,14 @@ def _runs_on_failed_host(name: str, gone: Collection[str], under: dict[str, str 
     return carrier is not None and (carrier in gone or _runs_on_failed_host(carrier, gone, under))
 
 
-def list_causes(summary: Summary) -> list[str]:
+def list_causes(summary: DrillSummary) -> list[str]:
     """Return each result behind a drill's verdict, without those that only sum up others."""
     results = summary.judgements_with(summary.verdict)
     causes = [item for item in results if not repeats_comparison(item)] or results
     return [f"{item.name} [{item.target}]: {item.reason}" for item in causes]
 
 
-def _next_steps(recorded: Recorded, summary: Summary) -> Iterator[str]:
+def _next_steps(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[str]:
     if summary.kind is not SiteKind.REAL:
         yield from (
             f"a real drill would be refused by the guard {reason}"

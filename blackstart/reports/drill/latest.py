@@ -9,26 +9,26 @@ from typing import NamedTuple
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.values.text import count
 from blackstart.reports.history.hosts import WORST_FIRST
-from blackstart.reports.history.record import Attempt, Line, open_failures
-from blackstart.reports.history.status import Headline, Status
+from blackstart.reports.history.record import DrillHistoryEntry, ScenarioHistory, open_failures
+from blackstart.reports.history.status import StatusHeadline, StoredSiteStatus
 
 _WORDS = {Verdict.FAIL: "failed", Verdict.UNPROVEN: "unproven", Verdict.PASS: "passed"}
 
 
-class Latest(NamedTuple):
+class LatestResult(NamedTuple):
     """The ``result`` that stands for a scenario and target, in the overview and in Allure."""
 
-    line: Line
-    result: Attempt
+    line: ScenarioHistory
+    result: DrillHistoryEntry
 
     @property
-    def later(self) -> Attempt | None:
+    def later(self) -> DrillHistoryEntry | None:
         """The newest drill, if it did not replace the result: it was refused, or proved less."""
         newest = self.line.newest_drill
         return None if newest.drill == self.result.drill else newest
 
 
-def latest_results(lines: Iterable[Line]) -> list[Latest]:
+def latest_results(lines: Iterable[ScenarioHistory]) -> list[LatestResult]:
     """Return each scenario's failure that no pass has disproved, or else its newest drill.
 
     A refusal counts only if the scenario has never run. Failures come first.
@@ -36,12 +36,12 @@ def latest_results(lines: Iterable[Line]) -> list[Latest]:
     results = []
     for line in lines:
         ran = [attempt for attempt in line.attempts if not attempt.refused]
-        results.append(Latest(line, (open_failures(ran) or ran or line.attempts)[-1]))
+        results.append(LatestResult(line, (open_failures(ran) or ran or line.attempts)[-1]))
     results.sort(key=lambda latest: latest.result.started, reverse=True)
     return sorted(results, key=lambda latest: WORST_FIRST.index(latest.result.verdict))
 
 
-def report_headline(status: Status | None, verdicts: Sequence[Verdict]) -> Headline:
+def report_headline(status: StoredSiteStatus | None, verdicts: Sequence[Verdict]) -> StatusHeadline:
     """Return the site's status or, without one, a count of its drills' ``verdicts``.
 
     The practice rack is never verified as a whole, so its status counts only if it is a failure.
@@ -51,8 +51,8 @@ def report_headline(status: Status | None, verdicts: Sequence[Verdict]) -> Headl
     return count_verdicts("drill", verdicts)
 
 
-def count_verdicts(noun: str, verdicts: Sequence[Verdict]) -> Headline:
+def count_verdicts(noun: str, verdicts: Sequence[Verdict]) -> StatusHeadline:
     """Return a headline such as "FAIL 3 drills: 1 failed, 2 passed"."""
     counts, verdict = Counter(verdicts), worst(verdicts)
     ended = ", ".join(f"{counts[own]} {_WORDS[own]}" for own in WORST_FIRST if counts[own])
-    return Headline(verdict, verdict.upper(), f"{count(len(verdicts), noun)}: {ended}")
+    return StatusHeadline(verdict, verdict.upper(), f"{count(len(verdicts), noun)}: {ended}")

@@ -18,8 +18,8 @@ from blackstart.model.outages.memory_samples import (
     MemoryImpact,
     MemorySeries,
 )
-from blackstart.model.outages.samples import Series, longest_silence_s
-from blackstart.reports.drill.directory import Recorded
+from blackstart.model.outages.samples import ProbeSeries, longest_silence_s
+from blackstart.reports.drill.directory import RecordedDrill
 
 FILE_NAME = "memory.svg"
 TITLE = "Memory and response times"
@@ -40,7 +40,7 @@ class MemoryCurve:
     """A host's memory samples and its probes, slowest first, with the time span of the fault."""
 
     memory: MemorySeries
-    probes: tuple[Series, ...]
+    probes: tuple[ProbeSeries, ...]
     injected_at: float
     reverted_at: float
 
@@ -99,11 +99,11 @@ def _pressure(memory: MemorySeries) -> list[Point]:
     return [(one.at, one.pressure) for one in memory.samples if one.pressure is not None]
 
 
-def _responses(series: Series) -> list[Point]:
+def _responses(series: ProbeSeries) -> list[Point]:
     return [(sample.at, sample.latency_s) for sample in series.samples if sample.ok]
 
 
-def memory_curve_of(recorded: Recorded) -> MemoryCurve | None:
+def memory_curve_of(recorded: RecordedDrill) -> MemoryCurve | None:
     """Return the samples of a drill that filled memory, and ``None`` for any other drill."""
     data, injected_at = recorded.first_entry_data(STEP), recorded.time_of_step("fault.injecting")
     if not data or injected_at is None:
@@ -117,7 +117,7 @@ def memory_curve_of(recorded: Recorded) -> MemoryCurve | None:
             return True
         return subject is not None and is_on_host(parents.get(subject))
 
-    def slowest_response_s(series: Series) -> float:
+    def slowest_response_s(series: ProbeSeries) -> float:
         during = (value for at, value in _responses(series) if injected_at < at <= reverted_at)
         return max(during, default=-1.0)
 
@@ -155,7 +155,7 @@ def draw(curve: MemoryCurve) -> Element:
     return chart.finish()
 
 
-def _failures(probes: Iterable[Series]) -> list[float]:
+def _failures(probes: Iterable[ProbeSeries]) -> list[float]:
     return [sample.at for series in probes for sample in series.samples if not sample.ok]
 
 

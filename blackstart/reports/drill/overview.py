@@ -30,14 +30,14 @@ from blackstart.reports.drill import (
     trend,
 )
 from blackstart.reports.drill.allure_results import environments
-from blackstart.reports.drill.contents import Contents, Details, Drill
+from blackstart.reports.drill.contents import DrillDetails, ReportContents, ReportedDrill
 from blackstart.reports.drill.drill_pages import page_url
 from blackstart.reports.drill.key_points import describe_gaps
 from blackstart.reports.drill.latest import count_verdicts, report_headline
 from blackstart.reports.drill.service_times import describe_last
 from blackstart.reports.history.hosts import WORST_FIRST
-from blackstart.reports.history.record import Line
-from blackstart.reports.history.status import Headline
+from blackstart.reports.history.record import ScenarioHistory
+from blackstart.reports.history.status import StatusHeadline
 from blackstart.reports.reasons import shorten_reason, without_log_metadata
 from blackstart.reports.survival import page as survival_page
 from blackstart.reports.titles import drill_title
@@ -89,7 +89,7 @@ MOST = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Allure:
+class AllureLinks:
     """The link to the Allure page: its file name, and each drill's URL in it by drill id.
 
     ``missing`` says why it was not generated, and ``served`` whether it needs a web server. If both
@@ -102,7 +102,7 @@ class Allure:
     served: bool = False
 
 
-def page(contents: Contents, allure: Allure, now: datetime) -> str:
+def page(contents: ReportContents, allure: AllureLinks, now: datetime) -> str:
     """Render the overview page as HTML."""
     summaries = [drill.details.summary for drill in contents.drills if drill.details is not None]
     sites = ", ".join(site.name for site in contents.sites)
@@ -143,13 +143,13 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
     return serialise_page(root)
 
 
-def headlines(contents: Contents) -> list[Headline]:
+def headlines(contents: ReportContents) -> list[StatusHeadline]:
     """Return what the top of the overview states; the first and worst is its headline."""
     ordered = sorted(_each_headline(contents), key=lambda own: WORST_FIRST.index(own.verdict))
-    return ordered or [Headline(Verdict.UNPROVEN, "UNPROVEN", "No drill has run")]
+    return ordered or [StatusHeadline(Verdict.UNPROVEN, "UNPROVEN", "No drill has run")]
 
 
-def _each_headline(contents: Contents) -> Iterator[Headline]:
+def _each_headline(contents: ReportContents) -> Iterator[StatusHeadline]:
     """Yield each site's status, and count the results that are in no site's record."""
     uncounted = {drill.directory.name: drill.verdict for drill in contents.drills}
     for site in contents.sites:
@@ -164,7 +164,7 @@ def _each_headline(contents: Contents) -> Iterator[Headline]:
         yield count_verdicts("test", [test.verdict for test in contents.tests])
 
 
-def _add_headline(body: Element, contents: Contents) -> None:
+def _add_headline(body: Element, contents: ReportContents) -> None:
     """Add the worst headline with its reason, then the others, and the latest run."""
     first, *others = headlines(contents)
     left = sum(drill.has_open_fault for drill in contents.drills)
@@ -185,7 +185,7 @@ def _add_headline(body: Element, contents: Contents) -> None:
         _add_latest_run(body, contents)
 
 
-def _add_latest_run(body: Element, contents: Contents) -> None:
+def _add_latest_run(body: Element, contents: ReportContents) -> None:
     if not contents.latest_run:
         return
     counts = count_verdicts("drill", [drill.verdict for drill in contents.latest_run])
@@ -197,14 +197,14 @@ def _add_latest_run(body: Element, contents: Contents) -> None:
     word.tail = f" {counts.text if others else drill_title(first.scenario, first.targets)}"
 
 
-def _add_past_runs(section: Element, line: Line, *, with_times: bool) -> None:
+def _add_past_runs(section: Element, line: ScenarioHistory, *, with_times: bool) -> None:
     if with_times:
         paragraph(section, f"{trend.describe_trend(line)}.", "fail" if line.slower else "")
         trend.add_chart(section, line)
     runs.add_runs(section, line)
 
 
-def _sort_worst_first(drills: Iterable[Drill]) -> list[Drill]:
+def _sort_worst_first(drills: Iterable[ReportedDrill]) -> list[ReportedDrill]:
     """Sort drills: unreverted faults first, then by verdict, then newest first."""
     newest_first = list(drills)[::-1]
     return sorted(
@@ -212,7 +212,7 @@ def _sort_worst_first(drills: Iterable[Drill]) -> list[Drill]:
     )
 
 
-def _add_allure_link(body: Element, allure: Allure) -> None:
+def _add_allure_link(body: Element, allure: AllureLinks) -> None:
     line = SubElement(body, "p")
     if allure.missing:
         line.text = f"The Allure report (steps, attachments, trends) is missing: {allure.missing}"
@@ -224,7 +224,9 @@ def _add_allure_link(body: Element, allure: Allure) -> None:
     line[0].tail = " (Allure; opens from a web server only)" if allure.served else " (Allure)"
 
 
-def _fill_drill_card(card: Element, drill: Drill, allure: Allure, *, brief: bool) -> None:
+def _fill_drill_card(
+    card: Element, drill: ReportedDrill, allure: AllureLinks, *, brief: bool
+) -> None:
     head = SubElement(card, "header")
     details = drill.details
     if details is None:
@@ -265,7 +267,7 @@ def _fill_drill_card(card: Element, drill: Drill, allure: Allure, *, brief: bool
     _add_differences_and_next_steps(card, details, drill.reason)
 
 
-def _add_monitors(body: Element, details: Details) -> None:
+def _add_monitors(body: Element, details: DrillDetails) -> None:
     summary = details.summary
     if summary.monitors is not None:
         paragraph(body, f"Alerting: {summary.alerting.text}")
@@ -275,7 +277,7 @@ def _add_monitors(body: Element, details: Details) -> None:
             paragraph(body, f"Monitors {summary.monitors.describe_gaps()}", "faint")
 
 
-def _add_differences_and_next_steps(card: Element, details: Details, reason: str) -> None:
+def _add_differences_and_next_steps(card: Element, details: DrillDetails, reason: str) -> None:
     summary = details.summary
     if rows := [row for host in summary.hosts for row in host.table]:
         table(collapsed(card, f"Differences after the drill ({len(rows)})"), "", COLUMNS, rows)
@@ -287,7 +289,7 @@ def _add_differences_and_next_steps(card: Element, details: Details, reason: str
         bullet_list(card, to_do)
 
 
-def _add_recovery_time(body: Element, details: Details) -> None:
+def _add_recovery_time(body: Element, details: DrillDetails) -> None:
     """Add a drill's recovery time, and a bar that compares it with its objective (RTO)."""
     took_s, budget_s = details.took_s, details.budget.seconds
     if details.summary.twin:
@@ -313,7 +315,7 @@ def _add_recovery_time(body: Element, details: Details) -> None:
         paragraph(body, details.hold_note, "faint")
 
 
-def _add_drill_links(body: Element, drill: Drill, allure: Allure) -> None:
+def _add_drill_links(body: Element, drill: ReportedDrill, allure: AllureLinks) -> None:
     """Add links to the drill's own page and to its entry in the Allure page."""
     name = drill.directory.name
     line = SubElement(body, "p", {"class": "faint"})
@@ -323,7 +325,7 @@ def _add_drill_links(body: Element, drill: Drill, allure: Allure) -> None:
         SubElement(line, "a", href=allure.places[name]).text = "Steps and files"
 
 
-def _add_other_tests(body: Element, contents: Contents) -> None:
+def _add_other_tests(body: Element, contents: ReportContents) -> None:
     """Add a table of the tests without a drill, such as checks, that did not pass."""
     wrong = sorted(
         (it for it in contents.tests if it.verdict is not Verdict.PASS),

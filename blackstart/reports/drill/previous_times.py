@@ -16,7 +16,7 @@ from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import DrillCache
 from blackstart.errors import JournalError
 from blackstart.model.outages.operation import COLD_START
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import MEASURED
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
@@ -25,14 +25,14 @@ from blackstart.predict.forecast.model import (
     SETTINGS,
     STEP,
     Forecast,
-    Measured,
-    Occasion,
+    ForecastOperation,
+    MeasuredOutage,
+    MeasuredOutages,
     PastDrill,
-    Seen,
 )
-from blackstart.reports.drill.directory import FACTS_BEFORE, Recorded
+from blackstart.reports.drill.directory import FACTS_BEFORE, RecordedDrill
 from blackstart.reports.drill.recovery_times import ProbeOutcome
-from blackstart.reports.drill.summary import FILE_NAME, Summary
+from blackstart.reports.drill.summary import FILE_NAME, DrillSummary
 
 BOOTS = (COLD_START, "power-cut", "hard-reset", "reboot")
 LAST_STOPS = 3
@@ -44,7 +44,7 @@ _RELEASED_COPY_TIME = re.compile(r"serving after at most (?:(\d+)h)?(?:(\d+)m)?(
 """Matches a restored copy's recovery time in the journals of version 0.4 and earlier."""
 
 
-class Comeback(Record):
+class RecoveryTimes(Record):
     """The recovery time of each subject that went down in one drill.
 
     Times are seconds since power returned, or since the injection for a fault without a power cut.
@@ -55,25 +55,28 @@ class Comeback(Record):
     back_s: dict[str, float]
 
 
-class _Measurements(Record):
+class _DrillMeasurements(Record):
     """What the functions below need of every real drill; ``series`` identifies its repetitions."""
 
     site: str
     fault: str
     series: tuple[str, tuple[str, ...], str]
     is_effective: bool
-    recovery: Comeback | None
+    recovery: RecoveryTimes | None
     stops: dict[str, Observed[float]]
 
 
-def _read_measurements(directory: Path) -> _Measurements:
-    summary = Summary.model_validate_json((directory / FILE_NAME).read_bytes())
-    hung = next((item.reason for item in summary.invariants if item.name == Reason.NOT_OFF), None)
+def _read_measurements(directory: Path) -> _DrillMeasurements:
+    summary = DrillSummary.model_validate_json((directory / FILE_NAME).read_bytes())
+    hung = next(
+        (item.reason for item in summary.invariants if item.name == EngineVerdictReason.NOT_OFF),
+        None,
+    )
     stops = {}
     if summary.kind is SiteKind.REAL and (summary.stop_s is not None or hung is not None):
         source = f"drill {summary.id}"
         stops[summary.targets[0]] = Observed[float](value=summary.stop_s, source=source, error=hung)
-    return _Measurements(
+    return _DrillMeasurements(
         site=summary.site,
         fault=summary.fault,
         series=(summary.scenario, summary.targets, summary.strength.describe()),
@@ -83,10 +86,10 @@ def _read_measurements(directory: Path) -> _Measurements:
     )
 
 
-_MEASUREMENTS = DrillCache("measurements", _Measurements, _read_measurements)
+_MEASUREMENTS = DrillCache("measurements", _DrillMeasurements, _read_measurements)
 
 
-def _newest_first(site: str, drills: Path) -> dict[Path, _Measurements]:
+def _newest_first(site: str, drills: Path) -> dict[Path, _DrillMeasurements]:
     """Return a site's readable real drills by directory; none if they cannot be listed."""
     with suppress(JournalError):
         stored = _MEASUREMENTS.readable(file.parent for file in journal.journals(drills))
@@ -94,7 +97,7 @@ def _newest_first(site: str, drills: Path) -> dict[Path, _Measurements]:
     return {}
 
 
-def boot_recovery_history(site: str, drills: Path) -> tuple[Comeback, ...]:
+def boot_recovery_history(site: str, drills: Path) -> tuple[RecoveryTimes, ...]:
     """Return the recovery times from every complete drill that booted machines of this site.
 
     Cold starts come first, then power cuts, then reboots, each newest first. Unreadable drills are
@@ -105,7 +108,7 @@ def boot_recovery_history(site: str, drills: Path) -> tuple[Comeback, ...]:
     return tuple(drill.recovery for drill in boots if drill.recovery is not None)
 
 
-def recovery_times_of(summary: Summary, directory: Path) -> Comeback | None:
+def recovery_times_of(summary: DrillSummary, directory: Path) -> RecoveryTimes | None:
     """Return one drill's recovery times; ``None`` if nothing went down or nothing was measured."""
     injected_at, entries = (
         summary.marks.injected_at,
@@ -122,10 +125,10 @@ def recovery_times_of(summary: Summary, directory: Path) -> Comeback | None:
             since_s = round(max(0.0, probe.recovered_at - counted_from), 3)
             back_s[probe.subject] = max(since_s, back_s.get(probe.subject, 0.0))
     back_s |= {it.subject: it.recovery_s for it in summary.services if it.recovery_s is not None}
-    return Comeback(drill=summary.id, back_s=back_s) if back_s else None
+    return RecoveryTimes(drill=summary.id, back_s=back_s) if back_s else None
 
 
-def hold_note(recorded: Recorded, summary: Summary) -> str:
+def hold_note(recorded: RecordedDrill, summary: DrillSummary) -> str:
     """Return a note on which deliberate downtime the recovery time excludes, or ""."""
     if summary.twin or not fault_took_effect(summary) or summary.marks.recovered_at is None:
         return ""
@@ -159,7 +162,7 @@ def past_drills(site: str, drills: Path, *, before: str | None = None) -> tuple[
     return tuple(reversed(found))
 
 
-def past_drill(summary: Summary, directory: Path) -> PastDrill | None:
+def past_drill(summary: DrillSummary, directory: Path) -> PastDrill | None:
     """Return a drill's fault, measurements and forecast; ``None`` if it was not fully measured."""
     injected_at, entries = (
         summary.marks.injected_at,
@@ -179,7 +182,7 @@ def past_drill(summary: Summary, directory: Path) -> PastDrill | None:
     placed, settings = _read_guest_configuration(directory)
     return PastDrill(
         id=summary.id,
-        occasion=Occasion(
+        occasion=ForecastOperation(
             fault=summary.fault,
             target=plan.get("target", ""),
             scenario=summary.scenario,
@@ -192,7 +195,7 @@ def past_drill(summary: Summary, directory: Path) -> PastDrill | None:
             copies=tuple(name.partition("/")[2] for name in copies),
             options=tuple(summary.strength.options()),
         ),
-        measured=Measured(
+        measured=MeasuredOutages(
             held_s=held[0].data.get("withheld_s", 0.0), seen=seen | copies, stayed_up=stayed_up
         ),
         placed=placed,
@@ -202,8 +205,8 @@ def past_drill(summary: Summary, directory: Path) -> PastDrill | None:
 
 
 def _outages_by_subject(
-    summary: Summary, injected_at: float, missing: frozenset[str]
-) -> tuple[dict[str, Seen], tuple[str, ...]]:
+    summary: DrillSummary, injected_at: float, missing: frozenset[str]
+) -> tuple[dict[str, MeasuredOutage], tuple[str, ...]]:
     """Return each subject's outage across all of its probes, and the subjects that stayed up.
 
     A subject with an unreliable probe is in neither.
@@ -212,12 +215,12 @@ def _outages_by_subject(
     until = next(judged, summary.began_at + summary.duration_s)
     distrusted = {probe.subject for probe in summary.probes if probe.distrusted is not None}
     trusted = [probe for probe in summary.probes if probe.subject not in distrusted]
-    seen: dict[str, Seen] = {}
+    seen: dict[str, MeasuredOutage] = {}
     for probe in trusted:
         if one := _probe_outage(probe, injected_at, until):
             other = seen.get(probe.subject, one)
             last = max(one, other, key=lambda it: (it.upper_s is None, it.recovery_midpoint_s))
-            seen[probe.subject] = Seen(
+            seen[probe.subject] = MeasuredOutage(
                 gone_s=min(one.gone_s, other.gone_s),
                 lower_s=last.lower_s,
                 upper_s=None if probe.subject in missing else last.upper_s,
@@ -225,11 +228,11 @@ def _outages_by_subject(
     return seen, tuple(dict.fromkeys(it.subject for it in trusted if it.subject not in seen))
 
 
-def _last_service_outages(summary: Summary) -> Iterator[tuple[str, Seen]]:
+def _last_service_outages(summary: DrillSummary) -> Iterator[tuple[str, MeasuredOutage]]:
     """Yield for each host the time from its first service's loss to its last one's return."""
     for host in summary.services:
         if host.services:
-            outage = Seen(
+            outage = MeasuredOutage(
                 gone_s=min(it.down_s for it in host.services),
                 lower_s=max(it.lower_s for it in host.services),
                 upper_s=host.services[0].upper_s,
@@ -237,7 +240,7 @@ def _last_service_outages(summary: Summary) -> Iterator[tuple[str, Seen]]:
             yield host.subject, outage
 
 
-def _probe_outage(probe: ProbeOutcome, injected_at: float, until: float) -> Seen | None:
+def _probe_outage(probe: ProbeOutcome, injected_at: float, until: float) -> MeasuredOutage | None:
     caused = [it for it in probe.outages if it.ended_at is None or it.ended_at > injected_at]
     if not caused:
         return None
@@ -247,24 +250,26 @@ def _probe_outage(probe: ProbeOutcome, injected_at: float, until: float) -> Seen
     failed_at = min(
         [failed_at, *(it.began_at for it in probe.gaps if it.began_at < failed_at <= it.ended_at)]
     )
-    return Seen(
+    return MeasuredOutage(
         gone_s=round(max(0.0, caused[0].began_at - injected_at), 3),
         lower_s=round(max(0.0, max(failed_at, last.began_at) - injected_at), 3),
         upper_s=None if last.ended_at is None else round(last.ended_at - injected_at, 3),
     )
 
 
-def _restored_copy_times(summary: Summary, entries: journal.Reading) -> dict[str, Seen]:
+def _restored_copy_times(
+    summary: DrillSummary, entries: journal.ParsedJournal
+) -> dict[str, MeasuredOutage]:
     """Return the time until each restored copy of a rehearsal was serving, as ``copy/GUEST``."""
     measured = (entry.data for entry in entries.of(MEASURED))
     times = {data["target"]: data["seconds"] for data in measured if data["name"] == "copies-well"}
     return {
-        f"copy/{guest}": Seen(gone_s=0.0, lower_s=took_s, upper_s=took_s)
+        f"copy/{guest}": MeasuredOutage(gone_s=0.0, lower_s=took_s, upper_s=took_s)
         for guest, took_s in (times or dict(_released_copy_times(summary))).items()
     }
 
 
-def _released_copy_times(summary: Summary) -> Iterator[tuple[str, float]]:
+def _released_copy_times(summary: DrillSummary) -> Iterator[tuple[str, float]]:
     """Parse the copies' times from their judgements: version 0.4 stored them only as text."""
     for judgement in summary.invariants:
         texts = " ".join((judgement.reason, *judgement.evidence))
@@ -305,12 +310,14 @@ def measured_stops(site_name: str, drills_dir: Path) -> Mapping[str, Observed[fl
     }
 
 
-def is_effective_real_drill(summary: Summary) -> bool:
+def is_effective_real_drill(summary: DrillSummary) -> bool:
     """Return whether a drill ran to its end on a real site, and its fault took effect."""
     return fault_took_effect(summary) and summary.kind is SiteKind.REAL
 
 
-def _read_journal_if_fault_held(summary: Summary, directory: Path) -> journal.Reading | None:
+def _read_journal_if_fault_held(
+    summary: DrillSummary, directory: Path
+) -> journal.ParsedJournal | None:
     """Return the journal of a complete drill whose fault was planned and held, or ``None``."""
     if not fault_took_effect(summary):
         return None
@@ -321,14 +328,14 @@ def _read_journal_if_fault_held(summary: Summary, directory: Path) -> journal.Re
     return entries if entries.of("fault.held") and entries.of("fault.planned") else None
 
 
-def fault_took_effect(summary: Summary) -> bool:
+def fault_took_effect(summary: DrillSummary) -> bool:
     """Return whether a drill ran to its end, and its fault took effect."""
     return summary.complete and not summary.plan_only and summary.marks.active_at is not None
 
 
-def _read_summary(file: Path) -> Summary | None:
+def _read_summary(file: Path) -> DrillSummary | None:
     """Read a ``summary.json``; return ``None`` if it is unreadable."""
     try:
-        return Summary.model_validate_json(file.read_bytes())
+        return DrillSummary.model_validate_json(file.read_bytes())
     except (OSError, ValidationError):
         return None

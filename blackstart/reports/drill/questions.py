@@ -8,49 +8,58 @@ from dataclasses import replace
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.service_outages import RESOLVERS_STEP, ResolverOutage
-from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.host_comparison import COPY_OF, HostComparison
 from blackstart.model.results.questions import (
     RESOLVER,
     ROW_INVARIANTS,
-    Question,
+    VerdictCategory,
     repeats_comparison,
 )
 from blackstart.model.results.verdict import Judgement, Verdict, worst
-from blackstart.reports.drill.directory import Recorded
+from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.previous_times import fault_took_effect, recovery_times_of
 from blackstart.reports.drill.recovery_times import ProbeOutcome
-from blackstart.reports.drill.summary import Summary
-from blackstart.reports.questions import Item, Measurements, Return, Row
+from blackstart.reports.drill.summary import DrillSummary
+from blackstart.reports.questions import (
+    CategoryResultRow,
+    ProblemItem,
+    RecoveredItem,
+    RecoveryMeasurements,
+)
 
 COUNTED = {
     **ROW_INVARIANTS,
-    "virtual-addresses-held": Question.ADDRESSES,
-    "mounts-answer": Question.MOUNTS,
-    "services-answer": Question.OTHER,
-    "dhcp-answers": Question.OTHER,
-    "maas-answers": Question.OTHER,
-    "hosts-return": Question.OTHER,
-    "nodes-ready": Question.OTHER,
+    "virtual-addresses-held": VerdictCategory.ADDRESSES,
+    "mounts-answer": VerdictCategory.MOUNTS,
+    "services-answer": VerdictCategory.OTHER,
+    "dhcp-answers": VerdictCategory.OTHER,
+    "maas-answers": VerdictCategory.OTHER,
+    "hosts-return": VerdictCategory.OTHER,
+    "nodes-ready": VerdictCategory.OTHER,
 }
 """The invariants that judge one item of a question for each of their targets."""
 SUPPORTING = {
-    "others-resolve": Question.DNS,
-    "addresses-return": Question.ADDRESSES,
-    "reservations-kept": Question.ADDRESSES,
+    "others-resolve": VerdictCategory.DNS,
+    "addresses-return": VerdictCategory.ADDRESSES,
+    "reservations-kept": VerdictCategory.ADDRESSES,
 }
 """The invariants that judge the same items in another way; only their problems count."""
-_PROBED = {"guest": Question.GUESTS, "dns": Question.DNS, "mount": Question.MOUNTS}
+_PROBED = {
+    "guest": VerdictCategory.GUESTS,
+    "dns": VerdictCategory.DNS,
+    "mount": VerdictCategory.MOUNTS,
+}
 _NAMES = {"node": "host {}", "dhcp": "DHCP on {}", "maas": "the MAAS API"}
 """The names of probed subjects, by their kind, where the declared name alone is unclear."""
 _KINDS = {"hosts-return": "node", "dhcp-answers": "dhcp", "maas-answers": "maas"}
 
 
-def rows_of_drill(recorded: Recorded, summary: Summary) -> tuple[Row, ...]:
+def rows_of_drill(recorded: RecordedDrill, summary: DrillSummary) -> tuple[CategoryResultRow, ...]:
     """Return a drill's rows; none if it did not judge the site's recovery from a fault."""
     if not (fault_took_effect(summary) and summary.compared) or kind_of(summary.fault).beside:
         return ()
-    measured = Measurements()
+    measured = RecoveryMeasurements()
     hosts = [host for host in summary.hosts if not host.host.startswith(COPY_OF)]
     declared = [item for item in summary.invariants if not repeats_comparison(item)]
     measured.declared.update(
@@ -74,11 +83,11 @@ def rows_of_drill(recorded: Recorded, summary: Summary) -> tuple[Row, ...]:
     return measured.rows()
 
 
-def _suffix(summary: Summary, host: str) -> str:
+def _suffix(summary: DrillSummary, host: str) -> str:
     return f" on {host}" if len(summary.hosts) > 1 else ""
 
 
-def _add_host(measured: Measurements, summary: Summary, host: HostComparison) -> None:
+def _add_host(measured: RecoveryMeasurements, summary: DrillSummary, host: HostComparison) -> None:
     verdicts = [
         judgement.verdict
         for judgement in summary.invariants
@@ -87,7 +96,7 @@ def _add_host(measured: Measurements, summary: Summary, host: HostComparison) ->
     if not (verdicts or host.coverage):  # a guest without a login
         return
     # Without a result of its own, all its losses were reported with another host.
-    verdict, coverage = worst(verdicts or [Verdict.FAIL]), host.coverage or Coverage()
+    verdict, coverage = worst(verdicts or [Verdict.FAIL]), host.coverage or ComparisonCoverage()
     if verdict is Verdict.UNPROVEN:  # a twin's service may only be slow to start
         missing = tuple(
             entry.model_copy(update={"verdict": verdict})
@@ -98,22 +107,24 @@ def _add_host(measured: Measurements, summary: Summary, host: HostComparison) ->
         coverage = coverage.model_copy(update={"missing": missing})
     measured.add_host(host.host, coverage, verdict, _suffix(summary, host.host))
     if not host.compared:
-        for question in (Question.ADDRESSES, Question.MOUNTS):
+        for question in (VerdictCategory.ADDRESSES, VerdictCategory.MOUNTS):
             measured.unread.setdefault(question, []).append(host.host)
 
 
-def _declared_item(recorded: Recorded, judgement: Judgement, question: Question) -> Item:
+def _declared_item(
+    recorded: RecordedDrill, judgement: Judgement, question: VerdictCategory
+) -> ProblemItem:
     """Return a declared target that did not pass, identified as a host's comparison would."""
     target = judgement.target
-    item = Item(question, judgement.verdict, _name(_KINDS.get(judgement.name, ""), target))
+    item = ProblemItem(question, judgement.verdict, _name(_KINDS.get(judgement.name, ""), target))
     hosts = {subject.name: (subject.under or "").partition("/")[2] for subject in recorded.subjects}
     if judgement.name == "reservations-kept":  # it matches any address that is already reported
         return replace(item, label=f"a reservation on {target}")
-    if question is Question.ADDRESSES:
+    if question is VerdictCategory.ADDRESSES:
         return replace(item, machine=target)
-    if question is Question.DNS:
+    if question is VerdictCategory.DNS:
         return replace(item, machine=hosts.get(f"dns/{target}") or target)
-    if question is Question.MOUNTS:
+    if question is VerdictCategory.MOUNTS:
         observed = recorded.facts_before.mounts.get(target) if recorded.facts_before else None
         path = observed.value[0].target if observed and observed.value else target
         return replace(item, machine=hosts.get(f"mount/{target}", ""), key=path)
@@ -124,14 +135,16 @@ def _name(kind: str, name: str) -> str:
     return _NAMES.get(kind, "{}").format(name)
 
 
-def _add_times(measured: Measurements, recorded: Recorded, summary: Summary) -> None:
+def _add_times(
+    measured: RecoveryMeasurements, recorded: RecordedDrill, summary: DrillSummary
+) -> None:
     """Add the recovery times, which all count from the moment that ``describe_origin`` names."""
     times = recovery_times_of(summary, recorded.directory)
     for probe in summary.probes:
         if times is not None and probe.subject in times.back_s:
             measured.returns += _return_of(probe, times.back_s[probe.subject])
     servers = {host.host: host.coverage.dns_servers for host in summary.hosts if host.coverage}
-    is_dns_probed = any(_question_of(probe) is Question.DNS for probe in summary.probes)
+    is_dns_probed = any(_question_of(probe) is VerdictCategory.DNS for probe in summary.probes)
     timed = _add_resolvers(measured, recorded, servers)
     for host in summary.services:
         own = () if is_dns_probed or host.host in timed else servers.get(host.host, ())
@@ -145,7 +158,7 @@ def _add_times(measured: Measurements, recorded: Recorded, summary: Summary) -> 
 
 
 def _add_resolvers(
-    measured: Measurements, recorded: Recorded, servers: Mapping[str, Sequence[str]]
+    measured: RecoveryMeasurements, recorded: RecordedDrill, servers: Mapping[str, Sequence[str]]
 ) -> set[str]:
     """Add the probed resolvers, and return the machines whose outage they have timed.
 
@@ -158,37 +171,41 @@ def _add_resolvers(
             not name.startswith(RESOLVER) for name in servers.get(resolver.machine, ())
         )
         if resolver.result != "untimed" and not is_counted:
-            measured.count(Question.DNS, [RESOLVER + resolver.machine])
-        elif not (is_counted or any(item.question is Question.DNS for item in measured.items)):
-            measured.untimed[Question.DNS] += 1
+            measured.count(VerdictCategory.DNS, [RESOLVER + resolver.machine])
+        elif not (
+            is_counted or any(item.question is VerdictCategory.DNS for item in measured.items)
+        ):
+            measured.untimed[VerdictCategory.DNS] += 1
         if resolver.back_s is not None:
             measured.returns.append(
-                Return(Question.DNS, resolver.machine, resolver.back_s, resolver.away_s)
+                RecoveredItem(
+                    VerdictCategory.DNS, resolver.machine, resolver.back_s, resolver.away_s
+                )
             )
     return {resolver.machine for resolver in resolvers if resolver.result == "back"}
 
 
-def _question_of(probe: ProbeOutcome) -> Question:
-    return _PROBED.get(probe.subject.partition("/")[0], Question.OTHER)
+def _question_of(probe: ProbeOutcome) -> VerdictCategory:
+    return _PROBED.get(probe.subject.partition("/")[0], VerdictCategory.OTHER)
 
 
-def _return_of(probe: ProbeOutcome, back_s: float) -> Iterator[Return]:
+def _return_of(probe: ProbeOutcome, back_s: float) -> Iterator[RecoveredItem]:
     question, outage = _question_of(probe), probe.outage
     if outage is None or probe.distrusted is not None:
         return
     kind, _, name = probe.subject.partition("/")
     away_s = None
-    if question in (Question.DNS, Question.MOUNTS) and outage.upper_s is not None:
+    if question in (VerdictCategory.DNS, VerdictCategory.MOUNTS) and outage.upper_s is not None:
         away_s = (outage.lower_s, outage.upper_s)
-    yield Return(question, _name(kind, name), back_s, away_s)
+    yield RecoveredItem(question, _name(kind, name), back_s, away_s)
 
 
-def held_s(recorded: Recorded) -> float:
+def held_s(recorded: RecordedDrill) -> float:
     """Return for how long the fault was deliberately kept active."""
     return float(recorded.first_entry_data("fault.held").get("withheld_s", 0.0))
 
 
-def describe_origin(recorded: Recorded) -> str:
+def describe_origin(recorded: RecordedDrill) -> str:
     """Name the moment from which all recovery times of a drill count."""
     delays = recorded.first_entry_data("fault.planned").get("plan", {}).get("later_s", {})
     if any(delays.values()):

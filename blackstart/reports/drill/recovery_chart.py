@@ -12,8 +12,8 @@ from matplotlib.patches import Patch
 
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import RECOVERY
-from blackstart.reports.drill.recovery_times import Bounds, GuestRecovery
-from blackstart.reports.drill.summary import Summary
+from blackstart.reports.drill.recovery_times import DurationBounds, GuestRecovery
+from blackstart.reports.drill.summary import DrillSummary
 from blackstart.ui import style
 
 WIDTH_IN = 9.0
@@ -22,7 +22,7 @@ FRAME_IN = 1.6
 BAR = 0.56
 
 
-def draw(directory: Path, summary: Summary) -> tuple[Path, Path] | None:
+def draw(directory: Path, summary: DrillSummary) -> tuple[Path, Path] | None:
     """Write ``recovery.svg`` and ``.png`` and return their paths; ``None`` without any guests."""
     if not summary.probes or not summary.guests:
         return None
@@ -30,7 +30,7 @@ def draw(directory: Path, summary: Summary) -> tuple[Path, Path] | None:
         return style.save(figure_of(summary), directory, RECOVERY)
 
 
-def figure_of(summary: Summary) -> Figure:
+def figure_of(summary: DrillSummary) -> Figure:
     """Draw the recovery chart of a drill that has guests."""
     found = summary.guests
     height_in = FRAME_IN + ROW_IN * len(found)
@@ -96,7 +96,7 @@ def _draw_guest_bar(axes: Axes, index: int, guest: GuestRecovery) -> None:
     )
 
 
-def _format_recovery_label(recovery: Bounds | None, guest: GuestRecovery) -> str:
+def _format_recovery_label(recovery: DurationBounds | None, guest: GuestRecovery) -> str:
     budget = format_duration(guest.budget_s)
     if recovery is None:
         return guest.note
@@ -106,7 +106,7 @@ def _format_recovery_label(recovery: Bounds | None, guest: GuestRecovery) -> str
     return f"{mark} ≤ {format_duration(recovery.upper_s)} of {budget}"
 
 
-def _draw_title_and_legend(figure: Figure, summary: Summary, height_in: float) -> None:
+def _draw_title_and_legend(figure: Figure, summary: DrillSummary, height_in: float) -> None:
     figure.text(
         0.015,
         1 - 0.3 / height_in,

@@ -8,23 +8,23 @@ from dataclasses import dataclass
 from pydantic import BaseModel, ConfigDict
 
 from blackstart.model.outages.samples import (
-    Gap,
-    Outage,
-    Series,
+    ProbeOutage,
+    ProbeSeries,
+    SamplingGap,
     coverage,
     gaps,
     longest_silence_s,
     outages,
     why_samples_are_unreliable,
 )
-from blackstart.model.outages.subjects import Subject
+from blackstart.model.outages.subjects import ProbeTargetNode
 from blackstart.model.values.durations import format_duration
 
 GUEST = "guest/"
 REACHED_BY = ("icmp", "ssh")
 
 
-class Bounds(BaseModel):
+class DurationBounds(BaseModel):
     """The lower and upper bound of a duration in seconds; ``upper_s`` is ``None`` if unknown."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -47,10 +47,10 @@ class ProbeOutcome(BaseModel):
     subject: str
     period_s: float
     samples: int
-    outage: Bounds | None
+    outage: DurationBounds | None
     recovered_at: float | None
-    outages: tuple[Outage, ...]
-    gaps: tuple[Gap, ...]
+    outages: tuple[ProbeOutage, ...]
+    gaps: tuple[SamplingGap, ...]
     coverage: float
     distrusted: str | None
 
@@ -66,14 +66,14 @@ class GuestRecovery(BaseModel):
 
     guest: str
     node: str | None
-    recovery_s: Bounds | None
+    recovery_s: DurationBounds | None
     budget_s: float
     within: bool | None
     note: str
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class HoldDuration:
     """The seconds for which a fault was deliberately held, which recovery times do not count.
 
     They are subtracted only within the fault's blast radius. The recovery time of any other guest
@@ -83,7 +83,7 @@ class Held:
     seconds: float = 0.0
     blast_radius: Collection[str] = ()
 
-    def excluded_seconds(self, subject: Subject) -> float | None:
+    def excluded_seconds(self, subject: ProbeTargetNode) -> float | None:
         """Return the seconds to exclude for a subject; ``None`` outside the blast radius."""
         names = [full_name.partition("/")[2] for full_name in (subject.name, subject.under or "")]
         beside = self.blast_radius and not any(name in self.blast_radius for name in names)
@@ -91,13 +91,15 @@ class Held:
 
 
 def summarise_probes(
-    found: Sequence[Series], injected_at: float | None, seen_until: float
+    found: Sequence[ProbeSeries], injected_at: float | None, seen_until: float
 ) -> tuple[ProbeOutcome, ...]:
     """Summarise each probe's samples, up to the time ``seen_until`` on the drill's clock."""
     return tuple(_summarise_probe(series, injected_at, seen_until) for series in found)
 
 
-def _summarise_probe(series: Series, injected_at: float | None, seen_until: float) -> ProbeOutcome:
+def _summarise_probe(
+    series: ProbeSeries, injected_at: float | None, seen_until: float
+) -> ProbeOutcome:
     began_at = series.samples[0].at if series.samples else seen_until
     if injected_at is not None:
         began_at = min(began_at, injected_at)
@@ -120,29 +122,29 @@ def _summarise_probe(series: Series, injected_at: float | None, seen_until: floa
     )
 
 
-def _lasts_past_injection(outage: Outage, injected_at: float) -> bool:
+def _lasts_past_injection(outage: ProbeOutage, injected_at: float) -> bool:
     return outage.ended_at is None or outage.ended_at > injected_at
 
 
-def _total_outage_bounds(found: Sequence[Outage]) -> Bounds | None:
+def _total_outage_bounds(found: Sequence[ProbeOutage]) -> DurationBounds | None:
     if not found:
         return None
     uppers = [item.upper_s for item in found if item.upper_s is not None]
-    return Bounds(
+    return DurationBounds(
         lower_s=round(sum(item.lower_s for item in found), 3),
         upper_s=round(sum(uppers), 3) if len(uppers) == len(found) else None,
     )
 
 
 def guest_recovery_times(
-    found: Sequence[Series],
-    subjects: Sequence[Subject],
+    found: Sequence[ProbeSeries],
+    subjects: Sequence[ProbeTargetNode],
     injected_at: float | None,
     seen_until: float,
-    held: Held | None = None,
+    held: HoldDuration | None = None,
 ) -> tuple[GuestRecovery, ...]:
     """Compute each guest's recovery time; return nothing if no fault was injected."""
-    held = held or Held()
+    held = held or HoldDuration()
     if injected_at is None:
         return ()
     reached = {series.subject: series for series in found if series.kind in REACHED_BY}
@@ -160,8 +162,8 @@ def guest_recovery_times(
 
 
 def _compute_guest_recovery(
-    subject: Subject,
-    series: Series | None,
+    subject: ProbeTargetNode,
+    series: ProbeSeries | None,
     injected_at: float,
     seen_until: float,
     withheld_s: float | None,
@@ -191,17 +193,19 @@ def _compute_guest_recovery(
     )
 
 
-def _longest_outage_bounds(series: Series, injected_at: float) -> Bounds | None:
+def _longest_outage_bounds(series: ProbeSeries, injected_at: float) -> DurationBounds | None:
     every = outages(series.samples, longest_silence_s(series.period_s))
     found = [item for item in every if _lasts_past_injection(item, injected_at)]
     if not found:
         return None
     longest = max(found, key=lambda item: item.lower_s)
     upper_s = None if longest.upper_s is None else round(longest.upper_s, 3)
-    return Bounds(lower_s=round(longest.lower_s, 3), upper_s=upper_s)
+    return DurationBounds(lower_s=round(longest.lower_s, 3), upper_s=upper_s)
 
 
-def _recovery_time_bounds(series: Series, injected_at: float, withheld_s: float) -> Bounds | None:
+def _recovery_time_bounds(
+    series: ProbeSeries, injected_at: float, withheld_s: float
+) -> DurationBounds | None:
     """Return the time from the injection to the last failed sample and to the next good one.
 
     The time for which the fault was deliberately held is subtracted.
@@ -213,7 +217,7 @@ def _recovery_time_bounds(series: Series, injected_at: float, withheld_s: float)
         return None
     last = failed[-1]
     good = after[last + 1] if last + 1 < len(after) else None
-    return Bounds(
+    return DurationBounds(
         lower_s=max(0.0, round(after[last].at - counted_from, 3)),
         upper_s=None
         if good is None
@@ -221,7 +225,9 @@ def _recovery_time_bounds(series: Series, injected_at: float, withheld_s: float)
     )
 
 
-def _compare_with_budget(recovery: Bounds | None, budget_s: float) -> tuple[bool | None, str]:
+def _compare_with_budget(
+    recovery: DurationBounds | None, budget_s: float
+) -> tuple[bool | None, str]:
     if recovery is None:
         return True, "stayed up"
     if recovery.lower_s > budget_s:

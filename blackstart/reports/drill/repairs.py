@@ -14,13 +14,13 @@ from blackstart.model.results.fixes import (
 )
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.drill_pages import page_url
-from blackstart.reports.drill.sites import SiteReview
+from blackstart.reports.drill.sites import ReportedSite
 from blackstart.reports.findings.tracked_finding import (
     OWNER,
     UNDECLARED,
     VERIFY,
-    Deficiency,
     FindingState,
+    TrackedFinding,
 )
 from blackstart.reports.reasons import without_log_metadata
 from blackstart.reports.titles import drill_title
@@ -39,13 +39,13 @@ STYLE = """
 """
 
 
-class _Event(NamedTuple):
+class _RepairEvent(NamedTuple):
     label: str
     text: str
     drill: str = ""
 
 
-def add_findings(body: Element, site: SiteReview, now: datetime, *, with_site: bool) -> None:
+def add_findings(body: Element, site: ReportedSite, now: datetime, *, with_site: bool) -> None:
     """Add the failures of real drills and reboots, and whatever else blocks; open ones first."""
     every = (*site.book.past, *site.book.findings) if site.book else ()
     findings = [
@@ -67,7 +67,7 @@ def add_findings(body: Element, site: SiteReview, now: datetime, *, with_site: b
         _add_finding(body, finding, site, drills, now)
 
 
-def add_warnings(body: Element, site: SiteReview) -> None:
+def add_warnings(body: Element, site: ReportedSite) -> None:
     """Add the open warnings of ``verify``, which the site's headline counts."""
     warnings = [
         f"{finding.target}: {finding.problem}"
@@ -79,7 +79,11 @@ def add_warnings(body: Element, site: SiteReview) -> None:
 
 
 def _add_finding(
-    body: Element, finding: Deficiency, site: SiteReview, drills: Collection[str], now: datetime
+    body: Element,
+    finding: TrackedFinding,
+    site: ReportedSite,
+    drills: Collection[str],
+    now: datetime,
 ) -> None:
     events = [*_failure_events(finding), *_repair_events(finding)]
     if finding.closed is None:
@@ -99,46 +103,52 @@ def _add_finding(
         cell.text = event.text
 
 
-def _failure_events(finding: Deficiency) -> Iterator[_Event]:
+def _failure_events(finding: TrackedFinding) -> Iterator[_RepairEvent]:
     where = "found by verify"
     if finding.source != VERIFY:
         where = f'at the end of the drill "{drill_title(finding.source, ())}"'
     if len(finding.failed_in) > 1:
         where += f", and in {len(finding.failed_in) - 1} more since"
-    yield _Event("Failed", f"{format_minute(finding.since)}, {where}", finding.found_by)
-    yield _Event("Why", without_log_metadata(finding.cause))
+    yield _RepairEvent("Failed", f"{format_minute(finding.since)}, {where}", finding.found_by)
+    yield _RepairEvent("Why", without_log_metadata(finding.cause))
 
 
-def _repair_events(finding: Deficiency) -> Iterator[_Event]:
+def _repair_events(finding: TrackedFinding) -> Iterator[_RepairEvent]:
     is_retested = finding.closed_by not in ("", OWNER, UNDECLARED)
     if finding.repaired is not None:
         when = format_minute(finding.repaired)
         if finding.repaired_by == OWNER:
-            yield _Event("Repaired", f"by {when}, when the owner marked it as repaired")
+            yield _RepairEvent("Repaired", f"by {when}, when the owner marked it as repaired")
         else:
-            yield _Event("Repaired", f"by {when}, when it worked again and its cause was gone")
+            yield _RepairEvent(
+                "Repaired", f"by {when}, when it worked again and its cause was gone"
+            )
     elif is_retested:
-        yield _Event("Repaired", "between the failure and the retest; the time was not recorded")
+        yield _RepairEvent(
+            "Repaired", "between the failure and the retest; the time was not recorded"
+        )
     if finding.closed is not None:
         when = format_minute(finding.closed)
         if is_retested:
-            yield _Event("Retested", f"{when}: it passed", finding.closed_by)
+            yield _RepairEvent("Retested", f"{when}: it passed", finding.closed_by)
         else:
-            yield _Event("Closed", f"{when}, by {finding.closed_by}, without a retest")
+            yield _RepairEvent("Closed", f"{when}, by {finding.closed_by}, without a retest")
 
 
-def _next_steps(finding: Deficiency, site: SiteReview, now: datetime) -> Iterator[_Event]:
+def _next_steps(
+    finding: TrackedFinding, site: ReportedSite, now: datetime
+) -> Iterator[_RepairEvent]:
     if finding.state is FindingState.REPAIRED:
-        yield _Event("Retested", "not yet; the next drill of this fault and target does that")
+        yield _RepairEvent("Retested", "not yet; the next drill of this fault and target does that")
     elif fix := finding.fix or finding.results[0].fix:
-        yield _Event(label_of(fix).capitalize(), for_pasting(fix))
+        yield _RepairEvent(label_of(fix).capitalize(), for_pasting(fix))
     if finding.state is FindingState.RUNNING and site.status is not None:
         command = blackstart_command(
             f"findings repaired {finding.id}",
             inventory=site.status.inventory_file,
             drills=site.status.drills,
         )
-        yield _Event("Then", command)
+        yield _RepairEvent("Then", command)
     facts = (
         finding.id,
         f"last read {format_minute(finding.checked or finding.seen)}",
@@ -146,4 +156,4 @@ def _next_steps(finding: Deficiency, site: SiteReview, now: datetime) -> Iterato
         f"owner {finding.owner}" if finding.owner else "",
         f"due {finding.due}" if finding.due else "",
     )
-    yield _Event("Finding", " · ".join(filter(None, facts)))
+    yield _RepairEvent("Finding", " · ".join(filter(None, facts)))

@@ -7,26 +7,28 @@ from xml.etree.ElementTree import Element
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
-from blackstart.reports.drill.contents import Contents
+from blackstart.reports.drill.contents import ReportContents
 from blackstart.reports.drill.drill_pages import page_url
-from blackstart.reports.drill.latest import Latest, latest_results
+from blackstart.reports.drill.latest import LatestResult, latest_results
 from blackstart.reports.drill.trend import describe_trend
-from blackstart.reports.history.record import Attempt, Line
+from blackstart.reports.history.record import DrillHistoryEntry, ScenarioHistory
 from blackstart.reports.history.table import FLAKY
 from blackstart.reports.reasons import shorten_reason, without_log_metadata
 from blackstart.reports.titles import drill_title
-from blackstart.ui.web import Link, collapsed, format_minute, table
+from blackstart.ui.web import LinkCell, collapsed, format_minute, table
 
 
 def add_latest_results(
-    body: Element, title: str, contents: Contents, results: Iterable[Latest]
+    body: Element, title: str, contents: ReportContents, results: Iterable[LatestResult]
 ) -> None:
     """Add a row for each scenario and target, linked to its card."""
     verdicts = {drill.directory.name: drill.verdict for drill in contents.drills}
     rows = (
         (
             verdicts.get(latest.result.drill, latest.result.verdict).value,
-            Link(drill_title(latest.line.scenario, latest.line.targets), f"#{latest.result.drill}"),
+            LinkCell(
+                drill_title(latest.line.scenario, latest.line.targets), f"#{latest.result.drill}"
+            ),
             format_minute(latest.result.started),
             _format_recovery(latest.result),
             _count_runs(latest),
@@ -37,12 +39,12 @@ def add_latest_results(
     table(body, title, ("", "scenario", "started", "recovery", "all runs", "trend"), rows)
 
 
-def add_runs(parent: Element, line: Line) -> None:
+def add_runs(parent: Element, line: ScenarioHistory) -> None:
     """Add a folded table of all runs of a scenario, the newest first."""
     rows = (
         (
             _result_word(attempt),
-            Link(format_minute(attempt.started), page_url(attempt.drill)),
+            LinkCell(format_minute(attempt.started), page_url(attempt.drill)),
             _format_recovery(attempt),
             without_log_metadata(attempt.qualified_reason),
         )
@@ -52,7 +54,7 @@ def add_runs(parent: Element, line: Line) -> None:
     table(folded, "", ("", "started", "recovery", "reason"), rows)
 
 
-def add_twin_results(body: Element, lines: Sequence[Line]) -> None:
+def add_twin_results(body: Element, lines: Sequence[ScenarioHistory]) -> None:
     """Add the latest results on twins, whose pages are in a report of their own."""
     rows = (
         (
@@ -66,12 +68,12 @@ def add_twin_results(body: Element, lines: Sequence[Line]) -> None:
     table(body, "On twins, not on the real site", ("", "scenario", "started", "reason"), rows)
 
 
-def add_other_drills(body: Element, contents: Contents) -> None:
+def add_other_drills(body: Element, contents: ReportContents) -> None:
     """Add the drills that are in no scenario's table, such as plans and those of other sites."""
     lines = (line for site in contents.sites for line in site.lines)
     listed = {attempt.drill for line in lines for attempt in line.attempts}
     rows = [
-        (Link(name, page_url(name)), drill.verdict.value, shorten_reason(drill.reason))
+        (LinkCell(name, page_url(name)), drill.verdict.value, shorten_reason(drill.reason))
         for drill in reversed(contents.earlier)
         if (name := drill.directory.name) not in listed
     ]
@@ -79,18 +81,18 @@ def add_other_drills(body: Element, contents: Contents) -> None:
         table(collapsed(body, f"Other stored drills ({len(rows)})"), "", (), rows)
 
 
-def _result_word(attempt: Attempt) -> str:
+def _result_word(attempt: DrillHistoryEntry) -> str:
     return "refused" if attempt.refused else attempt.verdict.value
 
 
-def _format_recovery(attempt: Attempt) -> str:
+def _format_recovery(attempt: DrillHistoryEntry) -> str:
     if attempt.recovery_s is None:
         return "not measured"
     budget = format_duration(attempt.applied_budget_s)
     return f"{format_duration(attempt.recovery_s)}, budget {budget}"
 
 
-def _count_runs(latest: Latest) -> str:
+def _count_runs(latest: LatestResult) -> str:
     words = [_result_word(attempt) for attempt in latest.line.attempts]
     labels = {"pass": "passed", "fail": "failed", "unproven": "unproven", "refused": "refused"}
     text = ", ".join(f"{words.count(word)} {labels[word]}" for word in labels if word in words)

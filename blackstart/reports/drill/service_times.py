@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.model.values.durations import format_duration
-from blackstart.reports.drill.summary import Summary
+from blackstart.reports.drill.summary import DrillSummary
 
 TITLE = "Outage of each service"
 COLUMNS = ("host", "service", "recovered after", "outage", "budget", "evidence")
@@ -43,19 +43,19 @@ class TimedService(NamedTuple):
         return self.outage.describe_return(self.host.excluded_s)
 
 
-def slowest_first(summary: Summary) -> list[TimedService]:
+def slowest_first(summary: DrillSummary) -> list[TimedService]:
     """Return the services that went down: those that stayed down, then the slowest."""
     services = (TimedService(host, it) for host in summary.services for it in host.services)
     return sorted(services, key=lambda service: -service.recovery_s)
 
 
-def describe_last(summary: Summary, took_s: float) -> str:
+def describe_last(summary: DrillSummary, took_s: float) -> str:
     """Name the service whose return ended a recovery of ``took_s``; nothing if a probe did."""
     services = slowest_first(summary)
     return str(services[0]) if services and services[0].recovery_s >= took_s else ""
 
 
-def table_rows(summary: Summary) -> list[tuple[str, ...]]:
+def table_rows(summary: DrillSummary) -> list[tuple[str, ...]]:
     """Return the cells of each service's row, in the order of ``COLUMNS``."""
     timed = [
         (

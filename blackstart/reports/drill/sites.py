@@ -13,51 +13,56 @@ from blackstart.drills.safety.drill_cache import READ_ERRORS
 from blackstart.errors import BlackstartError
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.drill.latest import Latest, latest_results
-from blackstart.reports.findings.store import Book, load_current_findings
-from blackstart.reports.history.record import Line, StoredDrill, drills_of_site, group_by_scenario
-from blackstart.reports.history.status import Status
+from blackstart.reports.drill.latest import LatestResult, latest_results
+from blackstart.reports.findings.store import FindingStore, load_current_findings
+from blackstart.reports.history.record import (
+    ScenarioHistory,
+    StoredDrill,
+    drills_of_site,
+    group_by_scenario,
+)
+from blackstart.reports.history.status import StoredSiteStatus
 from blackstart.runtime.directories import RACK_INVENTORY
 from blackstart.runtime.shipped import resolve_shipped
 
-StatusReader = Callable[[Inventory, str, Path], Status]
+StatusReader = Callable[[Inventory, str, Path], StoredSiteStatus]
 """Reads a site's status, given its inventory, that inventory's file and the directory of drills."""
 
 
 @dataclass(frozen=True)
-class SiteReview:
+class ReportedSite:
     """A site in a report. Only real drills have a ``book``; a ``status`` needs the inventory."""
 
     name: str
-    lines: Sequence[Line]
-    book: Book | None = None
+    lines: Sequence[ScenarioHistory]
+    book: FindingStore | None = None
     inventory: Inventory | None = None
-    status: Status | None = None
+    status: StoredSiteStatus | None = None
 
     @cached_property
-    def latest(self) -> list[Latest]:
+    def latest(self) -> list[LatestResult]:
         """The latest result of each scenario and target, failures first."""
         return latest_results(self.lines)
 
 
-def review_drills(site: str, stored: Iterable[StoredDrill]) -> SiteReview:
+def review_drills(site: str, stored: Iterable[StoredDrill]) -> ReportedSite:
     """Return a site as only these drills show it."""
-    return SiteReview(site, tuple(group_by_scenario(drills_of_site(stored, site))))
+    return ReportedSite(site, tuple(group_by_scenario(drills_of_site(stored, site))))
 
 
 def review_real_site(
     site: str, stored: Mapping[Path, StoredDrill], read_status: StatusReader | None
-) -> SiteReview:
+) -> ReportedSite:
     """Return a site with its record, as far as that can be read."""
     newest = [directory for directory, drill in stored.items() if drill.site == site][-1]
     inventory, file = _find_inventory(site, newest)
     if inventory is not None and read_status is not None:
         status = read_status(inventory, file, newest.parent)
-        return SiteReview(site, status.history.lines, status.book, inventory, status)
-    book = Book(site=site)
+        return ReportedSite(site, status.history.lines, status.book, inventory, status)
+    book = FindingStore(site=site)
     with suppress(BlackstartError, OSError):
         book = load_current_findings(newest.parent, site)
-    return SiteReview(site, review_drills(site, stored.values()).lines, book, inventory)
+    return ReportedSite(site, review_drills(site, stored.values()).lines, book, inventory)
 
 
 def _find_inventory(site: str, drill: Path) -> tuple[Inventory | None, str]:

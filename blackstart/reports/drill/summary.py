@@ -22,23 +22,23 @@ from pydantic import (
 from blackstart.drills.safety.guards.base import IN_MEMORY
 from blackstart.drills.safety.open_faults import open_plans_in
 from blackstart.model.faults import strength
-from blackstart.model.faults.strength import Strength
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.outages import service_outages
 from blackstart.model.outages.memory_samples import MemoryImpact
 from blackstart.model.outages.service_outages import HostOutages, Measure
 from blackstart.model.results import host_comparison, monitor_results
-from blackstart.model.results.monitor_results import Alerting, MonitorResults
+from blackstart.model.results.monitor_results import AlertingResult, MonitorResults
 from blackstart.model.results.questions import repeats_comparison
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast.expectation import SCORED
-from blackstart.predict.forecast.model import STEP, Forecast, Score
-from blackstart.reports.drill.directory import Recorded, read_directory
+from blackstart.predict.forecast.model import STEP, Forecast, ForecastScore
+from blackstart.reports.drill.directory import RecordedDrill, read_directory
 from blackstart.reports.drill.memory_curve import memory_curve_of
 from blackstart.reports.drill.recovery_times import (
     GuestRecovery,
-    Held,
+    HoldDuration,
     ProbeOutcome,
     guest_recovery_times,
     summarise_probes,
@@ -46,16 +46,16 @@ from blackstart.reports.drill.recovery_times import (
 from blackstart.runtime.permissions import write_private
 
 FILE_NAME = "summary.json"
-T = TypeVar("T", Forecast, Score)
+T = TypeVar("T", Forecast, ForecastScore)
 
 
-class Record(BaseModel):
+class SummaryRecord(BaseModel):
     """Base of every part of a summary."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True)
 
 
-class Phase(Record):
+class DrillPhase(SummaryRecord):
     """One phase of a drill, in seconds on its clock; ``ended_at`` is ``None`` if unfinished."""
 
     phase: str
@@ -63,7 +63,7 @@ class Phase(Record):
     ended_at: float | None
 
 
-class Marks(Record):
+class FaultMilestones(SummaryRecord):
     """The milestones of a fault, in seconds on the drill's clock; ``None`` if not reached.
 
     ``recovered_at`` is when the last affected subject or compared service recovered for good.
@@ -75,7 +75,7 @@ class Marks(Record):
     recovered_at: float | None
 
 
-class Change(Record):
+class ChangedFact(SummaryRecord):
     """A fact that a drill changed, and the user's reason for tolerating that, if any."""
 
     path: str
@@ -85,14 +85,14 @@ class Change(Record):
     tolerated: str | None
 
 
-class Parts(Record):
+class RealAndEmulatedParts(SummaryRecord):
     """Descriptions of the site's real components and of its emulated stand-ins."""
 
     real: tuple[str, ...] = ()
     stand_in: tuple[str, ...] = ()
 
 
-class Summary(Record):
+class DrillSummary(SummaryRecord):
     """The result of a drill, as stored in ``summary.json``. Durations are in seconds.
 
     Attributes:
@@ -135,14 +135,14 @@ class Summary(Record):
     plan_only: bool
     refused: tuple[str, ...]
     proof: str | None
-    marks: Marks
-    phases: tuple[Phase, ...]
+    marks: FaultMilestones
+    phases: tuple[DrillPhase, ...]
     invariants: tuple[Judgement, ...]
     guests: tuple[GuestRecovery, ...]
     probes: tuple[ProbeOutcome, ...]
     compared: bool
-    differences: tuple[Change, ...]
-    parts: Parts
+    differences: tuple[ChangedFact, ...]
+    parts: RealAndEmulatedParts
     environment: dict[str, str]
     open_faults: tuple[str, ...]
     rescue: tuple[str, ...]
@@ -151,11 +151,11 @@ class Summary(Record):
     twin: bool = False
     stop_s: float | None = None
     forecast: Forecast | None = None
-    score: Score | None = None
+    score: ForecastScore | None = None
     hosts: tuple[host_comparison.HostComparison, ...] = ()
     measure: Measure = "probes"
     services: tuple[HostOutages, ...] = ()
-    strength: Strength = Strength()
+    strength: FaultStrength = FaultStrength()
     fault_duration_s: float | None = None
     memory: MemoryImpact | None = None
     monitors: MonitorResults | None = None
@@ -180,9 +180,9 @@ class Summary(Record):
         return written
 
     @property
-    def alerting(self) -> Alerting:
+    def alerting(self) -> AlertingResult:
         """Whether and when an alert fired; empty if the site has no monitor."""
-        return (self.monitors and self.monitors.alerting) or Alerting()
+        return (self.monitors and self.monitors.alerting) or AlertingResult()
 
     @property
     def kind(self) -> SiteKind:
@@ -208,7 +208,7 @@ class Summary(Record):
         return tuple(item for item in self.invariants if item.verdict is verdict)
 
 
-def summarise(directory: Path) -> Summary:
+def summarise(directory: Path) -> DrillSummary:
     """Summarise a drill's directory.
 
     Raises ``JournalError`` when its journal is missing or damaged before the last line.
@@ -216,18 +216,18 @@ def summarise(directory: Path) -> Summary:
     return summary_of(read_directory(directory))
 
 
-def stored_summary(directory: Path) -> Summary:
+def stored_summary(directory: Path) -> DrillSummary:
     """Read a drill's ``summary.json``, or rebuild it from the journal if it is missing or invalid.
 
     Raises the same errors as ``summarise``.
     """
     try:
-        return Summary.model_validate_json((directory / FILE_NAME).read_bytes())
+        return DrillSummary.model_validate_json((directory / FILE_NAME).read_bytes())
     except (FileNotFoundError, ValidationError):
         return summarise(directory)
 
 
-def summary_of(recorded: Recorded) -> Summary:
+def summary_of(recorded: RecordedDrill) -> DrillSummary:
     """Summarise a drill whose directory has already been read."""
     begin, last = recorded.begin_entry, recorded.last_drill_entry
     injected_at = recorded.time_of_step("fault.injecting") or recorded.time_of_step(
@@ -237,7 +237,7 @@ def summary_of(recorded: Recorded) -> Summary:
     outcomes = summarise_probes(recorded.series, injected_at, seen_until)
     open_now = open_plans_in(recorded.journal)
     plan = recorded.first_entry_data("fault.planned").get("plan", {})
-    held = Held(
+    held = HoldDuration(
         recorded.first_entry_data("fault.held").get("withheld_s", 0.0), plan.get("blast_radius", ())
     )
     recoveries = guest_recovery_times(
@@ -249,10 +249,10 @@ def summary_of(recorded: Recorded) -> Summary:
         _with_host_outage(HostOutages.model_validate(host), outcomes, injected_at or 0.0)
         for host in recorded.first_entry_data(service_outages.STEP).get("hosts", ())
     )
-    values = Strength.model_validate(recorded.first_entry_data(strength.STEP))
+    values = FaultStrength.model_validate(recorded.first_entry_data(strength.STEP))
     curve = memory_curve_of(recorded)
     monitors = recorded.first_entry_data(monitor_results.STEP)
-    return Summary(
+    return DrillSummary(
         id=recorded.directory.name,
         scenario=begin.data["scenario"],
         test=begin.data.get("test", begin.data["scenario"]),
@@ -269,7 +269,7 @@ def summary_of(recorded: Recorded) -> Summary:
         plan_only=_is_plan_only(recorded),
         refused=_refusal_reasons(recorded),
         proof=recorded.first_entry_data("fault.active", "fault.inactive").get("proof"),
-        marks=Marks(
+        marks=FaultMilestones(
             injected_at=injected_at,
             active_at=recorded.time_of_step("fault.active"),
             reverted_at=recorded.time_of_step("fault.revert-proven"),
@@ -288,7 +288,7 @@ def summary_of(recorded: Recorded) -> Summary:
         fault_duration_s=(held.seconds or None) if values.values else None,
         memory=None if curve is None else curve.impact(),
         monitors=MonitorResults.model_validate(monitors) if monitors else None,
-        parts=Parts.model_validate(begin.data.get("parts", {})),
+        parts=RealAndEmulatedParts.model_validate(begin.data.get("parts", {})),
         environment=_drill_environment(recorded),
         open_faults=tuple(f"{item['fault']} on {item['target']}" for item in open_now),
         rescue=tuple(plan.get("rescue", ())),
@@ -298,7 +298,7 @@ def summary_of(recorded: Recorded) -> Summary:
         stop_s=recorded.first_entry_data("fault.stopped").get("stop_s"),
         forecast=_validate_or_none(Forecast, recorded.first_entry_data(STEP)),
         score=_validate_or_none(
-            Score, {"returns": recorded.first_entry_data(SCORED).get("returns")}
+            ForecastScore, {"returns": recorded.first_entry_data(SCORED).get("returns")}
         ),
     )
 
@@ -320,7 +320,7 @@ def _validate_or_none(kind: type[T], data: dict[str, Any]) -> T | None:
         return None
 
 
-def write_summary(directory: Path, summary: Summary | None = None) -> None:
+def write_summary(directory: Path, summary: DrillSummary | None = None) -> None:
     """Write ``summary.json`` next to the journal, atomically.
 
     Passing ``summary`` saves reading the directory again.
@@ -329,46 +329,48 @@ def write_summary(directory: Path, summary: Summary | None = None) -> None:
     write_private(directory / FILE_NAME, told.model_dump_json(indent=1, by_alias=True) + "\n")
 
 
-def _probes_stopped_at(recorded: Recorded) -> float:
+def _probes_stopped_at(recorded: RecordedDrill) -> float:
     """Return when the probes stopped: at the start of the ``judge`` phase, or the drill's end."""
     judged = [span.began_at for span in _read_phases(recorded) if span.phase == "judge"]
     return judged[0] if judged else recorded.last_drill_entry.at
 
 
-def _read_phases(recorded: Recorded) -> tuple[Phase, ...]:
+def _read_phases(recorded: RecordedDrill) -> tuple[DrillPhase, ...]:
     open_phases: dict[str, float] = {}
-    found: list[Phase] = []
+    found: list[DrillPhase] = []
     for entry in recorded.drill_entries:
         if entry.step == "phase.begin":
             open_phases[entry.data["phase"]] = entry.at
         elif entry.step == "phase.end":
             name = entry.data["phase"]
             began = open_phases.pop(name, entry.at)
-            found.append(Phase(phase=name, began_at=began, ended_at=entry.at))
-    found += [Phase(phase=name, began_at=at, ended_at=None) for name, at in open_phases.items()]
+            found.append(DrillPhase(phase=name, began_at=began, ended_at=entry.at))
+    found += [
+        DrillPhase(phase=name, began_at=at, ended_at=None) for name, at in open_phases.items()
+    ]
     return tuple(sorted(found, key=lambda span: span.began_at))
 
 
-def _refusal_reasons(recorded: Recorded) -> tuple[str, ...]:
+def _refusal_reasons(recorded: RecordedDrill) -> tuple[str, ...]:
     return tuple(recorded.end_entry.data.get("refused", ())) if recorded.end_entry else ()
 
 
-def _refusals_waived_in_simulation(recorded: Recorded) -> tuple[str, ...]:
+def _refusals_waived_in_simulation(recorded: RecordedDrill) -> tuple[str, ...]:
     answers = (entry.data for entry in recorded.journal.of("guard.answer"))
     said = [f"{it['guard']}: {it['refusal']}" for it in answers if it.get("waived") == IN_MEMORY]
     return tuple(dict.fromkeys(said))
 
 
-def _is_plan_only(recorded: Recorded) -> bool:
+def _is_plan_only(recorded: RecordedDrill) -> bool:
     return bool(recorded.end_entry and recorded.end_entry.data.get("plan_only"))
 
 
-def _drill_verdict(recorded: Recorded) -> Verdict:
+def _drill_verdict(recorded: RecordedDrill) -> Verdict:
     end = recorded.end_entry
     return Verdict.UNPROVEN if end is None else Verdict(end.data["verdict"])
 
 
-def _explain_verdict(recorded: Recorded) -> str:
+def _explain_verdict(recorded: RecordedDrill) -> str:
     if recorded.end_entry is None:
         return _describe_interruption(recorded)
     refused = _refusal_reasons(recorded)
@@ -387,7 +389,7 @@ def _explain_verdict(recorded: Recorded) -> str:
     return f"{wrong[0].name} [{wrong[0].target}]: {wrong[0].reason}{more}"
 
 
-def _describe_interruption(recorded: Recorded) -> str:
+def _describe_interruption(recorded: RecordedDrill) -> str:
     unfinished = [span.phase for span in _read_phases(recorded) if span.ended_at is None]
     where = f"in phase {unfinished[-1]}, " if unfinished else ""
     last_step = recorded.last_drill_entry.step
@@ -433,9 +435,9 @@ def _last_recovery_time(
     return max(known) if known and len(known) == len(ends) else None
 
 
-def _non_volatile_changes(recorded: Recorded) -> tuple[Change, ...]:
+def _non_volatile_changes(recorded: RecordedDrill) -> tuple[ChangedFact, ...]:
     return tuple(
-        Change.model_validate(
+        ChangedFact.model_validate(
             {"class": item.klass}
             | item.model_dump(include={"path", "before", "after", "tolerated"})
         )
@@ -444,7 +446,7 @@ def _non_volatile_changes(recorded: Recorded) -> tuple[Change, ...]:
     )
 
 
-def _drill_environment(recorded: Recorded) -> dict[str, str]:
+def _drill_environment(recorded: RecordedDrill) -> dict[str, str]:
     given: dict[str, Any] = recorded.begin_entry.data.get("environment", {})
     hosts = recorded.facts_before.hosts if recorded.facts_before else {}
     kernels = {

@@ -18,7 +18,7 @@ from rich.console import Console
 from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.drills.invariants.failover import NAME as FAILOVER
-from blackstart.drills.safety.options import Note, NoteKind
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.errors import BlackstartError
 from blackstart.model.faults.table import SHIPPED, kind_of
 from blackstart.model.results.fixes import (
@@ -31,12 +31,12 @@ from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count
 from blackstart.predict.forecast import report as forecast
-from blackstart.predict.forecast.expectation import Expectation
+from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.reports.drill.budget import applied_budget
-from blackstart.reports.drill.directory import NO_PICTURES, Recorded, read_directory
+from blackstart.reports.drill.directory import NO_PICTURES, RecordedDrill, read_directory
 from blackstart.reports.drill.key_points import describe_gaps, recovery_s, warnings_of
 from blackstart.reports.drill.questions import describe_origin, held_s, rows_of_drill
-from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.reports.drill.summary import DrillSummary, stored_summary
 from blackstart.reports.questions import row_lines
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.terminal import ROW_MARKS, format_line, print_line
@@ -54,7 +54,7 @@ _LABEL_STYLES = {
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class LabelledLine:
     """One labelled line of a drill's result.
 
     ``brief`` lines also appear in the short output of ``blackstart drill``. ``cause`` is set if the
@@ -72,7 +72,9 @@ def label_style(label: str) -> str:
     return _LABEL_STYLES.get(label.lower(), "bold")
 
 
-def lines(summary: Summary, directory: Path, reported: Collection[str] = ()) -> list[Line]:
+def lines(
+    summary: DrillSummary, directory: Path, reported: Collection[str] = ()
+) -> list[LabelledLine]:
     """Return all lines of a drill's result, without those whose cause is already ``reported``."""
     recorded = read_directory(directory)
     rows = rows_of_drill(recorded, summary)
@@ -82,59 +84,61 @@ def lines(summary: Summary, directory: Path, reported: Collection[str] = ()) -> 
         outcome += f"; {count(warnings, 'warning')}"
     headline = f"{summary.kind.prefix}{summary.scenario}: {outcome}"
     return [
-        Line(summary.verdict.upper(), headline, brief=True),
-        *(Line(label, text, brief=True) for label, text in row_lines(rows)),
+        LabelledLine(summary.verdict.upper(), headline, brief=True),
+        *(LabelledLine(label, text, brief=True) for label, text in row_lines(rows)),
         *details,
     ]
 
 
-def _detail_lines(recorded: Recorded, summary: Summary) -> Iterator[Line]:
+def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[LabelledLine]:
     injected, directory = summary.marks.injected_at is not None, recorded.directory
     fault = f"{summary.fault} {', '.join(summary.targets)}"
     started = f"started {summary.formatted_start_time}"
-    yield Line(
+    yield LabelledLine(
         "fault",
         f"{fault} on {summary.site}{'' if injected else ', not injected'}; "
         f"the drill {started} and took {format_duration(summary.duration_s)}",
     )
     yield from _strength_lines(summary, fault)
     if summary.fault_duration_s is None and (lasted_s := held_s(recorded)):
-        yield Line("duration", f"{fault} lasted {format_duration(lasted_s)}", brief=True)
+        yield LabelledLine("duration", f"{fault} lasted {format_duration(lasted_s)}", brief=True)
     yield from _effect_lines(summary)
     if recorded.restarted_by_undo:
-        yield Line("undo", f"restarted {recorded.restarted_by_undo}", brief=True)
+        yield LabelledLine("undo", f"restarted {recorded.restarted_by_undo}", brief=True)
     yield from (replace(line, brief=True) for line in _problem_lines(summary))
-    yield from (Line("warning", text, brief=True) for text in warnings_of(summary))
+    yield from (LabelledLine("warning", text, brief=True) for text in warnings_of(summary))
     yield from _monitor_lines(summary)
     yield from _passed_lines(summary)
     for item in summary.judgements_with(Verdict.PASS):
         if item.name == FAILOVER:
-            yield Line("failover", item.reason, brief=True)
+            yield LabelledLine("failover", item.reason, brief=True)
         elif item.name == ADDRESSES_RETURN:
-            yield Line("addresses", item.reason, brief=True)
+            yield LabelledLine("addresses", item.reason, brief=True)
     yield from _host_lines(summary)
     if injected:
-        yield Line("outages", _describe_outages(summary))
-        yield Line("changes", _describe_changes(summary))
+        yield LabelledLine("outages", _describe_outages(summary))
+        yield LabelledLine("changes", _describe_changes(summary))
     if (score := forecast.measured_score(summary.score)) is not None:
-        yield Line("forecast", forecast.format_score(score), brief=True)
+        yield LabelledLine("forecast", forecast.format_score(score), brief=True)
     elif summary.plan_only and summary.forecast is not None:
-        yield Line("forecast", forecast.headline(Expectation(forecast=summary.forecast)))
+        yield LabelledLine(
+            "forecast", forecast.headline(ExplainedForecast(forecast=summary.forecast))
+        )
     if summary.twin and injected:
-        yield Line("twin", TWIN_LIMITS, brief=True, cause=TWIN_LIMITS)
+        yield LabelledLine("twin", TWIN_LIMITS, brief=True, cause=TWIN_LIMITS)
     if summary.parts.stand_in:
-        yield Line("stand-ins", ", ".join(summary.parts.stand_in))
+        yield LabelledLine("stand-ins", ", ".join(summary.parts.stand_in))
     if not summary.plan_only:
         here = Path.cwd()
         shown = directory.relative_to(here) if directory.is_relative_to(here) else directory
-        yield Line("evidence", str(shown), brief=summary.verdict is not Verdict.PASS)
+        yield LabelledLine("evidence", str(shown), brief=summary.verdict is not Verdict.PASS)
     if (directory / NO_PICTURES).exists():
         why = (directory / NO_PICTURES).read_text("utf-8").strip()
-        yield Line("pictures", f"not drawn: {why}")
-    yield Line("next", _next_step(summary))
+        yield LabelledLine("pictures", f"not drawn: {why}")
+    yield LabelledLine("next", _next_step(summary))
 
 
-def _describe_recovery(recorded: Recorded, summary: Summary) -> str:
+def _describe_recovery(recorded: RecordedDrill, summary: DrillSummary) -> str:
     """Return the end of the headline above the rows, which says where their times count from."""
     if summary.twin:
         return _describe_outcome(summary)
@@ -151,7 +155,7 @@ def _describe_recovery(recorded: Recorded, summary: Summary) -> str:
     return f"{_describe_outcome(summary)}, and no outage was seen"
 
 
-def _describe_outcome(summary: Summary) -> str:
+def _describe_outcome(summary: DrillSummary) -> str:
     total = count(len(summary.invariants), "invariant")
     if summary.verdict is Verdict.PASS:
         return f"{total} passed"
@@ -165,40 +169,42 @@ def _describe_outcome(summary: Summary) -> str:
     return f"{', '.join(parts) or 'none proven'} of {total}"
 
 
-def _strength_lines(summary: Summary, fault: str) -> Iterator[Line]:
+def _strength_lines(summary: DrillSummary, fault: str) -> Iterator[LabelledLine]:
     """Yield the fault's parameters, and the aspects of the real event that they leave untested."""
     if summary.strength.values and not summary.refused:
-        yield Line("strength", f"{fault} with {summary.formatted_strength}", brief=True)
-        yield from (Line("untested", aspect, brief=True) for aspect in summary.strength.untested)
+        yield LabelledLine("strength", f"{fault} with {summary.formatted_strength}", brief=True)
+        yield from (
+            LabelledLine("untested", aspect, brief=True) for aspect in summary.strength.untested
+        )
 
 
-def _monitor_lines(summary: Summary) -> Iterator[Line]:
+def _monitor_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
     if summary.alerting.text:
-        yield Line("alerting", summary.alerting.text, brief=True)
+        yield LabelledLine("alerting", summary.alerting.text, brief=True)
     if summary.monitors and summary.monitors.gaps:
-        yield Line("monitors", summary.monitors.describe_gaps(), brief=True)
+        yield LabelledLine("monitors", summary.monitors.describe_gaps(), brief=True)
 
 
-def _effect_lines(summary: Summary) -> Iterator[Line]:
+def _effect_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
     """Yield what the fault did to its target."""
     if summary.marks.injected_at is not None:
         effect = "confirmed" if summary.marks.active_at is not None else "not confirmed"
         names_victim = summary.fault == "memory" and summary.marks.active_at is not None
         evidence = summary.proof or "no evidence was recorded"
-        yield Line("effect", f"{effect}: {evidence}", brief=names_victim)
+        yield LabelledLine("effect", f"{effect}: {evidence}", brief=names_victim)
     if summary.memory is not None:
-        yield Line("memory", summary.memory.describe(), brief=True)
+        yield LabelledLine("memory", summary.memory.describe(), brief=True)
     if summary.stop_s is not None:
         off = f"{summary.targets[0]} powered off {format_duration(summary.stop_s)}"
-        yield Line("shutdown", f"{off} after its shutdown command", brief=True)
+        yield LabelledLine("shutdown", f"{off} after its shutdown command", brief=True)
 
 
-def _problem_lines(summary: Summary) -> Iterator[Line]:
+def _problem_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
     """Yield the refusals, the invariants that did not pass, and the faults that are still open."""
     for reason in summary.refused[:MOST_BLOCKERS]:
-        yield Line("refused", reason, cause=reason)
+        yield LabelledLine("refused", reason, cause=reason)
     if (more := len(summary.refused) - MOST_BLOCKERS) > 0:
-        yield Line("", f"... and {count(more, 'more refusal')}; see summary.json")
+        yield LabelledLine("", f"... and {count(more, 'more refusal')}; see summary.json")
     wrong = [*summary.judgements_with(Verdict.FAIL), *summary.judgements_with(Verdict.UNPROVEN)]
     by_reason: dict[tuple[Verdict, str], list[str]] = {}
     shown = _first_of_each_invariant(wrong)
@@ -206,20 +212,24 @@ def _problem_lines(summary: Summary) -> Iterator[Line]:
         by_reason.setdefault((item.verdict, item.reason), []).append(f"{item.name} [{item.target}]")
     for (verdict, reason), names in by_reason.items():
         problem, fix = split_fix(reason)
-        yield Line(verdict.value, f"{', '.join(names)}: {problem}")
+        yield LabelledLine(verdict.value, f"{', '.join(names)}: {problem}")
         if fix:
-            yield Line("", f"  {labelled(fix)}")
+            yield LabelledLine("", f"  {labelled(fix)}")
     if (more := len(wrong) - len(shown)) > 0:
-        yield Line("", f"... and {count(more, 'more invariant')} did not pass; see summary.json")
+        yield LabelledLine(
+            "", f"... and {count(more, 'more invariant')} did not pass; see summary.json"
+        )
     blocks = f"This blocks further drills. Revert it with: {blackstart_command('recover')}"
     if summary.simulated:
         blocks = "On a real site, this would block further drills."
     elif summary.twin:
         blocks = "It ends with the twins, and the real site is not affected."
     for fault in summary.open_faults:
-        yield Line("open", f"{fault}: the fault may still be active. {blocks}")
+        yield LabelledLine("open", f"{fault}: the fault may still be active. {blocks}")
     for reason in summary.not_permitted:
-        yield Line("warning", f"a real drill would be refused by the guard {reason}", cause=reason)
+        yield LabelledLine(
+            "warning", f"a real drill would be refused by the guard {reason}", cause=reason
+        )
 
 
 def _first_of_each_invariant(judgements: list[Judgement]) -> list[Judgement]:
@@ -234,7 +244,7 @@ def _first_of_each_invariant(judgements: list[Judgement]) -> list[Judgement]:
     return shown
 
 
-def _passed_lines(summary: Summary) -> Iterator[Line]:
+def _passed_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
     """Yield a line with the invariants that passed for all of their targets, if there are any."""
     wrong = {item.name for item in summary.invariants if item.verdict is not Verdict.PASS}
     counts: dict[str, int] = {}
@@ -242,10 +252,12 @@ def _passed_lines(summary: Summary) -> Iterator[Line]:
         if item.name not in wrong:
             counts[item.name] = counts.get(item.name, 0) + 1
     if counts:
-        yield Line("passed", ", ".join(f"{name} ({number})" for name, number in counts.items()))
+        yield LabelledLine(
+            "passed", ", ".join(f"{name} ({number})" for name, number in counts.items())
+        )
 
 
-def _host_lines(summary: Summary) -> Iterator[Line]:
+def _host_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
     """Yield what came back on each host or copy, and what was not compared.
 
     The rows have the counts, so a host's line is brief only if it says more, such as an exclusion.
@@ -253,7 +265,7 @@ def _host_lines(summary: Summary) -> Iterator[Line]:
     passed: dict[str, str] = {}
     for item in summary.judgements_with(Verdict.PASS):
         if item.name == "copies-well":
-            yield Line("copies", f"{item.target}: {item.reason}", brief=True)
+            yield LabelledLine("copies", f"{item.target}: {item.reason}", brief=True)
             passed[COPY_OF + item.target] = ""  # that line has the counts
         elif item.name == CAME_BACK:
             passed[item.target] = item.reason
@@ -261,8 +273,8 @@ def _host_lines(summary: Summary) -> Iterator[Line]:
         counts = host.coverage.describe() if host.coverage else ""
         if text := passed.get(host.host, counts):
             is_news = not text.endswith(" came back") or host.host.startswith(COPY_OF)
-            yield Line("hosts", f"{host.host}: {text}", brief=is_news)
-    yield from (Line(GAPS, text) for text in describe_gaps([summary], everything=True))
+            yield LabelledLine("hosts", f"{host.host}: {text}", brief=is_news)
+    yield from (LabelledLine(GAPS, text) for text in describe_gaps([summary], everything=True))
 
 
 def _with_details(text: str, parts: list[str]) -> str:
@@ -271,7 +283,7 @@ def _with_details(text: str, parts: list[str]) -> str:
     return f"{text}: {', '.join(shown)}" if shown else text
 
 
-def _describe_outages(summary: Summary) -> str:
+def _describe_outages(summary: DrillSummary) -> str:
     if not summary.probes:
         return "no probe samples were saved"
     down = [item for item in summary.probes if item.outage is not None]
@@ -287,7 +299,7 @@ def _describe_outages(summary: Summary) -> str:
     return _with_details(f"{len(down)} of {probes} saw an outage", parts)
 
 
-def _describe_changes(summary: Summary) -> str:
+def _describe_changes(summary: DrillSummary) -> str:
     if not summary.compared:
         return "not compared: the drill ended before the site's state was read again"
     undeclared = [
@@ -301,7 +313,7 @@ def _describe_changes(summary: Summary) -> str:
     return f"{len(undeclared)} unexpected: {shown}"
 
 
-def _next_step(summary: Summary) -> str:
+def _next_step(summary: DrillSummary) -> str:
     if summary.kind is not SiteKind.REAL:
         return _next_step_after_copy(summary)
     if summary.rescue and (summary.open_faults or summary.verdict is Verdict.FAIL):
@@ -322,7 +334,7 @@ def _next_step(summary: Summary) -> str:
     return blackstart_command(f"drill {again}") + site
 
 
-def _next_step_after_copy(summary: Summary) -> str:
+def _next_step_after_copy(summary: DrillSummary) -> str:
     """Return the next step after a simulated or twin drill; it never changes the real site."""
     if summary.simulated:
         return "to drill the real site, run the same command without --simulated"
@@ -341,14 +353,14 @@ def step_after_plan(site_to_arm: str | None) -> str:
     return f"to inject the faults, run the same command {armed} --plan"
 
 
-def show(console: Console, summary: Summary, directory: Path) -> None:
+def show(console: Console, summary: DrillSummary, directory: Path) -> None:
     """Print the full result of a drill."""
     for line in lines(summary, directory):
         print_line(console, line.label, line.text, label_style(line.label))
 
 
 def brief_result_lines(
-    summary: Summary, directory: Path, reported: set[str] | None = None
+    summary: DrillSummary, directory: Path, reported: set[str] | None = None
 ) -> Iterator[str]:
     """Yield the short result of a drill, without the causes that are already ``reported``."""
     known = frozenset(reported or ())
@@ -360,7 +372,7 @@ def brief_result_lines(
     yield from (headline, *_repeated_refusals(summary, known), *others)
 
 
-def _repeated_refusals(summary: Summary, reported: frozenset[str]) -> Iterator[str]:
+def _repeated_refusals(summary: DrillSummary, reported: frozenset[str]) -> Iterator[str]:
     if repeated := len(reported.intersection(summary.refused)):
         yield format_line("refused", f"for {count(repeated, 'reason')} already given above")
 
@@ -412,11 +424,16 @@ RESTORE_PHASES = PHASES | {
 EVERY_S = 30.0
 """Seconds between progress lines within a phase."""
 LONGEST_PROGRESS = 120
-_ALWAYS_SHOWN = (NoteKind.WAITING, NoteKind.REVERT_PENDING, NoteKind.SCENARIO, NoteKind.NOTICE)
+_ALWAYS_SHOWN = (
+    ProgressMessageKind.WAITING,
+    ProgressMessageKind.REVERT_PENDING,
+    ProgressMessageKind.SCENARIO,
+    ProgressMessageKind.NOTICE,
+)
 
 
 @dataclass
-class Headlines:
+class BriefProgressPrinter:
     """A drill observer that prints one line for each phase, and a short result.
 
     - ``now``: a monotonic clock.
@@ -431,7 +448,7 @@ class Headlines:
     finish: Callable[[], None] = lambda: None
     status: Callable[[str], None] = lambda _: None
     reported: set[str] = field(default_factory=set)
-    summaries: list[Summary] = field(default_factory=list)
+    summaries: list[DrillSummary] = field(default_factory=list)
     _began: float | None = None
     _written_at: float = 0.0
     _phases: Mapping[str, str] = field(default_factory=lambda: PHASES)
@@ -458,16 +475,18 @@ class Headlines:
 
     def note(self, text: str) -> None:
         """Write the notes that matter while waiting; the log has all others."""
-        note = Note.of(text)
-        if note.kind is NoteKind.BLAST_RADIUS:
+        note = ProgressMessage.of(text)
+        if note.kind is ProgressMessageKind.BLAST_RADIUS:
             self._write_timed(_describe_impact(note))
         elif note.kind in _ALWAYS_SHOWN:
-            if note.kind is NoteKind.WAITING:  # without the time left, which would go stale
+            if (
+                note.kind is ProgressMessageKind.WAITING
+            ):  # without the time left, which would go stale
                 self.status(text.partition(" (")[0])
             self._write_timed(text)
-        elif note.kind is NoteKind.FORECAST and note.data.get("timed"):
+        elif note.kind is ProgressMessageKind.FORECAST and note.data.get("timed"):
             self._write_timed(text)
-        elif note.kind is NoteKind.PROGRESS:
+        elif note.kind is ProgressMessageKind.PROGRESS:
             self.status(text)
             if self.now() - self._written_at >= EVERY_S:
                 self._write_timed(shorten(text, LONGEST_PROGRESS, placeholder=" ..."))
@@ -495,7 +514,7 @@ class Headlines:
 
 
 @dataclass
-class PlanLines:
+class PlanPrinter:
     """A drill observer for ``--plan``: writes the fault, its impact, and each guard's answer."""
 
     write: Callable[[str], None]
@@ -512,14 +531,18 @@ class PlanLines:
 
     def note(self, text: str) -> None:
         """Write a detail of the plan; refusals and the forecast follow at the end."""
-        note = Note.of(text)
-        if note.kind is NoteKind.GUARD_PASSED:
+        note = ProgressMessage.of(text)
+        if note.kind is ProgressMessageKind.GUARD_PASSED:
             self.write(format_line("guard", text))
-        elif note.kind is NoteKind.BLAST_RADIUS:
+        elif note.kind is ProgressMessageKind.BLAST_RADIUS:
             self.write(format_line("impact", _describe_impact(note)))
-        elif note.kind in (NoteKind.STRENGTH, NoteKind.UNTESTED):
+        elif note.kind in (ProgressMessageKind.STRENGTH, ProgressMessageKind.UNTESTED):
             self.write(format_line(note.kind.value, text))
-        elif note.kind not in (NoteKind.GUARD_REFUSED, NoteKind.FORECAST_DETAIL, NoteKind.FORECAST):
+        elif note.kind not in (
+            ProgressMessageKind.GUARD_REFUSED,
+            ProgressMessageKind.FORECAST_DETAIL,
+            ProgressMessageKind.FORECAST,
+        ):
             self.write(format_line("", text))
 
     def drill_end(self, directory: Path) -> None:
@@ -534,9 +557,9 @@ class PlanLines:
             self.reported.update(summary.refused)
         self.finish()
 
-    def _result_lines(self, summary: Summary) -> Iterator[str]:
+    def _result_lines(self, summary: DrillSummary) -> Iterator[str]:
         if summary.forecast is not None:
-            expected = Expectation(forecast=summary.forecast)
+            expected = ExplainedForecast(forecast=summary.forecast)
             timed = forecast.has_interval(expected)
             yield format_line("downtime", forecast.headline(expected))
             for block in forecast.detail_blocks(expected, everything=timed):
@@ -547,7 +570,7 @@ class PlanLines:
         yield from _repeated_refusals(summary, frozenset(self.reported))
 
 
-def _describe_impact(note: Note) -> str:
+def _describe_impact(note: ProgressMessage) -> str:
     """Describe what a planned fault will take down or affect, from the plan's note."""
     name, target, radius = (note.data[key] for key in ("fault", "target", "radius"))
     kind = kind_of(name)

@@ -17,11 +17,11 @@ from matplotlib.patches import Patch
 
 from blackstart.model.outages.samples import certain_downtime_periods, longest_silence_s
 from blackstart.model.values.durations import format_duration
-from blackstart.reports.drill.directory import TIMELINE, Recorded
+from blackstart.reports.drill.directory import TIMELINE, RecordedDrill
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.service_times import TimedService, slowest_first
-from blackstart.reports.drill.summary import Summary
-from blackstart.reports.drill.timeline_table import Row, order_timeline_rows
+from blackstart.reports.drill.summary import DrillSummary
+from blackstart.reports.drill.timeline_table import ProbeTimelineRow, order_timeline_rows
 from blackstart.ui import style
 
 WIDTH_IN = 9.8
@@ -34,7 +34,7 @@ LABEL_CHARACTER_PART = 0.0105
 """The width of one character of a label, as a fraction of the axis."""
 
 
-def draw(recorded: Recorded, summary: Summary) -> tuple[Path, Path] | None:
+def draw(recorded: RecordedDrill, summary: DrillSummary) -> tuple[Path, Path] | None:
     """Write ``timeline.svg`` and ``.png`` and return their paths; ``None`` without any probes."""
     rows = order_timeline_rows(recorded.series, recorded.subjects)
     if not rows:
@@ -43,7 +43,9 @@ def draw(recorded: Recorded, summary: Summary) -> tuple[Path, Path] | None:
         return style.save(figure_of(recorded, summary, rows), recorded.directory, TIMELINE)
 
 
-def figure_of(recorded: Recorded, summary: Summary, rows: Sequence[Row]) -> Figure:
+def figure_of(
+    recorded: RecordedDrill, summary: DrillSummary, rows: Sequence[ProbeTimelineRow]
+) -> Figure:
     """Draw the timeline as a matplotlib figure; ``rows`` must not be empty."""
     injected = summary.marks.injected_at
     zero = injected if injected is not None else summary.began_at
@@ -71,7 +73,7 @@ def figure_of(recorded: Recorded, summary: Summary, rows: Sequence[Row]) -> Figu
     return figure
 
 
-def _draw_phases(axes: Axes, summary: Summary, zero: float, last: float) -> None:
+def _draw_phases(axes: Axes, summary: DrillSummary, zero: float, last: float) -> None:
     low, high = axes.get_xlim()
     lanes: list[float] = []
     for index, span in enumerate(summary.phases):
@@ -98,7 +100,9 @@ def _reserve_label_lane(lanes: list[float], began: float, width: float) -> int:
     return lane
 
 
-def _draw_probe_row(axes: Axes, index: int, row: Row, outcome: ProbeOutcome, zero: float) -> None:
+def _draw_probe_row(
+    axes: Axes, index: int, row: ProbeTimelineRow, outcome: ProbeOutcome, zero: float
+) -> None:
     samples = row.series.samples
     if not samples:
         middle = sum(axes.get_xlim()) / 2
@@ -184,7 +188,7 @@ def _format_outage_label(outcome: ProbeOutcome) -> str:
     return f"≤ {format_duration(outcome.outage.upper_s)}{times}"
 
 
-def _draw_row_labels(axes: Axes, rows: Sequence[Row], summary: Summary) -> None:
+def _draw_row_labels(axes: Axes, rows: Sequence[ProbeTimelineRow], summary: DrillSummary) -> None:
     axes.set_yticks(range(len(rows)), [""] * len(rows))
     axes.tick_params(axis="y", length=0)
     for index, row in enumerate(rows):
@@ -203,7 +207,7 @@ def _draw_row_labels(axes: Axes, rows: Sequence[Row], summary: Summary) -> None:
             axes.axhline(index - 0.5, color="#C8CDD3", linewidth=0.8, zorder=0.6)
 
 
-def _draw_fault_markers(axes: Axes, summary: Summary, zero: float) -> None:
+def _draw_fault_markers(axes: Axes, summary: DrillSummary, zero: float) -> None:
     marks, alerting = summary.marks, summary.alerting
     shown = (
         (marks.injected_at, "injected", "-"),
@@ -234,7 +238,9 @@ def _draw_fault_markers(axes: Axes, summary: Summary, zero: float) -> None:
         )
 
 
-def _draw_title_and_legend(figure: Figure, axes: Axes, summary: Summary, height_in: float) -> None:
+def _draw_title_and_legend(
+    figure: Figure, axes: Axes, summary: DrillSummary, height_in: float
+) -> None:
     began = "injection" if summary.marks.injected_at is not None else "the start of the drill"
     axes.set_xlabel(f"seconds from {began}", labelpad=24)
     for side in ("top", "right", "left"):

@@ -12,27 +12,33 @@ from dataclasses import dataclass
 from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.model.outages.samples import Series, certain_downtime_periods, longest_silence_s
-from blackstart.model.outages.subjects import MAAS_API, Subject
+from blackstart.model.outages.samples import (
+    ProbeSeries,
+    certain_downtime_periods,
+    longest_silence_s,
+)
+from blackstart.model.outages.subjects import MAAS_API, ProbeTargetNode
 from blackstart.model.values.durations import format_duration
-from blackstart.reports.drill.directory import Recorded
+from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.recovery_times import GUEST, ProbeOutcome
 from blackstart.reports.drill.service_times import TimedService, slowest_first
-from blackstart.reports.drill.summary import Summary
+from blackstart.reports.drill.summary import DrillSummary
 
 # --- The order of a timeline's rows: each host, its guests, their services; then the rest.
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class ProbeTimelineRow:
     """One probe's row in a timeline; ``depth`` is 0 for a host, 1 for a guest, 2 for a service."""
 
     label: str
     depth: int
-    series: Series
+    series: ProbeSeries
 
 
-def order_timeline_rows(found: Sequence[Series], subjects: Sequence[Subject]) -> tuple[Row, ...]:
+def order_timeline_rows(
+    found: Sequence[ProbeSeries], subjects: Sequence[ProbeTargetNode]
+) -> tuple[ProbeTimelineRow, ...]:
     """Return a row for each probe, ordered by the tree of subjects; undeclared ones come last."""
     children: dict[str | None, list[str]] = {}
     declared = {subject.name for subject in subjects}
@@ -50,14 +56,14 @@ def order_timeline_rows(found: Sequence[Series], subjects: Sequence[Subject]) ->
     undeclared = sorted({series.subject for series in found} - declared)
     ordered += [(name, 0) for name in undeclared]
     return tuple(
-        Row(_probe_label(series), depth, series)
+        ProbeTimelineRow(_probe_label(series), depth, series)
         for name, depth in ordered
         for series in found
         if series.subject == name
     )
 
 
-def _probe_label(series: Series) -> str:
+def _probe_label(series: ProbeSeries) -> str:
     name = series.subject.partition("/")[2] or series.subject
     return f"{name}  {series.kind}"
 
@@ -128,7 +134,7 @@ UNITS = ((3600, "h"), (60, "m"), (1, "s"))
 
 
 @dataclass(frozen=True, slots=True)
-class Scale:
+class TimeScale:
     """Maps seconds on the drill's clock to positions in a row; ``zero`` is the injection."""
 
     began: float
@@ -141,7 +147,7 @@ class Scale:
         return round(WIDTH * min(max(share, 0.0), 1.0), 1)
 
 
-class Bar(NamedTuple):
+class TimelineBar(NamedTuple):
     """A time span in a timeline row; ``kind`` is its CSS class."""
 
     kind: str
@@ -150,12 +156,12 @@ class Bar(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Lane:
+class TimelineLane:
     """A row of the HTML timeline; ``figure`` is the outage's length, coloured by ``verdict``."""
 
     name: str
     probe: str
-    bars: tuple[Bar, ...]
+    bars: tuple[TimelineBar, ...]
     figure: str
     verdict: str = ""
 
@@ -168,20 +174,20 @@ class Timeline:
     others.
     """
 
-    scale: Scale
-    phases: tuple[Bar, ...]
-    lanes: tuple[Lane, ...]
+    scale: TimeScale
+    phases: tuple[TimelineBar, ...]
+    lanes: tuple[TimelineLane, ...]
     steady: int
-    alerts: tuple[Lane, ...] = ()
+    alerts: tuple[TimelineLane, ...] = ()
 
 
-def timeline_of(recorded: Recorded, summary: Summary) -> Timeline | None:
+def timeline_of(recorded: RecordedDrill, summary: DrillSummary) -> Timeline | None:
     """Build a drill's timeline; return ``None`` for a drill that changed nothing."""
     phases = [span for span in summary.phases if span.phase not in OUTSIDE]
     if not phases:
         return None
     last_at = recorded.last_drill_entry.at
-    spans = tuple(Bar(it.phase, it.began_at, it.ended_at or last_at) for it in phases)
+    spans = tuple(TimelineBar(it.phase, it.began_at, it.ended_at or last_at) for it in phases)
     began, injected_at = spans[0].began, summary.marks.injected_at
     services = slowest_first(summary)
     returns = (
@@ -189,15 +195,20 @@ def timeline_of(recorded: Recorded, summary: Summary) -> Timeline | None:
     )
     ended = max(began + 1.0, *(span.ended for span in spans), *returns)
     if services and ended > spans[-1].ended:
-        spans += (Bar("judge", spans[-1].ended, ended),)
-    scale = Scale(began, ended, began if injected_at is None else injected_at)
+        spans += (TimelineBar("judge", spans[-1].ended, ended),)
+    scale = TimeScale(began, ended, began if injected_at is None else injected_at)
     probes = _build_outage_lanes(recorded, summary)
     compared = [_build_service_lane(service, scale) for service in services]
     # The slowest service precedes the probes, so that many probes cannot fold it away.
     lanes = sorted([*compared[:1], *probes, *compared[1:]], key=lambda lane: not lane.verdict)
     times = {"alert fired": summary.alerting.fired_s, "message sent": summary.alerting.sent_s}
     alerts = tuple(
-        Lane(name, "", (Bar("alert", scale.zero, scale.zero + seconds),), format_duration(seconds))
+        TimelineLane(
+            name,
+            "",
+            (TimelineBar("alert", scale.zero, scale.zero + seconds),),
+            format_duration(seconds),
+        )
         for name, seconds in times.items()
         if seconds is not None
     )
@@ -212,7 +223,7 @@ def draw(body: Element, given: Timeline, *, brief: bool = False) -> None:
         shown, more, counted = list(given.lanes[:MOST]), given.lanes[MOST:], "more targets"
     shown += given.alerts
     _add_timeline_table(
-        body, given, shown or [Lane("" if given.steady else "no samples", "", (), "")]
+        body, given, shown or [TimelineLane("" if given.steady else "no samples", "", (), "")]
     )
     if shown:
         _add_legend(body, {bar.kind for lane in (*given.lanes, *given.alerts) for bar in lane.bars})
@@ -230,11 +241,11 @@ def _add_legend(body: Element, kinds: set[str]) -> None:
         if kind in kinds:
             entry = SubElement(legend, "span")
             sample = SubElement(entry, "svg", {"class": "lane", "aria-hidden": "true", **size})
-            _add_bar_rect(sample, Scale(0.0, 1.0, 0.0), Bar(kind, 0.0, 1.0))
+            _add_bar_rect(sample, TimeScale(0.0, 1.0, 0.0), TimelineBar(kind, 0.0, 1.0))
             sample.tail, entry.tail = f" {meaning}", " "
 
 
-def _build_outage_lanes(recorded: Recorded, summary: Summary) -> list[Lane]:
+def _build_outage_lanes(recorded: RecordedDrill, summary: DrillSummary) -> list[TimelineLane]:
     """Return a row for each probe that saw an outage or is unreliable."""
     outcomes = {item.probe: item for item in summary.probes}
     late = {f"{GUEST}{item.guest}" for item in summary.guests if item.within is False}
@@ -245,19 +256,21 @@ def _build_outage_lanes(recorded: Recorded, summary: Summary) -> list[Lane]:
     return [lane for lane in found if lane.figure]
 
 
-def _build_service_lane(service: TimedService, scale: Scale) -> Lane:
+def _build_service_lane(service: TimedService, scale: TimeScale) -> TimelineLane:
     outage, zero = service.outage, scale.zero
     verdict = "fail" if service.is_lost or service.is_late else ""
     bars = (
-        Bar("up", scale.began, scale.ended),
-        Bar("maybe", zero, scale.ended if outage.upper_s is None else zero + outage.upper_s),
-        Bar("wrong" if verdict else "down", zero + outage.down_s, zero + outage.lower_s),
+        TimelineBar("up", scale.began, scale.ended),
+        TimelineBar(
+            "maybe", zero, scale.ended if outage.upper_s is None else zero + outage.upper_s
+        ),
+        TimelineBar("wrong" if verdict else "down", zero + outage.down_s, zero + outage.lower_s),
     )
     figure = "still down" if outage.upper_s is None else f"≤ {format_duration(outage.upper_s)}"
-    return Lane(outage.service, f"on {service.host.host}", bars, figure, verdict)
+    return TimelineLane(outage.service, f"on {service.host.host}", bars, figure, verdict)
 
 
-def _build_lane(row: Row, outcome: ProbeOutcome, *, late: bool) -> Lane:
+def _build_lane(row: ProbeTimelineRow, outcome: ProbeOutcome, *, late: bool) -> TimelineLane:
     series, verdict = row.series, ""
     if outcome.distrusted is not None:
         figure, verdict = "unproven", "unproven"
@@ -273,30 +286,30 @@ def _build_lane(row: Row, outcome: ProbeOutcome, *, late: bool) -> Lane:
     probe = f"({PROBE_NAMES.get(series.kind, series.kind)})"
     if series.subject == MAAS_API:
         name, probe = "MAAS", "(API)"
-    return Lane(name, probe, tuple(_lane_bars(series, outcome, verdict)), figure, verdict)
+    return TimelineLane(name, probe, tuple(_lane_bars(series, outcome, verdict)), figure, verdict)
 
 
-def _lane_bars(series: Series, outcome: ProbeOutcome, verdict: str) -> Iterator[Bar]:
+def _lane_bars(series: ProbeSeries, outcome: ProbeOutcome, verdict: str) -> Iterator[TimelineBar]:
     samples = series.samples
     if not samples:
         return
-    yield Bar("up", samples[0].at, samples[-1].at)
-    yield from (Bar("unasked", gap.began_at, gap.ended_at) for gap in outcome.gaps)
+    yield TimelineBar("up", samples[0].at, samples[-1].at)
+    yield from (TimelineBar("unasked", gap.began_at, gap.ended_at) for gap in outcome.gaps)
     for outage in outcome.outages:
-        yield Bar("maybe", outage.began_at, outage.ended_at or samples[-1].at)
+        yield TimelineBar("maybe", outage.began_at, outage.ended_at or samples[-1].at)
     down = "wrong" if verdict == "fail" else "down"
     for began, ended in certain_downtime_periods(samples, longest_silence_s(series.period_s)):
-        yield Bar(down, began, ended)
+        yield TimelineBar(down, began, ended)
 
 
-def _merge_lanes(lanes: Sequence[Lane]) -> Lane:
+def _merge_lanes(lanes: Sequence[TimelineLane]) -> TimelineLane:
     """Merge rows into one that is down whenever any of them was."""
     bars = [bar for lane in lanes for bar in lane.bars if bar.kind != "unasked"]
     bars.sort(key=lambda bar: list(HEIGHTS).index(bar.kind))
-    return Lane(f"{len(lanes)} targets", "", tuple(bars), "")
+    return TimelineLane(f"{len(lanes)} targets", "", tuple(bars), "")
 
 
-def _add_timeline_table(body: Element, given: Timeline, lanes: Sequence[Lane]) -> None:
+def _add_timeline_table(body: Element, given: Timeline, lanes: Sequence[TimelineLane]) -> None:
     held = SubElement(body, "table", {"class": "track"})
     line = SubElement(SubElement(held, "thead"), "tr")
     SubElement(line, "th").text = "target"
@@ -333,7 +346,7 @@ def _css_percent(x: float) -> str:
     return f"{100 * x / WIDTH:.2f}%"
 
 
-def _add_lane_svg(cell: Element, given: Timeline, lane: Lane) -> None:
+def _add_lane_svg(cell: Element, given: Timeline, lane: TimelineLane) -> None:
     size = {"viewBox": f"0 0 {WIDTH} {HEIGHT}", "preserveAspectRatio": "none"}
     drawn = SubElement(cell, "svg", {"class": "lane", "aria-hidden": "true", **size})
     for span in given.phases[1::2]:
@@ -344,7 +357,7 @@ def _add_lane_svg(cell: Element, given: Timeline, lane: Lane) -> None:
     SubElement(drawn, "line", {"x1": at, "x2": at, "y1": "0", "y2": f"{HEIGHT}"})
 
 
-def _add_bar_rect(drawn: Element, scale: Scale, bar: Bar) -> None:
+def _add_bar_rect(drawn: Element, scale: TimeScale, bar: TimelineBar) -> None:
     height = HEIGHTS[bar.kind]
     began = scale.x_position(bar.began)
     place = {"x": began, "y": (HEIGHT - height) / 2, "height": height}
@@ -352,7 +365,7 @@ def _add_bar_rect(drawn: Element, scale: Scale, bar: Bar) -> None:
     SubElement(drawn, "rect", {"class": bar.kind, **{key: f"{it:g}" for key, it in place.items()}})
 
 
-def _add_time_axis(cell: Element, scale: Scale) -> None:
+def _add_time_axis(cell: Element, scale: TimeScale) -> None:
     """Add the time axis, counted from the injection."""
     held = SubElement(cell, "div", {"class": "ticks"})
     room_s = scale.ended - scale.zero

@@ -8,7 +8,13 @@ from xml.etree.ElementTree import Element, SubElement
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.drill_pages import page_url
-from blackstart.reports.history.record import FLOOR_S, LEAST, SHARE, Attempt, Line
+from blackstart.reports.history.record import (
+    FLOOR_S,
+    LEAST,
+    SHARE,
+    DrillHistoryEntry,
+    ScenarioHistory,
+)
 from blackstart.reports.history.table import slower_recoveries
 from blackstart.ui.web import format_minute
 
@@ -31,7 +37,7 @@ figure.trend { margin: .25rem 0; font-size: .75rem; color: var(--faint); max-wid
 """
 
 
-def describe_trend(line: Line) -> str:
+def describe_trend(line: ScenarioHistory) -> str:
     """Say whether recovery is getting slower, suddenly or over the runs in the chart.
 
     The medians of the first and last three runs are compared, so one outlier is no trend.
@@ -55,7 +61,7 @@ def describe_trend(line: Line) -> str:
     return f"{word}: {first} at first, {last} now ({counts})"
 
 
-def add_chart(parent: Element, line: Line) -> None:
+def add_chart(parent: Element, line: ScenarioHistory) -> None:
     """Add a bar for each comparable recovery time and each failure, linked to its drill."""
     timed = {attempt.drill for attempt in line.comparable_attempts}
     shown = [own for own in line.attempts if own.drill in timed or own.verdict is Verdict.FAIL]
@@ -80,7 +86,9 @@ def add_chart(parent: Element, line: Line) -> None:
     SubElement(figure, "figcaption").text = caption
 
 
-def _add_bar(parent: Element, attempt: Attempt, top_s: float, *, with_label: bool) -> None:
+def _add_bar(
+    parent: Element, attempt: DrillHistoryEntry, top_s: float, *, with_label: bool
+) -> None:
     took_s, budget_s = attempt.recovery_s, attempt.applied_budget_s
     label = "failed" if took_s is None else format_duration(took_s)
     title = f"{format_minute(attempt.started)}: {label}, budget {format_duration(budget_s)}"

@@ -9,7 +9,7 @@ from pathlib import Path
 from blackstart.drills.safety.journal import journals
 from blackstart.errors import JournalError
 from blackstart.model.site.site_kind import SiteKind
-from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.reports.drill.summary import DrillSummary, stored_summary
 from blackstart.runtime.directories import TWIN_DRILLS
 
 
@@ -35,7 +35,7 @@ def twin_drill_directories(drills: Path) -> list[Path]:
 
 def read_twin_drills(
     drills: Path, site: str, skip: Collection[str] = ()
-) -> Iterator[tuple[Path, Summary]]:
+) -> Iterator[tuple[Path, DrillSummary]]:
     """Yield the directory and summary of each twin drill of a site, except those named in ``skip``.
 
     Plans are omitted. So are unreadable drills, because they cannot hide a fault on the real site.

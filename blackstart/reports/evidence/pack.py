@@ -29,23 +29,23 @@ from blackstart.model.values.observed import Record
 from blackstart.pace import paced
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
-from blackstart.reports.drill.summary import Summary, summary_of
+from blackstart.reports.drill.summary import DrillSummary, summary_of
 from blackstart.reports.evidence.page import page
-from blackstart.reports.findings.tracked_finding import Deficiency
-from blackstart.reports.history.record import Missed, missed_runs
+from blackstart.reports.findings.tracked_finding import TrackedFinding
+from blackstart.reports.history.record import MissedRun, missed_runs
 
 FORMAT = 3
 """The format of new packs; older ones stay readable. Format 2 added notifications and ``missed``.
 Since format 3, the generated sentences in ``summary.json`` may differ between versions."""
 MANIFEST, SIGNATURE, PAGE, DRILL = "manifest.json", "manifest.json.sig", "report.html", "drill/"
 FINDINGS = "findings.json"
-_FINDINGS = TypeAdapter(tuple[Deficiency, ...])
+_FINDINGS = TypeAdapter(tuple[TrackedFinding, ...])
 LARGEST = 1 << 30
 """The size limit of a pack that is read, in bytes."""
 _DATE = (1980, 1, 1, 0, 0, 0)
 
 
-class Place(Record):
+class HashChainEntry(Record):
     """One drill in the hash chain that links all drills of a site.
 
     - ``verdict``: ``unproven`` if the drill did not finish.
@@ -62,7 +62,7 @@ class Place(Record):
     after: str
 
 
-class Manifest(Record):
+class EvidenceManifest(Record):
     """The manifest of an evidence pack. ``files`` has SHA-256 sums by name; ``made_at`` is in UTC.
 
     ``missed`` are scheduled runs that never began, and so are not in the chain.
@@ -74,12 +74,12 @@ class Manifest(Record):
     made_at: str
     made_by: str
     files: dict[str, str]
-    chain: tuple[Place, ...]
-    missed: tuple[Missed, ...] = ()
+    chain: tuple[HashChainEntry, ...]
+    missed: tuple[MissedRun, ...] = ()
 
 
 def pack(
-    directory: Path, *, made_at: str, made_by: str, findings: Sequence[Deficiency] = ()
+    directory: Path, *, made_at: str, made_by: str, findings: Sequence[TrackedFinding] = ()
 ) -> Mapping[str, bytes]:
     """Return the files of an unsigned evidence pack by name; ``findings`` are those of the site.
 
@@ -105,7 +105,7 @@ def pack(
     missed = () if summary.twin else missed_runs(directory.parent, summary.site)
     standing = _describe_chain_position(places, directory.name)
     files[PAGE] = page(recorded, summary, standing, told, missed).encode()
-    manifest = Manifest(
+    manifest = EvidenceManifest(
         site=summary.site,
         drill=directory.name,
         made_at=made_at,
@@ -117,13 +117,13 @@ def pack(
     return {MANIFEST: f"{manifest.model_dump_json(indent=1)}\n".encode(), **files}
 
 
-def _serialise_summary(summary: Summary) -> bytes:
+def _serialise_summary(summary: DrillSummary) -> bytes:
     """Serialise a summary for a pack, without the forecast, which is no evidence about the site."""
     proven = summary.model_copy(update={"forecast": None, "score": None})
     return f"{proven.model_dump_json(indent=1, by_alias=True)}\n".encode()
 
 
-def _summary_matches(stored: bytes | None, summary: Summary) -> bool:
+def _summary_matches(stored: bytes | None, summary: DrillSummary) -> bool:
     """Return whether a pack's stored ``summary.json`` agrees with one rebuilt from its journal.
 
     Generated sentences are not compared, because they differ between versions of blackstart. Like
@@ -151,14 +151,14 @@ def _sha256_hex(content: bytes) -> str:
     return hashlib.sha256(content).hexdigest()
 
 
-def _chain_entries(drills: Path, site: str) -> Iterator[Place]:
+def _chain_entries(drills: Path, site: str) -> Iterator[HashChainEntry]:
     every = tuple(numbered_drills(drills, site))
     found_next = [*(link.hash for _, link in every[1:]), ""]
     for (directory, link), following in zip(every, found_next, strict=False):
         entries = journal.read(directory / journal.FILE_NAME).entries
         ends = [entry.data["verdict"] for entry in entries if entry.step == "drill.end"]
         head = entries[-1].hash
-        yield Place(
+        yield HashChainEntry(
             number=link.number,
             drill=directory.name,
             verdict=ends[-1] if ends else "unproven",
@@ -168,7 +168,7 @@ def _chain_entries(drills: Path, site: str) -> Iterator[Place]:
         )
 
 
-def _describe_chain_position(places: Sequence[Place], drill: str) -> str:
+def _describe_chain_position(places: Sequence[HashChainEntry], drill: str) -> str:
     own = [place.number for place in places if place.drill == drill]
     return f"number {own[0]} of {places[-1].number} on this site" if own else "not numbered"
 
@@ -206,7 +206,7 @@ def unzip(file: Path) -> Mapping[str, bytes]:
     return files
 
 
-def verify_pack(files: Mapping[str, bytes]) -> Manifest:
+def verify_pack(files: Mapping[str, bytes]) -> EvidenceManifest:
     """Verify a pack's checksums, chain and summary; return its manifest or raise ``Unproven``."""
     manifest = _parse_manifest(files)
     held = {
@@ -254,19 +254,19 @@ def _is_safe_relative_path(name: str) -> bool:
     return name.isprintable() and not path.is_absolute() and ".." not in path.parts
 
 
-def _parse_manifest(files: Mapping[str, bytes]) -> Manifest:
+def _parse_manifest(files: Mapping[str, bytes]) -> EvidenceManifest:
     try:
         document: Any = json.loads(files[MANIFEST])
         if isinstance(document, dict) and document.get("format", 0) > FORMAT:
             raise UsageError(
                 "this pack was made by a later version of blackstart; verify it with that version"
             )
-        return Manifest.model_validate(document)
+        return EvidenceManifest.model_validate(document)
     except (KeyError, TypeError, ValueError, ValidationError) as error:
         raise Unproven(f"{MANIFEST} is missing or damaged") from error
 
 
-def _check_chain(manifest: Manifest) -> None:
+def _check_chain(manifest: EvidenceManifest) -> None:
     """Raise ``Unproven`` unless the drills count up from 1 and each refers to the one before."""
     for before, place in zip(manifest.chain, manifest.chain[1:], strict=False):
         if place.number != before.number + 1:

@@ -14,14 +14,14 @@ from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast import report as forecast
 from blackstart.reports.drill import question_table, service_times, timeline_table
-from blackstart.reports.drill.directory import Recorded, service_logs
+from blackstart.reports.drill.directory import RecordedDrill, service_logs
 from blackstart.reports.drill.key_points import describe_gaps, key_points_of
 from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.recovery_times import GuestRecovery
-from blackstart.reports.drill.summary import Summary
-from blackstart.reports.findings.tracked_finding import Deficiency
-from blackstart.reports.history.record import Missed
+from blackstart.reports.drill.summary import DrillSummary
+from blackstart.reports.findings.tracked_finding import TrackedFinding
+from blackstart.reports.history.record import MissedRun
 from blackstart.ui.web import (
     Row,
     bar,
@@ -35,11 +35,11 @@ from blackstart.ui.web import (
 
 
 def page(
-    recorded: Recorded,
-    summary: Summary,
+    recorded: RecordedDrill,
+    summary: DrillSummary,
     standing: str = "",
-    findings: Iterable[Deficiency] = (),
-    missed: Iterable[Missed] = (),
+    findings: Iterable[TrackedFinding] = (),
+    missed: Iterable[MissedRun] = (),
 ) -> str:
     """Render the HTML page of one drill.
 
@@ -121,7 +121,7 @@ def page(
     return serialise_page(root)
 
 
-def _add_verdict_section(body: Element, recorded: Recorded, summary: Summary) -> None:
+def _add_verdict_section(body: Element, recorded: RecordedDrill, summary: DrillSummary) -> None:
     """Add the top of the page: the verdict, its cause, the recovery time, and what to do."""
     gist = key_points_of(recorded, summary)
     title = f"{summary.scenario} on {summary.site}"
@@ -142,7 +142,7 @@ def _add_verdict_section(body: Element, recorded: Recorded, summary: Summary) ->
         bullet_list(body, gist.to_do)
 
 
-def _scope_rows(recorded: Recorded, summary: Summary, standing: str) -> Iterable[Row]:
+def _scope_rows(recorded: RecordedDrill, summary: DrillSummary, standing: str) -> Iterable[Row]:
     yield "fault", f"{summary.fault} of {', '.join(summary.targets)}"
     if summary.strength.values:
         yield "strength", summary.formatted_strength
@@ -177,13 +177,13 @@ def _format_recovery_time(item: GuestRecovery) -> str:
     return f"at most {format_duration(item.recovery_s.upper_s)}"
 
 
-def _finding_row(item: Deficiency) -> Row:
+def _finding_row(item: TrackedFinding) -> Row:
     state = "fixed, as this drill shows" if item.closed is not None else item.problem
     due = f"{item.due}" if item.due else "no date"
     return item.name, state, f"{item.since:%Y-%m-%d}", item.owner or "no owner", due
 
 
-def _guard_rows(recorded: Recorded) -> Iterable[Row]:
+def _guard_rows(recorded: RecordedDrill) -> Iterable[Row]:
     for entry in recorded.journal.of("guard.answer"):
         refusal, waived = entry.data.get("refusal"), entry.data.get("waived")
         if refusal and waived:
@@ -193,7 +193,7 @@ def _guard_rows(recorded: Recorded) -> Iterable[Row]:
         yield str(entry.data["guard"]), said
 
 
-def _notification_rows(recorded: Recorded) -> Iterable[Row]:
+def _notification_rows(recorded: RecordedDrill) -> Iterable[Row]:
     found = recorded.journal.of(TOLD)
     if not any(entry.data["to"] for entry in found):
         yield "-", "no notification was recorded", "-", "-"
@@ -212,7 +212,7 @@ def _format_utc_timestamp(iso: str) -> str:
     return iso.replace("T", " ").replace("+00:00", " UTC")
 
 
-def _backup_rows(recorded: Recorded) -> Iterable[Row]:
+def _backup_rows(recorded: RecordedDrill) -> Iterable[Row]:
     found = recorded.journal.of(KNOWN)
     if not found:
         yield "-", "not recorded", "-", "-"
@@ -237,7 +237,7 @@ def _format_backup_age(seconds: float) -> str:
     return f"{days:.1f} days" if days >= 1 else format_duration(max(seconds, 0.0))
 
 
-def _assumption_rows(summary: Summary) -> Iterable[Row]:
+def _assumption_rows(summary: DrillSummary) -> Iterable[Row]:
     yield "real", "; ".join(summary.parts.real) or ("nothing" if summary.twin else "not declared")
     yield "stand-ins", "; ".join(summary.parts.stand_in) or "none declared"
     yield from summary.environment.items()

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 from blackstart.model.results.finding import SERVICE_ANSWERS
 from blackstart.model.site.inventory import Inventory, Service
-from blackstart.reports.findings.tracked_finding import Deficiency
+from blackstart.reports.findings.tracked_finding import TrackedFinding
 
 SECTIONS = {
     SERVICE_ANSWERS: "services",
@@ -40,7 +40,7 @@ def declaring_section(inventory: Inventory, target: str) -> str:
     return sections.pop() if len(sections) == 1 else ""
 
 
-def has_lost_declaration(finding: Deficiency, inventory: Inventory) -> bool:
+def has_lost_declaration(finding: TrackedFinding, inventory: Inventory) -> bool:
     """Return whether a finding rests only on an entry that the inventory no longer has."""
     section = SECTIONS.get(finding.claim, finding.details.declared_in)
     return bool(section) and finding.target.partition("/")[0] not in _entries(inventory, section)

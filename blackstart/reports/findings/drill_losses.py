@@ -10,15 +10,15 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from blackstart.drills.invariants.came_back import NAME
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import services_of
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.reports.drill.twin_drills import drill_directory
-from blackstart.reports.findings.tracked_finding import Deficiency, Run
+from blackstart.reports.findings.tracked_finding import RecordedRun, TrackedFinding
 
 STATES_FILE = "host-states.json"
 
@@ -35,7 +35,7 @@ def stored_states(drills: Path, drill: str, host: str) -> tuple[HostState | None
     return states.get("before"), states.get("after")
 
 
-def lost_paths(finding: Deficiency, before: HostState, after: HostState | None) -> set[str]:
+def lost_paths(finding: TrackedFinding, before: HostState, after: HostState | None) -> set[str]:
     """Return the paths of a finding's losses. One without an item covers all of its drill."""
     if finding.details.paths or after is None:
         return {*finding.details.paths}
@@ -43,7 +43,7 @@ def lost_paths(finding: Deficiency, before: HostState, after: HostState | None) 
     return {path_of(finding.target, problem) for problem in (*changes.lost, *changes.pending)}
 
 
-def concerns_any(problems: Iterable[Problem], host: str, paths: set[str]) -> bool:
+def concerns_any(problems: Iterable[StateRegression], host: str, paths: set[str]) -> bool:
     """Return whether a problem is about one of these items, or about what contains one."""
     items = {path.partition("#")[0] + "/" for path in paths}
     for problem in problems:
@@ -55,7 +55,7 @@ def concerns_any(problems: Iterable[Problem], host: str, paths: set[str]) -> boo
     return False
 
 
-def is_still_lost(drills: Path, finding: Deficiency, state: HostState) -> bool:
+def is_still_lost(drills: Path, finding: TrackedFinding, state: HostState) -> bool:
     """Return whether ``state`` lacks something that the finding's drill recorded as lost."""
     before, after = stored_states(drills, finding.details.drill, finding.target)
     if before is None:
@@ -64,7 +64,7 @@ def is_still_lost(drills: Path, finding: Deficiency, state: HostState) -> bool:
     return concerns_any(compare(before, state).lost, finding.target, paths)
 
 
-def with_lost_services(drills: Path, finding: Deficiency) -> Deficiency:
+def with_lost_services(drills: Path, finding: TrackedFinding) -> TrackedFinding:
     """Add to a drill's open finding the services that it concerns, from the stored states."""
     if finding.claim != NAME or finding.closed is not None or finding.details.services:
         return finding
@@ -80,10 +80,14 @@ def with_lost_services(drills: Path, finding: Deficiency) -> Deficiency:
     return finding.with_details(services=services_of(own, before))
 
 
-def ran_without_item(drills: Path, finding: Deficiency, run: Run) -> bool:
+def ran_without_item(drills: Path, finding: TrackedFinding, run: RecordedRun) -> bool:
     """Return whether a finding's item was down before a drill, or after it for another reason."""
     was_read = finding.checked and run.began and run.began <= finding.checked <= run.at
-    if was_read and finding.claim in (NAME, Reason.NOT_HEALED) and not finding.details.works:
+    if (
+        was_read
+        and finding.claim in (NAME, EngineVerdictReason.NOT_HEALED)
+        and not finding.details.works
+    ):
         return True
     if finding.claim != NAME:
         return False

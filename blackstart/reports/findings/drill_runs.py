@@ -24,19 +24,19 @@ from blackstart.model.results.fixes import (
 )
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.questions import repeats_comparison
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.suites.judge import NAME as SUITE
 from blackstart.reports.drill.previous_times import fault_took_effect
-from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.reports.drill.summary import DrillSummary, stored_summary
 from blackstart.reports.drill.twin_drills import read_twin_drills
 from blackstart.reports.findings.declarations import is_explained_by
 from blackstart.reports.findings.tracked_finding import (
     ON_TWINS,
-    Details,
-    Run,
-    Said,
+    FailureDetails,
+    RecordedRun,
+    RunResult,
     id_of,
 )
 
@@ -51,8 +51,8 @@ _PARTS = {"": "units", "container": "containers"}
 
 def runs_of_drills(
     drills: Path, site: str, known: Collection[str], inventory: Inventory | None = None
-) -> Iterator[tuple[str, Run | None]]:
-    """Yield the name and ``Run`` of each of a site's drills, except those in ``known``.
+) -> Iterator[tuple[str, RecordedRun | None]]:
+    """Yield the name and ``RecordedRun`` of each of a site's drills, except those in ``known``.
 
     The run is ``None`` for a drill that was only planned. An unfinished drill is yielded with an
     empty name, and an unreadable one is skipped, so that neither becomes known and both are read
@@ -69,7 +69,7 @@ def runs_of_drills(
 
 def runs_of_twin_drills(
     drills: Path, site: str, known: Collection[str], inventory: Inventory | None = None
-) -> Iterator[tuple[str, Run]]:
+) -> Iterator[tuple[str, RecordedRun]]:
     """Yield the same as ``runs_of_drills`` for twin drills, whose names end in ``ON_TWINS``."""
     skip = {name.removesuffix(ON_TWINS) for name in known if name.endswith(ON_TWINS)}
     for directory, summary in read_twin_drills(drills, site, skip):
@@ -77,7 +77,7 @@ def runs_of_twin_drills(
         yield name, run_of_drill(summary, directory, inventory)
 
 
-def read_summary(directory: Path) -> Summary | None:
+def read_summary(directory: Path) -> DrillSummary | None:
     """Return a drill's summary, or ``None`` if the drill is missing or damaged."""
     try:
         return stored_summary(directory)
@@ -85,13 +85,13 @@ def read_summary(directory: Path) -> Summary | None:
         return None
 
 
-def time_span(summary: Summary) -> tuple[datetime, datetime]:
+def time_span(summary: DrillSummary) -> tuple[datetime, datetime]:
     """Return when a drill began and ended."""
     began = datetime.fromisoformat(summary.started).astimezone(UTC)
     return began, began + timedelta(seconds=summary.duration_s)
 
 
-def finding_ids(summary: Summary) -> tuple[str, ...]:
+def finding_ids(summary: DrillSummary) -> tuple[str, ...]:
     """Return IDs that the ``findings`` commands accept for the failures of a drill."""
     failures = filterfalse(repeats_comparison, summary.judgements_with(Verdict.FAIL))
     ids = (
@@ -101,16 +101,20 @@ def finding_ids(summary: Summary) -> tuple[str, ...]:
     return tuple(dict.fromkeys(ids))
 
 
-def details_of_drill(summary: Summary) -> Details:
+def details_of_drill(summary: DrillSummary) -> FailureDetails:
     """Return the details that all failures of a drill share."""
     suites = (judgement for judgement in summary.invariants if judgement.name == SUITE)
     arguments = dict.fromkeys(word for suite in suites for word in suite.evidence)
     options = (*arguments, *summary.strength.options())
-    return Details(drill=summary.id, fault=summary.fault, targets=summary.targets, options=options)
+    return FailureDetails(
+        drill=summary.id, fault=summary.fault, targets=summary.targets, options=options
+    )
 
 
-def run_of_drill(summary: Summary, directory: Path, inventory: Inventory | None = None) -> Run:
-    """Convert a drill to a ``Run``. A pass counts only if the fault took effect.
+def run_of_drill(
+    summary: DrillSummary, directory: Path, inventory: Inventory | None = None
+) -> RecordedRun:
+    """Convert a drill to a ``RecordedRun``. A pass counts only if the fault took effect.
 
     With an inventory, a declared item that failed because of a host's loss is part of that loss.
     """
@@ -125,63 +129,73 @@ def run_of_drill(summary: Summary, directory: Path, inventory: Inventory | None 
         _fold_symptoms(results, _source(summary), inventory)
     began, ended = time_span(summary)
     whole = summary.verdict is Verdict.PASS and fault_took_effect(summary)
-    return Run(_source(summary), summary.id, ended, results, whole, summary.strength, plan, began)
+    return RecordedRun(
+        _source(summary), summary.id, ended, results, whole, summary.strength, plan, began
+    )
 
 
-def _source(summary: Summary) -> str:
+def _source(summary: DrillSummary) -> str:
     return summary.scenario + ON_TWINS if summary.twin else summary.scenario
 
 
-def _combine(summary: Summary, judgements: Sequence[Judgement], details: Details) -> Said:
+def _combine(
+    summary: DrillSummary, judgements: Sequence[Judgement], details: FailureDetails
+) -> RunResult:
     """Combine the judgements of one invariant on one target."""
     verdicts = {judgement.verdict for judgement in judgements}
     monitors = summary.monitors if judgements[0].name == MONITORS_AGREE else None
     untested = monitors.untested if monitors else ()
     if Verdict.FAIL not in verdicts:
         verdict = worst(verdicts) if fault_took_effect(summary) else Verdict.UNPROVEN
-        return Said(verdict, unread=untested)
+        return RunResult(verdict, unread=untested)
     by_path: dict[str, list[Judgement]] = {}
     for judgement in judgements:
         if judgement.verdict is Verdict.FAIL:
             by_path.setdefault(_path(judgement), []).append(judgement)
     causes = {path: _cause(summary, path, own, details) for path, own in by_path.items()}
     is_complete = fault_took_effect(summary) and summary.hosts and Verdict.UNPROVEN not in verdicts
-    return Said(Verdict.FAIL, causes=causes, unread=untested if is_complete else ("",))
+    return RunResult(Verdict.FAIL, causes=causes, unread=untested if is_complete else ("",))
 
 
-def _cause(summary: Summary, path: str, failures: Sequence[Judgement], details: Details) -> Said:
+def _cause(
+    summary: DrillSummary, path: str, failures: Sequence[Judgement], details: FailureDetails
+) -> RunResult:
     problem = "; ".join(dict.fromkeys(failure.reason for failure in failures))
     fix = split_fix(problem)[1] if path else ""  # a journal has it only in the reason
     # The undo has restarted what did not restart by itself.
-    works = failures[0].name == Reason.NOT_HEALED and summary.marks.reverted_at is not None
+    works = (
+        failures[0].name == EngineVerdictReason.NOT_HEALED and summary.marks.reverted_at is not None
+    )
     update = {"paths": (path, *_consequences(summary, path)) if path else (), "works": works}
     details = details.model_copy(update=update)
-    return Said(Verdict.FAIL, problem, details=details, fix=fix)
+    return RunResult(Verdict.FAIL, problem, details=details, fix=fix)
 
 
-def _target(summary: Summary, judgement: Judgement) -> str:
+def _target(summary: DrillSummary, judgement: Judgement) -> str:
     return summary.site if judgement.name in _RENUMBERED else judgement.target
 
 
 def _path(judgement: Judgement) -> str:
     """Return the path of a lost item, or of a service that did not return with a fault's target."""
-    if judgement.name in (CAME_BACK, Reason.FIRST_BOOT, MONITORS_AGREE):
+    if judgement.name in (CAME_BACK, EngineVerdictReason.FIRST_BOOT, MONITORS_AGREE):
         return path_in_evidence(judgement.evidence)
     label, _, key = "".join(judgement.evidence[:1]).partition(": ")
-    if (judgement.name, label) != (Reason.NOT_HEALED, AFFECTED):
+    if (judgement.name, label) != (EngineVerdictReason.NOT_HEALED, AFFECTED):
         return ""
     engine, _, name = key.rpartition(" ")
     return f"hosts/{judgement.target}/{_PARTS.get(engine, engine)}/{name}"
 
 
-def _consequences(summary: Summary, path: str) -> Iterator[str]:
+def _consequences(summary: DrillSummary, path: str) -> Iterator[str]:
     """Yield the paths of what followed from a loss; a host's table lists them below it."""
     rows = (row for host in summary.hosts for row in host.rows)
     below = islice(dropwhile(lambda row: (row.result, row.path) != ("lost", path), rows), 1, None)
     return (row.path for row in takewhile(lambda row: row.result == "consequence", below))
 
 
-def _fold_symptoms(results: dict[tuple[str, str], Said], source: str, inventory: Inventory) -> None:
+def _fold_symptoms(
+    results: dict[tuple[str, str], RunResult], source: str, inventory: Inventory
+) -> None:
     """Remove the failures that a loss explains, and let their IDs refer to that loss."""
     losses = [(result.causes, path) for result in results.values() for path in result.causes]
     for key in [key for key, result in results.items() if result.causes.keys() == {""}]:
@@ -193,7 +207,7 @@ def _fold_symptoms(results: dict[tuple[str, str], Said], source: str, inventory:
                 break
 
 
-def _plan_digest(summary: Summary, directory: Path) -> str:
+def _plan_digest(summary: DrillSummary, directory: Path) -> str:
     """Identify a real drill's faults and targets, without their strength; empty if unknown."""
     if summary.twin or summary.scenario.partition("[")[0] in REHEARSALS:
         return ""

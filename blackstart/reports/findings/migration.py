@@ -9,20 +9,25 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.drill_runs import details_of_drill, read_summary, run_of_drill
 from blackstart.reports.findings.strengths import STRONGER
-from blackstart.reports.findings.tracked_finding import VERIFY, Deficiency, Details, Said
+from blackstart.reports.findings.tracked_finding import (
+    VERIFY,
+    FailureDetails,
+    RunResult,
+    TrackedFinding,
+)
 
 
-def with_drill_details(finding: Deficiency, drills: Path, site: str) -> Deficiency:
+def with_drill_details(finding: TrackedFinding, drills: Path, site: str) -> TrackedFinding:
     """Migrate a drill's finding from format 1. If its drill is gone, it concerns the whole site."""
     if finding.source == VERIFY or finding.closed is not None or finding.details.drill:
         return finding
-    details = Details(drill=finding.found_by, targets=(site,))
+    details = FailureDetails(drill=finding.found_by, targets=(site,))
     if summary := read_summary(drill_directory(drills, finding.found_by)):
         details = details_of_drill(summary)
     return finding.model_copy(update={"details": details})
 
 
-def split_by_cause(finding: Deficiency, drills: Path) -> Iterator[Deficiency]:
+def split_by_cause(finding: TrackedFinding, drills: Path) -> Iterator[TrackedFinding]:
     """Yield one finding for each loss in a finding of format 5; the first keeps the ID."""
     if finding.source != VERIFY and not finding.failed_in:
         names = dict.fromkeys(filter(None, (finding.found_by, finding.details.drill)))
@@ -43,9 +48,9 @@ def split_by_cause(finding: Deficiency, drills: Path) -> Iterator[Deficiency]:
         yield finding.model_copy(update=update)
 
 
-def _causes(finding: Deficiency, drills: Path) -> dict[str, Said]:
+def _causes(finding: TrackedFinding, drills: Path) -> dict[str, RunResult]:
     if finding.source == VERIFY:
-        return Said(Verdict.FAIL, details=finding.details).by_cause()
+        return RunResult(Verdict.FAIL, details=finding.details).by_cause()
     directory = drill_directory(drills, finding.details.drill)
     summary = read_summary(directory)
     if summary is None or STRONGER in finding.problem:  # the latest drill lacks some of its losses

@@ -28,8 +28,8 @@ from blackstart.reports.findings.strengths import is_too_weak, with_stronger_fai
 from blackstart.reports.findings.tracked_finding import (
     OWNER,
     UNDECLARED,
-    Deficiency,
-    Run,
+    RecordedRun,
+    TrackedFinding,
     apply_runs,
 )
 from blackstart.runtime.permissions import private_directory, private_file, write_private
@@ -43,7 +43,7 @@ WAIT_S, LOOK_S = paced(10.0), 0.05
 """How long a writer waits for the lock, and how often it retries."""
 
 
-class Book(Record):
+class FindingStore(Record):
     """The stored findings of one site.
 
     ``drills`` are the drills whose results are already included, and ``verified`` is when
@@ -57,18 +57,18 @@ class Book(Record):
     site: str
     verified: datetime | None = None
     drills: tuple[str, ...] = ()
-    findings: tuple[Deficiency, ...] = ()
+    findings: tuple[TrackedFinding, ...] = ()
     boots: tuple[ObservedBoot, ...] = ()
     survived: dict[str, SurvivedDelays] = Field(default_factory=dict)
-    past: tuple[Deficiency, ...] = ()
+    past: tuple[TrackedFinding, ...] = ()
     states_until: str = ""
 
-    def findings_of(self, drill: str) -> tuple[Deficiency, ...]:
+    def findings_of(self, drill: str) -> tuple[TrackedFinding, ...]:
         """Return a finding for each cause for which a drill failed, open or closed."""
         return tuple(own for own in (*self.past, *self.findings) if drill in own.failed_in)
 
     @property
-    def open_findings(self) -> tuple[Deficiency, ...]:
+    def open_findings(self) -> tuple[TrackedFinding, ...]:
         """The findings that no later run has shown to be fixed."""
         return tuple(item for item in self.findings if item.closed is None)
 
@@ -78,13 +78,13 @@ def findings_file(drills: Path, site: str) -> Path:
     return drills.absolute().parent / "findings" / f"{site}.json"
 
 
-def read(file: Path) -> Book:
+def read(file: Path) -> FindingStore:
     """Read a findings file; a missing one is empty. Raises ``UsageError`` if it is damaged."""
     remedy = "restore it from a backup, or move it away and lose the findings' owners and due dates"
-    return load_record(file, Book, remedy) or Book(site=file.stem)
+    return load_record(file, FindingStore, remedy) or FindingStore(site=file.stem)
 
 
-def update_under_lock(file: Path, act: Callable[[Book], Book]) -> Book:
+def update_under_lock(file: Path, act: Callable[[FindingStore], FindingStore]) -> FindingStore:
     """Apply ``act`` to the stored findings and save the result, while holding the file's lock.
 
     Raises ``OSError``, or ``UsageError`` if the file is damaged or stays locked.
@@ -100,7 +100,7 @@ def update_under_lock(file: Path, act: Callable[[Book], Book]) -> Book:
     return now
 
 
-def migrated(book: Book, drills: Path) -> Book:
+def migrated(book: FindingStore, drills: Path) -> FindingStore:
     """Return findings of any format in the current one, with the help of their drills."""
     findings = [with_drill_details(finding, drills, book.site) for finding in book.findings]
     if book.format < FORMAT:
@@ -109,8 +109,11 @@ def migrated(book: Book, drills: Path) -> Book:
 
 
 def with_new_runs(
-    book: Book, drills: Path, verified: Run | None = None, inventory: Inventory | None = None
-) -> Book:
+    book: FindingStore,
+    drills: Path,
+    verified: RecordedRun | None = None,
+    inventory: Inventory | None = None,
+) -> FindingStore:
     """Return the findings updated with new drills, a ``verify`` run and the present inventory.
 
     Raises ``JournalError`` if the drills directory cannot be read.
@@ -138,7 +141,7 @@ def with_new_runs(
     return book.model_copy(update=changes)
 
 
-def _close_if_undeclared(finding: Deficiency, inventory: Inventory) -> Deficiency:
+def _close_if_undeclared(finding: TrackedFinding, inventory: Inventory) -> TrackedFinding:
     if finding.closed is not None or not has_lost_declaration(finding, inventory):
         return finding
     # Keep ``seen``, so that a run which has already begun can still reopen it.
@@ -146,12 +149,12 @@ def _close_if_undeclared(finding: Deficiency, inventory: Inventory) -> Deficienc
     return closed.model_copy(update={"seen": finding.seen})
 
 
-def _is_blind(drills: Path, finding: Deficiency, run: Run) -> bool:
+def _is_blind(drills: Path, finding: TrackedFinding, run: RecordedRun) -> bool:
     """Return whether a drill could not have shown a finding again."""
     return is_too_weak(drills, finding, run) or ran_without_item(drills, finding, run)
 
 
-def closed_by_owner(book: Book, ids: Collection[str], at: datetime) -> Book:
+def closed_by_owner(book: FindingStore, ids: Collection[str], at: datetime) -> FindingStore:
     """Close findings, and with the last loss of a reboot also the findings that predicted them."""
     losses = [finding for finding in book.open_findings if finding.claim == CAME_BACK]
     hosts = {loss.target for loss in losses} - {
@@ -166,7 +169,7 @@ def closed_by_owner(book: Book, ids: Collection[str], at: datetime) -> Book:
     return book.model_copy(update={"findings": tuple(findings)})
 
 
-def repaired_by_owner(book: Book, ids: Collection[str], at: datetime) -> Book:
+def repaired_by_owner(book: FindingStore, ids: Collection[str], at: datetime) -> FindingStore:
     """Mark open findings as repaired."""
     findings = (
         finding.repaired_at(at, OWNER) if finding.id in ids and not finding.closed else finding
@@ -175,7 +178,9 @@ def repaired_by_owner(book: Book, ids: Collection[str], at: datetime) -> Book:
     return book.model_copy(update={"findings": tuple(findings)})
 
 
-def load_current_findings(drills: Path, site: str, inventory: Inventory | None = None) -> Book:
+def load_current_findings(
+    drills: Path, site: str, inventory: Inventory | None = None
+) -> FindingStore:
     """Return a site's findings including its latest drills, without writing anything."""
     return with_new_runs(read(findings_file(drills, site)), drills, inventory=inventory)
 

@@ -12,25 +12,25 @@ from itertools import pairwise
 from pathlib import Path
 
 from blackstart.model.faults.parameters import BY_NAME, Value, strongest
-from blackstart.model.faults.strength import Strength
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.drill_losses import with_lost_services
 from blackstart.reports.findings.drill_runs import read_summary
-from blackstart.reports.findings.tracked_finding import Deficiency, Run
+from blackstart.reports.findings.tracked_finding import RecordedRun, TrackedFinding
 
 SET = "--set"
 STRONGER = "; in a stronger drill: "
 """Separates the problem of the latest failure from that of an earlier, stronger one."""
 
 
-def required_strength(drills: Path, finding: Deficiency) -> Strength:
+def required_strength(drills: Path, finding: TrackedFinding) -> FaultStrength:
     """Return the strength that a pass needs in order to close a finding."""
     summary = read_summary(drill_directory(drills, finding.details.drill))
-    latest = summary.strength if summary else Strength()
+    latest = summary.strength if summary else FaultStrength()
     return latest.model_copy(update={"values": latest.values | dict(_settings(finding))})
 
 
-def is_too_weak(drills: Path, finding: Deficiency, run: Run) -> bool:
+def is_too_weak(drills: Path, finding: TrackedFinding, run: RecordedRun) -> bool:
     """Return whether a drill was weaker than a failure of an open finding."""
     if finding.closed is not None or not finding.details.drill:
         return False
@@ -38,8 +38,8 @@ def is_too_weak(drills: Path, finding: Deficiency, run: Run) -> bool:
 
 
 def with_stronger_failure(
-    drills: Path, earlier: Deficiency, latest: Deficiency, run: Run
-) -> Deficiency:
+    drills: Path, earlier: TrackedFinding, latest: TrackedFinding, run: RecordedRun
+) -> TrackedFinding:
     """Return a finding that failed again in ``run``, with what that drill was too weak to test."""
     if not is_too_weak(drills, earlier, run):
         return latest
@@ -50,7 +50,7 @@ def with_stronger_failure(
         for name in sides[0] | sides[1]
     }
     implied = {name: value for name, value in own.defaults.items() if own.values.get(name) == value}
-    settings = Strength(values=values, defaults=implied).options()
+    settings = FaultStrength(values=values, defaults=implied).options()
     services = (with_lost_services(drills, item).details.services for item in (earlier, latest))
     update = {
         "options": (*_without_settings(latest.details.options), *settings),
@@ -63,12 +63,12 @@ def with_stronger_failure(
     )
 
 
-def describe_settings(finding: Deficiency) -> str:
+def describe_settings(finding: TrackedFinding) -> str:
     """Return the values that the finding's drill must be repeated with, or ``""``."""
-    return Strength(values=dict(_settings(finding))).describe()
+    return FaultStrength(values=dict(_settings(finding))).describe()
 
 
-def _settings(finding: Deficiency) -> Iterator[tuple[str, Value]]:
+def _settings(finding: TrackedFinding) -> Iterator[tuple[str, Value]]:
     for option, argument in pairwise(finding.details.options):
         name, _, text = argument.partition("=")
         if option == SET and name in BY_NAME:

@@ -13,16 +13,18 @@ from rich.text import Text
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.terminal import COLOURS
-from blackstart.reports.findings.store import Book
+from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.findings.strengths import describe_settings
-from blackstart.reports.findings.tracked_finding import Deficiency, FindingState
+from blackstart.reports.findings.tracked_finding import FindingState, TrackedFinding
 from blackstart.runtime.invocation import blackstart_command
 
 MOST = 5
 """The number of overdue findings that a message lists; the rest are counted."""
 
 
-def open_critical_findings(book: Book, inventory: Inventory, today: date) -> tuple[Deficiency, ...]:
+def open_critical_findings(
+    book: FindingStore, inventory: Inventory, today: date
+) -> tuple[TrackedFinding, ...]:
     """Return the open critical findings that are neither repaired nor accepted."""
     return tuple(
         item
@@ -31,13 +33,15 @@ def open_critical_findings(book: Book, inventory: Inventory, today: date) -> tup
     )
 
 
-def overdue_findings(book: Book, inventory: Inventory, today: date) -> tuple[Deficiency, ...]:
+def overdue_findings(
+    book: FindingStore, inventory: Inventory, today: date
+) -> tuple[TrackedFinding, ...]:
     """Return the findings that are past their due date, the longest overdue first."""
     late = [item for item in book.findings if item.is_overdue(inventory, today)]
     return tuple(sorted(late, key=lambda item: (item.due or today, item.name)))
 
 
-def describe_overdue_finding(item: Deficiency) -> str:
+def describe_overdue_finding(item: TrackedFinding) -> str:
     """Describe an overdue finding in one line."""
     return f"{item.name}: {item.owner or 'no owner'}, due {item.due}"
 
@@ -47,14 +51,14 @@ def truncate_lines(lines: Sequence[str]) -> tuple[str, ...]:
     return (*lines[:MOST], *[f"{len(lines) - MOST} more"] * (len(lines) > MOST))
 
 
-def verdict(book: Book, inventory: Inventory, today: date) -> Verdict:
+def verdict(book: FindingStore, inventory: Inventory, today: date) -> Verdict:
     """Return fail if a finding is overdue, and unproven before the first drill or ``verify``."""
     if overdue_findings(book, inventory, today):
         return Verdict.FAIL
     return Verdict.PASS if book.verified or book.drills or book.findings else Verdict.UNPROVEN
 
 
-def findings_as_json(book: Book, inventory: Inventory, today: date) -> Mapping[str, Any]:
+def findings_as_json(book: FindingStore, inventory: Inventory, today: date) -> Mapping[str, Any]:
     """Return the findings as plain data, closed ones included; times are ISO 8601."""
     return {
         "site": book.site,
@@ -73,8 +77,8 @@ def findings_as_json(book: Book, inventory: Inventory, today: date) -> Mapping[s
 
 
 def urgent_first(
-    findings: Iterable[Deficiency], inventory: Inventory, today: date
-) -> tuple[Deficiency, ...]:
+    findings: Iterable[TrackedFinding], inventory: Inventory, today: date
+) -> tuple[TrackedFinding, ...]:
     """Sort findings by severity and due date; accepted and closed ones come last."""
     return tuple(
         sorted(
@@ -91,7 +95,7 @@ def urgent_first(
 
 
 def print_findings(
-    console: Console, book: Book, inventory: Inventory, today: date, *, everything: bool
+    console: Console, book: FindingStore, inventory: Inventory, today: date, *, everything: bool
 ) -> None:
     """Print the open findings, the most urgent first; with ``everything`` also closed ones."""
     word, colour = _worst_state(book, inventory, today)
@@ -103,7 +107,7 @@ def print_findings(
         console.print(_build_findings_table(shown, inventory, today))
 
 
-def _worst_state(book: Book, inventory: Inventory, today: date) -> tuple[str, Verdict]:
+def _worst_state(book: FindingStore, inventory: Inventory, today: date) -> tuple[str, Verdict]:
     """Return the headline word for a site's findings, and the verdict that sets its colour."""
     if open_critical_findings(book, inventory, today):
         return "CRITICAL", Verdict.FAIL
@@ -115,7 +119,7 @@ def _worst_state(book: Book, inventory: Inventory, today: date) -> tuple[str, Ve
     return "ON TIME", Verdict.PASS
 
 
-def _format_finding_counts(book: Book, inventory: Inventory, today: date) -> str:
+def _format_finding_counts(book: FindingStore, inventory: Inventory, today: date) -> str:
     if verdict(book, inventory, today) is Verdict.UNPROVEN:
         return f"nothing has been checked yet; start with: {blackstart_command('verify')}"
     active = [item for item in book.open_findings if not item.acceptance_reason(inventory, today)]
@@ -130,7 +134,9 @@ def _format_finding_counts(book: Book, inventory: Inventory, today: date) -> str
     return ", ".join([f"{len(book.open_findings)} open", *parts])
 
 
-def _build_findings_table(shown: Iterable[Deficiency], inventory: Inventory, today: date) -> Table:
+def _build_findings_table(
+    shown: Iterable[TrackedFinding], inventory: Inventory, today: date
+) -> Table:
     table = Table(box=None, pad_edge=False)
     for name in ("id", "finding", "state", "since", "owner", "due", "problem"):
         table.add_column(name, overflow="fold")
@@ -149,7 +155,7 @@ def _build_findings_table(shown: Iterable[Deficiency], inventory: Inventory, tod
     return table
 
 
-def _describe_finding(item: Deficiency, inventory: Inventory, today: date) -> str:
+def _describe_finding(item: TrackedFinding, inventory: Inventory, today: date) -> str:
     """Return a finding's problem; if it is closed or accepted, say when or why instead."""
     if item.closed is not None:
         return f"closed {item.closed:%Y-%m-%d} by {item.closed_by}: {item.cause}"

@@ -14,15 +14,21 @@ from enum import StrEnum
 
 from pydantic import Field
 
-from blackstart.model.faults.strength import Strength
-from blackstart.model.hosts.races import Race
+from blackstart.model.faults.strength import FaultStrength
+from blackstart.model.hosts.races import StartupRace
 from blackstart.model.results.applicability import not_applicable_reasons
-from blackstart.model.results.finding import LEFT_STOPPED, Breaks, Finding, Origin, Severity
+from blackstart.model.results.finding import (
+    LEFT_STOPPED,
+    Finding,
+    FindingImpact,
+    FindingOrigin,
+    Severity,
+)
 from blackstart.model.results.fixes import (
     append_fix,
     split_fix,
 )
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.ages import format_age
@@ -41,7 +47,13 @@ UNDECLARED = "its removal from the inventory"
 """The ``closed_by`` of a finding that rested only on an entry which no longer exists."""
 NEWLY_HIDDEN = "acceptance_hides_nothing_new"
 TOLD_WHEN_WRONG = frozenset(
-    {*Reason, "acceptance_has_not_expired", "declaration_is_needed", NEWLY_HIDDEN, LEFT_STOPPED}
+    {
+        *EngineVerdictReason,
+        "acceptance_has_not_expired",
+        "declaration_is_needed",
+        NEWLY_HIDDEN,
+        LEFT_STOPPED,
+    }
 )
 """Checks that a run reports only when they fail, so a complete run without them closes them."""
 Key = tuple[str, str, str]
@@ -71,7 +83,7 @@ class FindingState(StrEnum):
         return labels.get(self.value, self.value)
 
 
-class Details(Record):
+class FailureDetails(Record):
     """What is needed to report a failure again, and to decide whether a later pass closes it.
 
     Attributes:
@@ -100,7 +112,7 @@ class Details(Record):
     targets: tuple[str, ...] = ()
     options: tuple[str, ...] = ()
     services: tuple[str, ...] = ()
-    races: tuple[Race, ...] = ()
+    races: tuple[StartupRace, ...] = ()
     paths: tuple[str, ...] = ()
     plan: str = ""
     works: bool = False
@@ -108,7 +120,7 @@ class Details(Record):
     declared_in: str = ""
 
 
-class Deficiency(Record):
+class TrackedFinding(Record):
     """A failed check or invariant that is tracked until it passes.
 
     ``since`` is when it first failed, and ``seen`` when a run last gave it a pass or fail.
@@ -142,7 +154,7 @@ class Deficiency(Record):
     repaired_by: str = ""
     original_id: str = ""
     aliases: tuple[str, ...] = ()
-    details: Details = Field(default_factory=Details)
+    details: FailureDetails = Field(default_factory=FailureDetails)
 
     @property
     def state(self) -> FindingState:
@@ -193,11 +205,11 @@ class Deficiency(Record):
         age = format_age(self.checked or self.seen, now)
         return f"{text} (last read {age}){present.removeprefix(text)}"
 
-    def with_details(self, **changes: object) -> Deficiency:
+    def with_details(self, **changes: object) -> TrackedFinding:
         """Return this finding with some of its details replaced."""
         return self.model_copy(update={"details": self.details.model_copy(update=changes)})
 
-    def repaired_at(self, at: datetime, by: str) -> Deficiency:
+    def repaired_at(self, at: datetime, by: str) -> TrackedFinding:
         """Return this finding as repaired."""
         return self.with_details(works=True).model_copy(update={"repaired": at, "repaired_by": by})
 
@@ -212,19 +224,19 @@ class Deficiency(Record):
             target=self.target,
             verdict=Verdict.FAIL,
             severity=Severity.WARNING if self.state is FindingState.REPAIRED else self.severity,
-            breaks=Breaks.BOOT,
+            breaks=FindingImpact.BOOT,
             claim=f"{self.name} has passed since it last failed.",
             problem=self.present_problem,
             path=self.item or None,
             touches=self.details.targets,
             services=self.details.services,
-            origin=Origin.from_check_name(self.claim) if is_check else Origin.DRILL,
+            origin=FindingOrigin.from_check_name(self.claim) if is_check else FindingOrigin.DRILL,
         )
         return (finding,)
 
-    def closed_at(self, at: datetime, by: str) -> Deficiency:
+    def closed_at(self, at: datetime, by: str) -> TrackedFinding:
         """Return this finding as closed."""
-        update = {"seen": at, "closed": at, "closed_by": by, "details": Details()}
+        update = {"seen": at, "closed": at, "closed_by": by, "details": FailureDetails()}
         return self.model_copy(update=update)
 
     @property
@@ -263,7 +275,7 @@ class Deficiency(Record):
 
 
 @dataclass(frozen=True, slots=True)
-class Said:
+class RunResult:
     """The result that one run gave a check or invariant; ``unproven`` changes no finding.
 
     Attributes:
@@ -274,13 +286,13 @@ class Said:
     verdict: Verdict
     problem: str = ""
     severity: Severity = Severity.CRITICAL
-    details: Details = field(default_factory=Details)
+    details: FailureDetails = field(default_factory=FailureDetails)
     fix: str = ""
     aliases: tuple[str, ...] = ()
-    causes: dict[str, Said] = field(default_factory=dict)
+    causes: dict[str, RunResult] = field(default_factory=dict)
     unread: tuple[str, ...] = ()
 
-    def by_cause(self) -> dict[str, Said]:
+    def by_cause(self) -> dict[str, RunResult]:
         """Return the independent failures by path; one that is not a loss has an empty path."""
         if self.causes or self.verdict is not Verdict.FAIL:
             return self.causes
@@ -305,30 +317,30 @@ class Said:
 
 
 @dataclass(frozen=True, slots=True)
-class Run:
+class RecordedRun:
     """A drill or a ``verify`` run, with its result for each check and target.
 
     The checks in ``TOLD_WHEN_WRONG`` report only failures. If the run is complete (``whole``), such
     a check has passed when it has no result. A drill ran from ``began`` until ``at``; for its
-    ``plan``, see ``Details``.
+    ``plan``, see ``FailureDetails``.
     """
 
     source: str
     name: str
     at: datetime
-    said: Mapping[tuple[str, str], Said]
+    said: Mapping[tuple[str, str], RunResult]
     whole: bool
-    strength: Strength = field(default_factory=Strength)
+    strength: FaultStrength = field(default_factory=FaultStrength)
     plan: str = ""
     began: datetime | None = None
 
-    def repeats(self, finding: Deficiency) -> bool:
+    def repeats(self, finding: TrackedFinding) -> bool:
         """Return whether it has the finding's scenario, or injects the same faults."""
-        is_of_scenario = finding.claim in (Reason.SCENARIO, SUITE)
+        is_of_scenario = finding.claim in (EngineVerdictReason.SCENARIO, SUITE)
         has_same_faults = bool(self.plan) and self.plan == finding.details.plan
         return self.source == finding.source or (has_same_faults and not is_of_scenario)
 
-    def clears(self, finding: Deficiency) -> bool:
+    def clears(self, finding: TrackedFinding) -> bool:
         """Return whether a finding passed in it. A real pass also counts for twins."""
         if not self.repeats(finding) and finding.source != self.source + ON_TWINS:
             return False
@@ -338,11 +350,13 @@ class Run:
 
 
 def apply_runs(
-    known: Iterable[Deficiency],
-    runs: Iterable[Run],
-    is_blind: Callable[[Deficiency, Run], bool] = lambda *_: False,
-    merge: Callable[[Deficiency, Deficiency, Run], Deficiency] = lambda _, latest, __: latest,
-) -> tuple[Deficiency, ...]:
+    known: Iterable[TrackedFinding],
+    runs: Iterable[RecordedRun],
+    is_blind: Callable[[TrackedFinding, RecordedRun], bool] = lambda *_: False,
+    merge: Callable[
+        [TrackedFinding, TrackedFinding, RecordedRun], TrackedFinding
+    ] = lambda _, latest, __: latest,
+) -> tuple[TrackedFinding, ...]:
     """Return the tracked findings after applying these runs in chronological order.
 
     A run that is older than a finding's latest result does not change that finding. A pass is
@@ -367,11 +381,11 @@ def apply_runs(
     return tuple(held.values())
 
 
-def _failures(run: Run, *, is_retest: bool) -> Iterator[Deficiency]:
+def _failures(run: RecordedRun, *, is_retest: bool) -> Iterator[TrackedFinding]:
     """Yield a new finding for each cause of a failure in a run."""
     for (claim, target), result in run.said.items():
         for item, cause in result.by_cause().items():
-            yield Deficiency(
+            yield TrackedFinding(
                 source=run.source,
                 claim=claim,
                 target=target,
@@ -388,7 +402,9 @@ def _failures(run: Run, *, is_retest: bool) -> Iterator[Deficiency]:
             )
 
 
-def _same_cause(known: Iterable[Deficiency], failure: Deficiency, run: Run) -> Deficiency | None:
+def _same_cause(
+    known: Iterable[TrackedFinding], failure: TrackedFinding, run: RecordedRun
+) -> TrackedFinding | None:
     """Return the finding that a failure continues or reopens."""
     same = (
         finding
@@ -399,7 +415,7 @@ def _same_cause(known: Iterable[Deficiency], failure: Deficiency, run: Run) -> D
     return min(same, key=lambda finding: finding.closed is not None, default=None)
 
 
-def _continued(earlier: Deficiency, failure: Deficiency) -> Deficiency:
+def _continued(earlier: TrackedFinding, failure: TrackedFinding) -> TrackedFinding:
     """Return a finding after another failure. One that reopens keeps its owner, not its date."""
     update = earlier.model_dump(include={"source", "owner", "original_id"})
     if earlier.closed is not None:
@@ -412,8 +428,8 @@ def _continued(earlier: Deficiency, failure: Deficiency) -> Deficiency:
     return failure.model_copy(update=update).with_details(retest_failed=retest_failed)
 
 
-def run_of_verify(findings: Iterable[Finding], at: datetime, *, whole: bool = True) -> Run:
-    """Convert the findings of ``verify`` to a ``Run``; ``whole`` means that all checks ran.
+def run_of_verify(findings: Iterable[Finding], at: datetime, *, whole: bool = True) -> RecordedRun:
+    """Convert the findings of ``verify`` to a ``RecordedRun``; ``whole`` means that all checks ran.
 
     A check that passes only because the inventory declares it not applicable counts as unproven. If
     a check has several findings for one target, the worst counts.
@@ -422,18 +438,18 @@ def run_of_verify(findings: Iterable[Finding], at: datetime, *, whole: bool = Tr
     for item in findings:
         by_key.setdefault(item.key, []).append(item)
     said = {key: _combine_results(results) for key, results in by_key.items()}
-    return Run(VERIFY, VERIFY, at, said, whole=whole)
+    return RecordedRun(VERIFY, VERIFY, at, said, whole=whole)
 
 
-def _combine_results(results: Sequence[Finding]) -> Said:
+def _combine_results(results: Sequence[Finding]) -> RunResult:
     failed = [it for it in results if it.verdict is Verdict.FAIL]
     if failed:
         first = min(failed, key=lambda it: it.severity is not Severity.CRITICAL)
         problem = "; ".join(dict.fromkeys(it.problem for it in failed))
         unread = tuple(own.path for own in results if own.path and own.verdict is Verdict.UNPROVEN)
-        details = Details(results=tuple(failed))
-        return Said(Verdict.FAIL, problem, first.severity, details, first.fix, unread=unread)
-    return Said(
+        details = FailureDetails(results=tuple(failed))
+        return RunResult(Verdict.FAIL, problem, first.severity, details, first.fix, unread=unread)
+    return RunResult(
         worst(
             Verdict.UNPROVEN if it.not_applicable and it.evidence else it.verdict for it in results
         )

@@ -12,11 +12,11 @@ from blackstart.errors import BlackstartError
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.store import findings_file, update_under_lock, with_new_runs
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
-from blackstart.reports.findings.tracked_finding import Run
+from blackstart.reports.findings.tracked_finding import RecordedRun
 
 
 def save_findings(
-    inventory: Inventory, drills: Path, verified: Run | None = None
+    inventory: Inventory, drills: Path, verified: RecordedRun | None = None
 ) -> tuple[tuple[str, ...], str]:
     """Update the site's findings file; return the overdue findings and any error message."""
     try:

@@ -11,14 +11,14 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.tracked_finding import ON_TWINS
-from blackstart.reports.history.record import History, open_failures
-from blackstart.reports.history.verifications import HostResult, Verifications
+from blackstart.reports.history.record import DrillHistory, open_failures
+from blackstart.reports.history.verifications import HostResult, VerifyHistory
 from blackstart.reports.titles import drill_title
 
 WORST_FIRST = (Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS)
 
 
-class Method(StrEnum):
+class VerificationMethod(StrEnum):
     """How a host was tested, from weakest to strongest. ``REBOOT`` is an observed one."""
 
     CHECKS = "checks"
@@ -28,21 +28,21 @@ class Method(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Host:
+class HostTestHistory:
     """A host with the latest result of each method that was applied to it."""
 
     name: str
-    results: Mapping[Method, HostResult]
+    results: Mapping[VerificationMethod, HostResult]
 
     @property
-    def deciding_test_method(self) -> Method | None:
+    def deciding_test_method(self) -> VerificationMethod | None:
         """The test method whose result is shown as the host's state; ``None`` if it is untested.
 
         A failure counts until the same method passes. Without a failure, the strongest method that
         passed counts, unless the most recent attempt by any method was unproven.
         """
         results = self.results
-        strongest_first = [it for it in reversed(Method) if it in results]
+        strongest_first = [it for it in reversed(VerificationMethod) if it in results]
         failed, unproven, passed = (
             [it for it in strongest_first if results[it].verdict is verdict]
             for verdict in WORST_FIRST
@@ -66,11 +66,11 @@ class Host:
 
 def hosts_of(
     inventory: Inventory,
-    history: History,
-    verified: Verifications,
+    history: DrillHistory,
+    verified: VerifyHistory,
     boots: Iterable[ObservedBoot] = (),
     with_losses: Collection[str] = (),
-) -> tuple[Host, ...]:
+) -> tuple[HostTestHistory, ...]:
     """Return the nodes of the inventory, the worst first.
 
     A failed reboot counts only for the hosts ``with_losses`` that are still open.
@@ -85,12 +85,16 @@ def hosts_of(
     for name in inventory.nodes:
         booted = [verified.twins[name]] if name in verified.twins else []
         results = {
-            Method.CHECKS: verified.checks.get(name),
-            Method.TWIN: _latest_failure_or_result([*booted, *_twin_drill_results(name, history)]),
-            Method.REBOOT: observed.get(name),
-            Method.DRILL: _latest_failure_or_result(_drill_results(name, history)),
+            VerificationMethod.CHECKS: verified.checks.get(name),
+            VerificationMethod.TWIN: _latest_failure_or_result(
+                [*booted, *_twin_drill_results(name, history)]
+            ),
+            VerificationMethod.REBOOT: observed.get(name),
+            VerificationMethod.DRILL: _latest_failure_or_result(_drill_results(name, history)),
         }
-        hosts.append(Host(name, {method: it for method, it in results.items() if it is not None}))
+        hosts.append(
+            HostTestHistory(name, {method: it for method, it in results.items() if it is not None})
+        )
     return tuple(sorted(hosts, key=lambda host: WORST_FIRST.index(host.verdict)))
 
 
@@ -99,7 +103,7 @@ def _latest_failure_or_result(results: Iterable[HostResult]) -> HostResult | Non
     return max(results, key=lambda it: (it.verdict is Verdict.FAIL, it.at), default=None)
 
 
-def _twin_drill_results(host: str, history: History) -> Iterator[HostResult]:
+def _twin_drill_results(host: str, history: DrillHistory) -> Iterator[HostResult]:
     """Yield the result of each scenario that rebooted the host's twin, and passed or failed."""
     for line in history.twins:
         attempt = line.deciding_drill
@@ -114,7 +118,7 @@ def _twin_drill_results(host: str, history: History) -> Iterator[HostResult]:
             yield HostResult(verdict=Verdict.PASS, at=attempt.started, reason=reason)
 
 
-def _drill_results(host: str, history: History) -> Iterator[HostResult]:
+def _drill_results(host: str, history: DrillHistory) -> Iterator[HostResult]:
     """Yield the result of each scenario that really rebooted the host."""
     for line in history.lines:
         if not kind_of(line.fault).reboots:

@@ -24,14 +24,19 @@ from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.strengths import describe_settings
 from blackstart.reports.findings.table import urgent_first
-from blackstart.reports.findings.tracked_finding import ON_TWINS, VERIFY, Deficiency, FindingState
+from blackstart.reports.findings.tracked_finding import (
+    ON_TWINS,
+    VERIFY,
+    FindingState,
+    TrackedFinding,
+)
 from blackstart.reports.history import page_style
 from blackstart.reports.history.clusters import summarise_cluster
-from blackstart.reports.history.hosts import WORST_FIRST, Host, Method
-from blackstart.reports.history.record import Attempt, Line
+from blackstart.reports.history.hosts import WORST_FIRST, HostTestHistory, VerificationMethod
+from blackstart.reports.history.record import DrillHistoryEntry, ScenarioHistory
 from blackstart.reports.history.services import service_rows
 from blackstart.reports.history.staleness import add_staleness_script
-from blackstart.reports.history.status import Status
+from blackstart.reports.history.status import StoredSiteStatus
 from blackstart.reports.history.table import (
     FLAKY,
     forecast_accuracy,
@@ -40,7 +45,7 @@ from blackstart.reports.history.table import (
     slower_recoveries,
     undrilled_faults,
 )
-from blackstart.reports.history.verifications import Verification
+from blackstart.reports.history.verifications import VerifyRunRecord
 from blackstart.reports.reasons import shorten_reason, without_log_metadata
 from blackstart.reports.survival import page as survival_page
 from blackstart.reports.survival.collect import survival_of_site
@@ -62,19 +67,19 @@ MAX_FINDINGS = 8
 """The number of findings that are shown unfolded."""
 NONE = "none"
 """The ``data-verdict`` of something that has no result."""
-STATES: Mapping[tuple[Method | None, Verdict], str] = {
-    (Method.CHECKS, Verdict.PASS): "No known problem",
-    (Method.TWIN, Verdict.PASS): "Its twin booted",
-    (Method.REBOOT, Verdict.PASS): "Came back from a reboot",
-    (Method.DRILL, Verdict.PASS): "Came back in a drill",
-    (Method.CHECKS, Verdict.FAIL): "Not safe to reboot",
-    (Method.TWIN, Verdict.FAIL): "Its twin failed",
-    (Method.REBOOT, Verdict.FAIL): "Did not fully come back",
-    (Method.DRILL, Verdict.FAIL): "Failed a drill",
+STATES: Mapping[tuple[VerificationMethod | None, Verdict], str] = {
+    (VerificationMethod.CHECKS, Verdict.PASS): "No known problem",
+    (VerificationMethod.TWIN, Verdict.PASS): "Its twin booted",
+    (VerificationMethod.REBOOT, Verdict.PASS): "Came back from a reboot",
+    (VerificationMethod.DRILL, Verdict.PASS): "Came back in a drill",
+    (VerificationMethod.CHECKS, Verdict.FAIL): "Not safe to reboot",
+    (VerificationMethod.TWIN, Verdict.FAIL): "Its twin failed",
+    (VerificationMethod.REBOOT, Verdict.FAIL): "Did not fully come back",
+    (VerificationMethod.DRILL, Verdict.FAIL): "Failed a drill",
 }
-LIMITS: Mapping[Method | None, str] = {
-    Method.CHECKS: "Checks only: the host was not booted.",
-    Method.TWIN: "The hardware was not tested.",
+LIMITS: Mapping[VerificationMethod | None, str] = {
+    VerificationMethod.CHECKS: "Checks only: the host was not booted.",
+    VerificationMethod.TWIN: "The hardware was not tested.",
     None: "There is no evidence yet.",
 }
 LEGEND = (
@@ -84,7 +89,7 @@ LEGEND = (
 )
 
 
-def page(sites: Sequence[Status], now: datetime) -> str:
+def page(sites: Sequence[StoredSiteStatus], now: datetime) -> str:
     """Render the page, with the site in the worst state first."""
     ordered = sorted(sites, key=lambda site: WORST_FIRST.index(site.headline.verdict))
     names = ", ".join(site.inventory.site for site in ordered)
@@ -121,7 +126,7 @@ def _add_element(
     return element
 
 
-def _add_banner(parent: Element, site: Status, now: datetime) -> None:
+def _add_banner(parent: Element, site: StoredSiteStatus, now: datetime) -> None:
     top = _add_element(parent, "div", "top")
     _add_element(top, "b", text=site.inventory.site)
     _add_element(top, "span", "faint", f"Updated {format_minute(now)}")
@@ -137,12 +142,12 @@ def _add_banner(parent: Element, site: Status, now: datetime) -> None:
         _add_command_hint(banner, "Check the hosts: ", "verify", site)
 
 
-def _add_command_hint(parent: Element, label: str, words: str, site: Status) -> None:
+def _add_command_hint(parent: Element, label: str, words: str, site: StoredSiteStatus) -> None:
     command = blackstart_command(words, inventory=site.inventory_file)
     _add_element(_add_element(parent, "p", text=label), "code", text=command)
 
 
-def _add_host_tile(parent: Element, host: Host) -> None:
+def _add_host_tile(parent: Element, host: HostTestHistory) -> None:
     tile = _add_element(parent, "div", "card tile", verdict=host.verdict)
     _add_element(tile, "h2", text=host.name)
     decisive = host.result
@@ -153,9 +158,9 @@ def _add_host_tile(parent: Element, host: Host) -> None:
     reason = decisive.reason if decisive else ""
     paragraph(tile, shorten_reason(reason) or LIMITS.get(host.deciding_test_method, ""), "faint")
     methods = _add_element(tile, "dl", "methods")
-    for method in Method:
+    for method in VerificationMethod:
         found = host.results.get(method)
-        if found is None and method is Method.REBOOT:
+        if found is None and method is VerificationMethod.REBOOT:
             continue
         kind = "decides" if method is host.deciding_test_method else ""
         cell = _add_element(methods, "div", kind, verdict=found.verdict if found else NONE)
@@ -167,7 +172,7 @@ def _add_host_tile(parent: Element, host: Host) -> None:
             )
 
 
-def _add_clusters_section(parent: Element, site: Status) -> None:
+def _add_clusters_section(parent: Element, site: StoredSiteStatus) -> None:
     """Show for each cluster which hosts it can lose, as the latest ``verify`` found it."""
     if site.last is None or not site.last.clusters:
         return
@@ -182,7 +187,7 @@ def _add_clusters_section(parent: Element, site: Status) -> None:
     paragraph(parent, f"As of {format_minute(site.last.taken_at)}, one host at a time.", "faint")
 
 
-def _add_services_section(parent: Element, site: Status) -> None:
+def _add_services_section(parent: Element, site: StoredSiteStatus) -> None:
     """List each host's services. Among several hosts, those without a problem are folded."""
     names = dict.fromkeys((*site.inventory.nodes, *site.inventory.guests, site.inventory.site))
     hosts = {name: rows for name in names if (rows := service_rows(site, name))}
@@ -206,7 +211,7 @@ def _add_services_section(parent: Element, site: Status) -> None:
                 row.set("title", format_minute(it.at))
 
 
-def _add_history_section(parent: Element, site: Status) -> None:
+def _add_history_section(parent: Element, site: StoredSiteStatus) -> None:
     """Add a row for ``verify`` and for each scenario, the worst first."""
     _add_element(parent, "h2", text="History")
     rows = _add_element(parent, "div", "card rows")
@@ -254,8 +259,8 @@ def _add_verdict_strip(parent: Element, results: Sequence[tuple[str, str]]) -> N
         _add_element(strip, "span", verdict=verdict).set("title", tooltip)
 
 
-def _add_verify_row(parent: Element, runs: Sequence[Verification]) -> None:
-    def describe_scope(run: Verification) -> str:
+def _add_verify_row(parent: Element, runs: Sequence[VerifyRunRecord]) -> None:
+    def describe_scope(run: VerifyRunRecord) -> str:
         method = "checks and twin" if run.twin else "checks"
         return f"{method}, for {operation_title(run.act)}" if run.act else method
 
@@ -286,7 +291,9 @@ def _add_reboot_row(parent: Element, boots: Sequence[ObservedBoot]) -> None:
     paragraph(row, last.summary)
 
 
-def _add_drill_row(parent: Element, site: Status, line: Line, *, twin: bool = False) -> None:
+def _add_drill_row(
+    parent: Element, site: StoredSiteStatus, line: ScenarioHistory, *, twin: bool = False
+) -> None:
     last = line.reported_drill
     title = drill_title(line.scenario, line.targets) + " (simulated)" * last.simulated
     subtitle = "; ".join(filter(None, (format_minute(last.started), last.strength.describe())))
@@ -311,7 +318,7 @@ def _add_drill_row(parent: Element, site: Status, line: Line, *, twin: bool = Fa
         paragraph(row, shorten_reason(note))
 
 
-def _attempt_tooltip(attempt: Attempt) -> str:
+def _attempt_tooltip(attempt: DrillHistoryEntry) -> str:
     text = (
         f"{format_minute(attempt.started)}: {attempt.verdict}{' (simulated)' * attempt.simulated}"
     )
@@ -323,7 +330,7 @@ def _attempt_tooltip(attempt: Attempt) -> str:
     return f"{text}, recovered in {format_duration(attempt.recovery_s)}{scope}"
 
 
-def _add_recovery_time(parent: Element, attempt: Attempt) -> None:
+def _add_recovery_time(parent: Element, attempt: DrillHistoryEntry) -> None:
     """Add the recovery time, and a bar that compares it with its objective (RTO)."""
     objective, took_s = format_duration(attempt.applied_budget_s), attempt.recovery_s
     if took_s is None:
@@ -338,7 +345,7 @@ def _add_recovery_time(parent: Element, attempt: Attempt) -> None:
     bar(parent, share, f"Recovery took {share:.0%} of the objective")
 
 
-def _drill_row_notes(site: Status, line: Line) -> Iterator[str]:
+def _drill_row_notes(site: StoredSiteStatus, line: ScenarioHistory) -> Iterator[str]:
     if line.reported_drill.verdict is not Verdict.PASS:
         yield _root_cause_of(site, line.reported_drill)
     yield from slower_recoveries(line)
@@ -346,7 +353,7 @@ def _drill_row_notes(site: Status, line: Line) -> Iterator[str]:
         yield FLAKY
 
 
-def _root_cause_of(site: Status, attempt: Attempt) -> str:
+def _root_cause_of(site: StoredSiteStatus, attempt: DrillHistoryEntry) -> str:
     """Return the root cause of a verdict, or the stored reason if the drill's files are damaged."""
     try:
         recorded = read_directory(drill_directory(site.drills, attempt.drill))
@@ -357,7 +364,7 @@ def _root_cause_of(site: Status, attempt: Attempt) -> str:
     return attempt.reason if is_amended else explain_verdict(recorded, summary)
 
 
-def _add_findings_section(parent: Element, site: Status) -> None:
+def _add_findings_section(parent: Element, site: StoredSiteStatus) -> None:
     """Add the open findings; accepted ones and the tail of a long list are folded."""
     findings = urgent_first(site.book.open_findings, site.inventory, site.today)
     if not findings:
@@ -376,7 +383,7 @@ def _add_findings_section(parent: Element, site: Status) -> None:
                 _add_finding_row(rows, site, item)
 
 
-def _add_finding_row(parent: Element, site: Status, item: Deficiency) -> None:
+def _add_finding_row(parent: Element, site: StoredSiteStatus, item: TrackedFinding) -> None:
     accepted = item.acceptance_reason(site.inventory, site.today)
     colour = Verdict.FAIL if item.blocks else Verdict.UNPROVEN
     row = _add_element(parent, "div", "finding", verdict=NONE if accepted else colour)
@@ -420,7 +427,7 @@ def _add_finding_row(parent: Element, site: Status, item: Deficiency) -> None:
     paragraph(row, " · ".join(filter(None, facts)), "faint")
 
 
-def _add_appendix(parent: Element, site: Status) -> None:
+def _add_appendix(parent: Element, site: StoredSiteStatus) -> None:
     history = site.history
     if site.inventory.supplies:
         add_forecasts(parent, [forecast_path(site.drills, history.site)])

@@ -12,7 +12,7 @@ from matplotlib.lines import Line2D
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
-from blackstart.reports.history.record import History, Line
+from blackstart.reports.history.record import DrillHistory, ScenarioHistory
 from blackstart.reports.titles import drill_title
 from blackstart.ui import style
 
@@ -25,7 +25,7 @@ MARKS = {
 """The marker shape and colour for each verdict; the shapes work without colour."""
 
 
-def draw(history: History, file: Path) -> bool:
+def draw(history: DrillHistory, file: Path) -> bool:
     """Write the chart to an SVG file. Return false if no drill has a recovery time."""
     lines = [
         line for line in history.lines if any(it.recovery_s is not None for it in line.attempts)
@@ -37,7 +37,7 @@ def draw(history: History, file: Path) -> bool:
     return True
 
 
-def _draw_history_figure(site: str, lines: list[Line]) -> Figure:
+def _draw_history_figure(site: str, lines: list[ScenarioHistory]) -> Figure:
     height_in = FRAME_IN + ROW_IN * len(lines)
     figure = style.new_figure(WIDTH_IN, height_in)
     figure.subplots_adjust(
@@ -65,7 +65,7 @@ def _draw_history_figure(site: str, lines: list[Line]) -> Figure:
     return figure
 
 
-def _draw_scenario_times(axes: Axes, line: Line) -> None:
+def _draw_scenario_times(axes: Axes, line: ScenarioHistory) -> None:
     measured = [
         (date2num(item.started), item.recovery_s, item.verdict)
         for item in line.comparable_attempts

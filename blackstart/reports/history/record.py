@@ -13,20 +13,20 @@ from pydantic import Field, ValidationError
 
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import DrillCache
-from blackstart.model.faults.strength import Strength
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.service_outages import HostOutages, Measure
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.observed import Record
-from blackstart.predict.forecast.model import Calibration, Score
+from blackstart.predict.forecast.model import Calibration, ForecastScore
 from blackstart.predict.forecast.scoring import summarise_accuracy
 from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.directory import read_subjects
 from blackstart.reports.drill.previous_times import is_effective_real_drill, recovery_times_of
-from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.reports.drill.summary import DrillSummary, stored_summary
 from blackstart.reports.drill.twin_drills import twin_drill_directories
 from blackstart.runtime.permissions import private_directory, private_file
 
@@ -35,7 +35,7 @@ from blackstart.runtime.permissions import private_directory, private_file
 # Each is a line of JSON in ``missed``, beside the directory of drills.
 
 
-class Missed(Record):
+class MissedRun(Record):
     """A scheduled run that did not start; ``seen`` is when it was noticed."""
 
     schedule: str
@@ -48,7 +48,7 @@ def missed_runs_file(drills: Path, site: str) -> Path:
     return drills.absolute().parent / "missed" / f"{site}.jsonl"
 
 
-def note_missed(drills: Path, site: str, run: Missed) -> None:
+def note_missed(drills: Path, site: str, run: MissedRun) -> None:
     """Record a missed run. Raises ``OSError``."""
     file = missed_runs_file(drills, site)
     private_directory(file.parent)
@@ -59,16 +59,16 @@ def note_missed(drills: Path, site: str, run: Missed) -> None:
         os.fsync(held.fileno())
 
 
-def missed_runs(drills: Path, site: str) -> tuple[Missed, ...]:
+def missed_runs(drills: Path, site: str) -> tuple[MissedRun, ...]:
     """Return the missed runs, oldest first, skipping damaged lines."""
-    found: list[Missed] = []
+    found: list[MissedRun] = []
     try:
         lines = missed_runs_file(drills, site).read_text("utf-8", "replace").splitlines()
     except OSError:
         return ()
     for line in lines:
         try:
-            found.append(Missed.model_validate_json(line))
+            found.append(MissedRun.model_validate_json(line))
         except ValidationError:
             continue
     return tuple(found)
@@ -91,7 +91,7 @@ RECENT = 10
 """The number of drills that are examined for flakiness."""
 
 
-class Slower(Record):
+class RecoverySlowdown(Record):
     """A subject whose last recovery took longer than usual, in seconds."""
 
     subject: str
@@ -99,7 +99,7 @@ class Slower(Record):
     usual_s: float
 
 
-def slower_than_usual(recoveries: Sequence[Mapping[str, float]]) -> tuple[Slower, ...]:
+def slower_than_usual(recoveries: Sequence[Mapping[str, float]]) -> tuple[RecoverySlowdown, ...]:
     """Return the subjects whose latest recovery took longer than usual, the worst first.
 
     ``recoveries`` has the seconds by subject for each drill, oldest first.
@@ -107,11 +107,13 @@ def slower_than_usual(recoveries: Sequence[Mapping[str, float]]) -> tuple[Slower
     if not recoveries:
         return ()
     *earlier, newest = recoveries
-    found: list[Slower] = []
+    found: list[RecoverySlowdown] = []
     for name, took_s in newest.items():
         known = _baseline_recovery_times([item[name] for item in earlier if name in item])
         if len(known) >= LEAST and took_s > _slow_recovery_threshold(known):
-            found.append(Slower(subject=name, took_s=took_s, usual_s=round(median(known), 3)))
+            found.append(
+                RecoverySlowdown(subject=name, took_s=took_s, usual_s=round(median(known), 3))
+            )
     return tuple(sorted(found, key=lambda item: item.usual_s - item.took_s))
 
 
@@ -153,7 +155,7 @@ PERIODS, IN_A_PERIOD = 4, 5
 NODE = "node/"
 
 
-class Attempt(Record):
+class DrillHistoryEntry(Record):
     """One past drill in a site's history.
 
     - ``back_s``: the seconds until each affected subject had recovered.
@@ -183,7 +185,9 @@ class Attempt(Record):
     open_faults: tuple[str, ...] = ()
     measure: Measure = "probes"
     services: tuple[HostOutages, ...] = ()
-    strength: Strength = Field(default=Strength(), exclude_if=lambda strength: not strength.values)
+    strength: FaultStrength = Field(
+        default=FaultStrength(), exclude_if=lambda strength: not strength.values
+    )
     refused: bool = Field(default=False, exclude_if=lambda refused: not refused)
     alert_s: float | None = Field(default=None, exclude_if=lambda value: value is None)
     inventory_budget_s: float | None = Field(default=None, exclude_if=lambda value: value is None)
@@ -199,14 +203,14 @@ class Attempt(Record):
         strength = self.strength.describe()
         return f"with {strength}: {self.reason}" if strength else self.reason
 
-    def disproves(self, failure: Attempt) -> bool:
+    def disproves(self, failure: DrillHistoryEntry) -> bool:
         """Return whether this drill passed, and was at least as strong as a failed one."""
         return self.verdict is Verdict.PASS and self.strength.covers(failure.strength)
 
 
-def open_failures(attempts: Sequence[Attempt]) -> list[Attempt]:
+def open_failures(attempts: Sequence[DrillHistoryEntry]) -> list[DrillHistoryEntry]:
     """Return the failed drills that no later pass disproves. Both lists have the oldest first."""
-    failures: list[Attempt] = []
+    failures: list[DrillHistoryEntry] = []
     for attempt in attempts:
         failures = [failure for failure in failures if not attempt.disproves(failure)]
         if attempt.verdict is Verdict.FAIL:
@@ -214,7 +218,7 @@ def open_failures(attempts: Sequence[Attempt]) -> list[Attempt]:
     return failures
 
 
-class Line(Record):
+class ScenarioHistory(Record):
     """All drills of one scenario on the same targets, the oldest first.
 
     ``slower`` says which recoveries of the last drill with a result took longer than usual.
@@ -223,35 +227,35 @@ class Line(Record):
     scenario: str
     fault: str
     targets: tuple[str, ...]
-    attempts: tuple[Attempt, ...]
-    slower: tuple[Slower, ...] = ()
+    attempts: tuple[DrillHistoryEntry, ...]
+    slower: tuple[RecoverySlowdown, ...] = ()
     flaky: bool = False
 
     @property
-    def newest_drill(self) -> Attempt:
+    def newest_drill(self) -> DrillHistoryEntry:
         """The newest drill."""
         return self.attempts[-1]
 
     @property
-    def newest_decided_drill(self) -> Attempt:
+    def newest_decided_drill(self) -> DrillHistoryEntry:
         """The newest drill that passed or failed; without one, the newest drill."""
         found = [item for item in self.attempts if item.verdict is not Verdict.UNPROVEN]
         return found[-1] if found else self.newest_drill
 
     @property
-    def deciding_drill(self) -> Attempt:
+    def deciding_drill(self) -> DrillHistoryEntry:
         """The newest failure that no pass has disproved, or else ``newest_decided_drill``."""
         failures = open_failures(self.attempts)
         return failures[-1] if failures else self.newest_decided_drill
 
     @property
-    def reported_drill(self) -> Attempt:
+    def reported_drill(self) -> DrillHistoryEntry:
         """The newest drill, unless that is a pass which is weaker than an open failure."""
         newest = self.newest_drill
         return self.deciding_drill if newest.verdict is Verdict.PASS else newest
 
     @property
-    def comparable_attempts(self) -> tuple[Attempt, ...]:
+    def comparable_attempts(self) -> tuple[DrillHistoryEntry, ...]:
         """The drills that have a recovery time of the same measure and strength as the latest."""
         timed = [item for item in self.attempts if item.recovery_s is not None]
         return tuple(
@@ -272,22 +276,22 @@ class Line(Record):
         return Verdict.FAIL if self.slower or self.flaky else self.reported_drill.verdict
 
 
-class Undrilled(Record):
+class UntestedFault(Record):
     """A fault to which a target has opted in, and which was never drilled on it."""
 
     target: str
     fault: str
 
 
-class Forecasted(Record):
+class ForecastedDrill(Record):
     """A drill whose recovery times could be compared with their forecast."""
 
     drill: str
     started: datetime
-    score: Score
+    score: ForecastScore
 
 
-class Period(Record):
+class ForecastAccuracyPeriod(Record):
     """The accuracy of the forecasts over consecutive drills."""
 
     first: datetime
@@ -295,20 +299,22 @@ class Period(Record):
     result: Calibration
 
     @classmethod
-    def from_drills(cls, drills: Sequence[Forecasted]) -> Period:
+    def from_drills(cls, drills: Sequence[ForecastedDrill]) -> ForecastAccuracyPeriod:
         """Summarise one or more drills, given oldest first."""
         result = summarise_accuracy(item.score for item in drills)
         return cls(first=drills[0].started, last=drills[-1].started, result=result)
 
 
-def split_into_periods(drills: Sequence[Forecasted]) -> tuple[Period, ...]:
+def split_into_periods(drills: Sequence[ForecastedDrill]) -> tuple[ForecastAccuracyPeriod, ...]:
     """Split the drills into at most four similar periods of at least five drills."""
     count = min(PERIODS, len(drills) // IN_A_PERIOD)
     ends = [len(drills) * number // count for number in range(1, count + 1)]
-    return tuple(Period.from_drills(drills[start:end]) for start, end in pairwise([0, *ends]))
+    return tuple(
+        ForecastAccuracyPeriod.from_drills(drills[start:end]) for start, end in pairwise([0, *ends])
+    )
 
 
-class History(Record):
+class DrillHistory(Record):
     """A site's past drills, grouped by scenario and target.
 
     ``unreadable`` names the drills that cannot be read, and why. ``missed`` has the scheduled runs
@@ -318,19 +324,19 @@ class History(Record):
     """
 
     site: str
-    lines: tuple[Line, ...]
-    undrilled: tuple[Undrilled, ...]
+    lines: tuple[ScenarioHistory, ...]
+    undrilled: tuple[UntestedFault, ...]
     unreadable: tuple[str, ...]
-    missed: tuple[Missed, ...] = ()
-    forecasts: tuple[Forecasted, ...] = ()
-    twins: tuple[Line, ...] = ()
+    missed: tuple[MissedRun, ...] = ()
+    forecasts: tuple[ForecastedDrill, ...] = ()
+    twins: tuple[ScenarioHistory, ...] = ()
 
     @property
-    def failed_twins(self) -> tuple[Line, ...]:
+    def failed_twins(self) -> tuple[ScenarioHistory, ...]:
         """The scenarios that failed on twins, unless a twin or real drill has disproved that."""
         real = {(line.scenario, line.targets): line.attempts for line in self.lines}
 
-        def is_open(line: Line, failure: Attempt) -> bool:
+        def is_open(line: ScenarioHistory, failure: DrillHistoryEntry) -> bool:
             attempts = real.get((line.scenario, line.targets), ())
             return not any(
                 item.started > failure.started and item.disproves(failure) for item in attempts
@@ -359,13 +365,13 @@ class StoredDrill(Record):
     scenario: str
     fault: str
     targets: tuple[str, ...]
-    attempt: Attempt
+    attempt: DrillHistoryEntry
     duration_s: float
     plan_only: bool
     is_effective: bool
     probed_nodes: tuple[str, ...]
     nodes_down: tuple[str, ...]
-    score: Score | None
+    score: ForecastScore | None
 
 
 def read_stored_drill(directory: Path) -> StoredDrill:
@@ -394,13 +400,13 @@ STORED_DRILLS = {
 }
 
 
-def history(inventory: Inventory, drills: Path, today: date) -> History:
+def history(inventory: Inventory, drills: Path, today: date) -> DrillHistory:
     """Read the past drills of a site, and find the consents valid today that no drill has used."""
     stored = STORED_DRILLS[SiteKind.REAL].read(path.parent for path in journal.journals(drills))
     twins = STORED_DRILLS[SiteKind.TWIN].read(twin_drill_directories(drills))
     found = drills_of_site(stored.values(), inventory.site)
     twin_lines = group_by_scenario(drills_of_site(twins.values(), inventory.site), inventory.nodes)
-    return History(
+    return DrillHistory(
         site=inventory.site,
         lines=tuple(group_by_scenario(found, inventory.nodes)),
         undrilled=tuple(_find_undrilled_consents(inventory, found, today)),
@@ -411,7 +417,9 @@ def history(inventory: Inventory, drills: Path, today: date) -> History:
             it for it in missed_runs(drills, inventory.site) if today - it.seen.date() <= MISSED
         ),
         forecasts=tuple(
-            Forecasted(drill=drill.attempt.drill, started=drill.attempt.started, score=drill.score)
+            ForecastedDrill(
+                drill=drill.attempt.drill, started=drill.attempt.started, score=drill.score
+            )
             for drill in found
             if drill.score is not None and drill.score.scored_count
         ),
@@ -426,14 +434,16 @@ def drills_of_site(stored: Iterable[StoredDrill | Exception], site: str) -> list
     return sorted(own, key=lambda drill: drill.attempt.started)
 
 
-def _attempt_from_summary(summary: Summary, directory: Path) -> Attempt:
+def _attempt_from_summary(summary: DrillSummary, directory: Path) -> DrillHistoryEntry:
     """Convert a summary. A twin drill has no recovery times, and its faults end with it."""
     comeback = None if summary.twin else recovery_times_of(summary, directory)
     back_s = comeback.back_s if comeback is not None else {}
     took_s = None if summary.marks.recovered_at is None else max(back_s.values(), default=None)
     budget = applied_budget(summary, read_subjects(directory), took_s)
-    not_booted = (item.target for item in summary.invariants if item.name == Reason.FIRST_BOOT)
-    return Attempt(
+    not_booted = (
+        item.target for item in summary.invariants if item.name == EngineVerdictReason.FIRST_BOOT
+    )
+    return DrillHistoryEntry(
         drill=summary.id,
         started=datetime.fromisoformat(summary.started).astimezone(UTC),
         verdict=summary.verdict,
@@ -453,7 +463,7 @@ def _attempt_from_summary(summary: Summary, directory: Path) -> Attempt:
     )
 
 
-def _attempt_on(drill: StoredDrill, nodes: Collection[str]) -> Attempt:
+def _attempt_on(drill: StoredDrill, nodes: Collection[str]) -> DrillHistoryEntry:
     """Return a drill with those of ``nodes`` that got its fault, or whose twin failed to start.
 
     A site-wide fault counts only if the node was probed, since it may have been added later.
@@ -464,15 +474,17 @@ def _attempt_on(drill: StoredDrill, nodes: Collection[str]) -> Attempt:
     return drill.attempt.model_copy(update={"hosts": hosts, "went_down": went_down})
 
 
-def group_by_scenario(drills: Iterable[StoredDrill], nodes: Collection[str] = ()) -> Iterator[Line]:
+def group_by_scenario(
+    drills: Iterable[StoredDrill], nodes: Collection[str] = ()
+) -> Iterator[ScenarioHistory]:
     """Group a site's drills, given oldest first, by scenario and target."""
-    grouped: dict[tuple[str, str, tuple[str, ...]], list[Attempt]] = {}
+    grouped: dict[tuple[str, str, tuple[str, ...]], list[DrillHistoryEntry]] = {}
     for drill in drills:
         key = drill.scenario, drill.fault, drill.targets
         grouped.setdefault(key, []).append(_attempt_on(drill, nodes))
     for (scenario, fault, targets), own in sorted(grouped.items()):
         decided = [item for item in own if item.verdict is not Verdict.UNPROVEN]
-        yield Line(
+        yield ScenarioHistory(
             scenario=scenario,
             fault=fault,
             targets=targets,
@@ -482,7 +494,7 @@ def group_by_scenario(drills: Iterable[StoredDrill], nodes: Collection[str] = ()
         )
 
 
-def has_flaky_pass(attempts: Sequence[Attempt]) -> bool:
+def has_flaky_pass(attempts: Sequence[DrillHistoryEntry]) -> bool:
     """Return whether a pass lies between two failures that were no stronger than it."""
     return any(
         is_flaky(
@@ -496,7 +508,7 @@ def has_flaky_pass(attempts: Sequence[Attempt]) -> bool:
     )
 
 
-def _find_slower(attempts: Sequence[Attempt]) -> tuple[Slower, ...]:
+def _find_slower(attempts: Sequence[DrillHistoryEntry]) -> tuple[RecoverySlowdown, ...]:
     """Return what was slower in the newest drill than in those of the same strength.
 
     A host's services are a subject of their own, so drills that timed only probes are no baseline
@@ -516,7 +528,7 @@ def _find_slower(attempts: Sequence[Attempt]) -> tuple[Slower, ...]:
 
 def _find_undrilled_consents(
     inventory: Inventory, found: Iterable[StoredDrill], today: date
-) -> Iterator[Undrilled]:
+) -> Iterator[UntestedFault]:
     """Yield the unused consents. The target of a site-wide fault is the site."""
     real = [drill for drill in found if drill.is_effective]
     done = {(target, drill.fault) for drill in real for target in drill.targets}
@@ -525,4 +537,4 @@ def _find_undrilled_consents(
             scope = inventory.site if kind_of(fault).takes_all_down else target
             is_due = consent.until >= today and kind_of(fault).has_drill
             if is_due and (scope, fault) not in done:
-                yield Undrilled(target=target, fault=fault)
+                yield UntestedFault(target=target, fault=fault)

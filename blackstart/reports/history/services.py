@@ -8,13 +8,13 @@ from datetime import datetime, timedelta
 
 from blackstart.model.results.finding import CAME_BACK, SERVICE_ANSWERS, Finding, Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.reports.history.hosts import WORST_FIRST, Method
-from blackstart.reports.history.status import Status
+from blackstart.reports.history.hosts import WORST_FIRST, VerificationMethod
+from blackstart.reports.history.status import StoredSiteStatus
 
 PROOFS = {
-    Method.DRILL: "came back in a drill",
-    Method.REBOOT: "came back from a reboot",
-    Method.TWIN: "ran in a twin",
+    VerificationMethod.DRILL: "came back in a drill",
+    VerificationMethod.REBOOT: "came back from a reboot",
+    VerificationMethod.TWIN: "ran in a twin",
 }
 _ROUNDING = timedelta(seconds=1)
 """The time of a twin's run is stored in whole seconds."""
@@ -30,7 +30,7 @@ class ServiceRow:
     at: datetime | None
 
 
-def service_rows(site: Status, host: str) -> list[ServiceRow]:
+def service_rows(site: StoredSiteStatus, host: str) -> list[ServiceRow]:
     """Return a host's services, the worst first."""
     wrong = [
         it
@@ -60,7 +60,7 @@ def service_rows(site: Status, host: str) -> list[ServiceRow]:
 
 
 def _running_row(
-    site: Status, host: str, name: str, since: datetime, wrong: list[Finding]
+    site: StoredSiteStatus, host: str, name: str, since: datetime, wrong: list[Finding]
 ) -> ServiceRow:
     """Return a service's problem, or the strongest test that it was already running for."""
     at, own = site.book.verified, [it for it in wrong if name in it.affected]
@@ -73,17 +73,19 @@ def _running_row(
         return ServiceRow(name, Verdict.UNPROVEN, "could not be checked", at)
     results = next((it.results for it in site.hosts if it.name == host), {})
     passed = {method: it.at for method, it in results.items() if it.verdict is Verdict.PASS}
-    passed.pop(Method.REBOOT, None)
+    passed.pop(VerificationMethod.REBOOT, None)
     clean = (it for it in site.book.boots if (it.host, it.verdict) == (host, Verdict.PASS))
     if boots := [it.at for it in clean if name not in it.started_later]:
-        passed[Method.REBOOT] = max(boots)
+        passed[VerificationMethod.REBOOT] = max(boots)
     for method, text in PROOFS.items():
-        if method in passed and since <= passed[method] + _ROUNDING * (method is Method.TWIN):
+        if method in passed and since <= passed[method] + _ROUNDING * (
+            method is VerificationMethod.TWIN
+        ):
             return ServiceRow(name, Verdict.PASS, text, passed[method])
     return ServiceRow(name, Verdict.PASS, "running; checks only", at)
 
 
-def _declared_rows(site: Status, host: str) -> Iterator[ServiceRow]:
+def _declared_rows(site: StoredSiteStatus, host: str) -> Iterator[ServiceRow]:
     texts = dict(zip(WORST_FIRST, ("down", "could not be asked", "answers"), strict=True))
     for it in site.findings:
         if it.check == SERVICE_ANSWERS and host in it.touches and not it.not_applicable:

@@ -12,20 +12,30 @@ from blackstart.model.results.finding import (
     CAME_BACK,
     OPEN_FAULT,
     SERVICE_ANSWERS,
-    Decision,
     Finding,
-    Origin,
+    FindingOrigin,
+    GoNoGoDecision,
 )
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import VerifyResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import join_with_and
-from blackstart.reports.findings.store import Book
+from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.findings.table import open_critical_findings, overdue_findings
-from blackstart.reports.findings.tracked_finding import ON_TWINS, Deficiency, FindingState
-from blackstart.reports.history.hosts import WORST_FIRST, Host, Method, hosts_of
-from blackstart.reports.history.record import Attempt, History, Line, open_failures
-from blackstart.reports.history.verifications import Verifications, describe_problem
+from blackstart.reports.findings.tracked_finding import ON_TWINS, FindingState, TrackedFinding
+from blackstart.reports.history.hosts import (
+    WORST_FIRST,
+    HostTestHistory,
+    VerificationMethod,
+    hosts_of,
+)
+from blackstart.reports.history.record import (
+    DrillHistory,
+    DrillHistoryEntry,
+    ScenarioHistory,
+    open_failures,
+)
+from blackstart.reports.history.verifications import VerifyHistory, describe_problem
 from blackstart.reports.titles import drill_title
 
 MAX_NAMES = 3
@@ -38,7 +48,7 @@ FAIL, UNPROVEN, PASS = WORST_FIRST
 
 
 @dataclass(frozen=True, slots=True)
-class Headline:
+class StatusHeadline:
     """One statement about a site. ``word`` is its state, such as NO-GO."""
 
     verdict: Verdict
@@ -49,7 +59,7 @@ class Headline:
 
 
 @dataclass(frozen=True)
-class Status:
+class StoredSiteStatus:
     """Everything that is stored about one site.
 
     Attributes:
@@ -65,26 +75,28 @@ class Status:
     """
 
     inventory: Inventory
-    history: History
-    book: Book
-    verified: Verifications
+    history: DrillHistory
+    book: FindingStore
+    verified: VerifyHistory
     errors: Sequence[str]
     drills: Path
     today: date
     power_problem: str = ""
     inventory_file: str | None = None
-    notices: Sequence[Headline] = ()
-    decision: Decision | None = None
+    notices: Sequence[StatusHeadline] = ()
+    decision: GoNoGoDecision | None = None
     findings: Sequence[Finding] = ()
     services: Mapping[str, Mapping[str, datetime]] = field(default_factory=dict)
     stale_after: datetime | None = None
     last: VerifyResult | None = None
 
     @cached_property
-    def standing(self) -> History:
+    def standing(self) -> DrillHistory:
         """The history without the failed drills whose findings no longer block."""
 
-        def unsettled(lines: Sequence[Line], suffix: str = "") -> Iterator[Line]:
+        def unsettled(
+            lines: Sequence[ScenarioHistory], suffix: str = ""
+        ) -> Iterator[ScenarioHistory]:
             for line in lines:
                 failures, source = open_failures(line.attempts), line.scenario + suffix
                 if not failures or any(self._still_blocks(own.drill, source) for own in failures):
@@ -110,7 +122,7 @@ class Status:
         return not findings or any(finding in self._blocking for finding in findings)
 
     @cached_property
-    def _blocking(self) -> tuple[Deficiency, ...]:
+    def _blocking(self) -> tuple[TrackedFinding, ...]:
         return open_critical_findings(self.book, self.inventory, self.today)
 
     def _awaited_retests(self) -> str:
@@ -125,13 +137,13 @@ class Status:
         return self.decision.blockers if self.decision else ()
 
     @cached_property
-    def hosts(self) -> tuple[Host, ...]:
+    def hosts(self) -> tuple[HostTestHistory, ...]:
         """The site's hosts, the worst first."""
         lost = {it.target for it in self.blockers if it.check == CAME_BACK}
         return hosts_of(self.inventory, self.standing, self.verified, self.book.boots, lost)
 
     @cached_property
-    def problems(self) -> tuple[Headline, ...]:
+    def problems(self) -> tuple[StatusHeadline, ...]:
         """Everything that has failed or is unproven, the worst first."""
         found = (
             *self._open_fault_headlines(),
@@ -148,7 +160,7 @@ class Status:
         return tuple(sorted(found, key=lambda item: WORST_FIRST.index(item.verdict)))
 
     @property
-    def headline(self) -> Headline:
+    def headline(self) -> StatusHeadline:
         """The site's worst problem or, if there is none, a summary of how its hosts were tested.
 
         That summary claims no more than the least thoroughly tested host justifies.
@@ -158,17 +170,17 @@ class Status:
         methods = [host.deciding_test_method for host in self.hosts]
         subject = self.hosts[0].name if len(methods) == 1 else f"All {len(methods)} hosts"
         counts = ", ".join(
-            f"{methods.count(it)} by {it}" for it in reversed(Method) if it in methods
+            f"{methods.count(it)} by {it}" for it in reversed(VerificationMethod) if it in methods
         )
         word, text, detail = "GO", "No known problem", f"Hosts tested: {counts}"
-        if set(methods) == {Method.DRILL}:
+        if set(methods) == {VerificationMethod.DRILL}:
             word, text, detail = "PASS", f"{subject} came back in a drill", ""
-        elif set(methods) <= {Method.DRILL, Method.REBOOT}:
+        elif set(methods) <= {VerificationMethod.DRILL, VerificationMethod.REBOOT}:
             text = f"{subject} came back from a real reboot"
             detail = f"{detail}." if len(set(methods)) > 1 else ""
-        elif set(methods) == {Method.CHECKS}:
+        elif set(methods) == {VerificationMethod.CHECKS}:
             detail = "Checks only: no host was booted."
-        elif Method.CHECKS in methods:
+        elif VerificationMethod.CHECKS in methods:
             detail += " only."
         else:
             text = f"{subject} booted{', some' * (len(set(methods)) > 1)} as a twin"
@@ -179,31 +191,31 @@ class Status:
             not it.acceptance_reason(self.inventory, self.today) for it in self.book.open_findings
         ):
             detail += " 1 warning is open." if count == 1 else f" {count} warnings are open."
-        return Headline(PASS, word, text, detail.strip())
+        return StatusHeadline(PASS, word, text, detail.strip())
 
-    def _open_fault_headlines(self) -> Iterator[Headline]:
+    def _open_fault_headlines(self) -> Iterator[StatusHeadline]:
         for line in self.history.lines:
             for attempt in line.attempts:
                 if attempt.open_faults and not attempt.simulated:
                     faults = ", ".join(attempt.open_faults)
                     text = f"A fault has not been reverted: {faults}"
-                    yield Headline(FAIL, "FAIL", text, f"Left by the drill {attempt.drill}.")
+                    yield StatusHeadline(FAIL, "FAIL", text, f"Left by the drill {attempt.drill}.")
 
-    def _outage_headlines(self) -> Iterator[Headline]:
+    def _outage_headlines(self) -> Iterator[StatusHeadline]:
         """Yield what is broken now, as opposed to what a reboot would break."""
         for check, text in OUTAGES.items():
             for it in self.blockers:
                 if it.check == check:
-                    yield Headline(FAIL, "NO-GO", text.format(it.target), it.problem)
+                    yield StatusHeadline(FAIL, "NO-GO", text.format(it.target), it.problem)
 
-    def _accepted_outage_headlines(self) -> Iterator[Headline]:
+    def _accepted_outage_headlines(self) -> Iterator[StatusHeadline]:
         """Yield declared services that are down, although that blocks no operation."""
         for it in self.decision.accepted if self.decision else ():
             if (it.finding.check, it.finding.verdict) == (SERVICE_ANSWERS, FAIL):
                 detail = f"Accepted until {it.until}: {it.reason}"
-                yield Headline(UNPROVEN, "DOWN", f"{it.finding.target} is down", detail)
+                yield StatusHeadline(UNPROVEN, "DOWN", f"{it.finding.target} is down", detail)
 
-    def _failed_verify_headlines(self) -> Iterator[Headline]:
+    def _failed_verify_headlines(self) -> Iterator[StatusHeadline]:
         failed = [
             (host.name, result)
             for host in self.hosts
@@ -215,19 +227,19 @@ class Status:
             names = list(dict.fromkeys(name for name, _ in reboot or failed))
             when = "to reboot" if reboot else "in a power cut"
             text = f"{_format_hosts_with_verb(names)} not safe {when}"
-            yield Headline(FAIL, "NO-GO", text, (reboot or failed)[0][1].reason)
-        elif others := [it for it in self.blockers if it.origin is not Origin.DRILL]:
+            yield StatusHeadline(FAIL, "NO-GO", text, (reboot or failed)[0][1].reason)
+        elif others := [it for it in self.blockers if it.origin is not FindingOrigin.DRILL]:
             reason = describe_problem(others[0])
-            yield Headline(FAIL, "NO-GO", "The site is not ready for maintenance", reason)
+            yield StatusHeadline(FAIL, "NO-GO", "The site is not ready for maintenance", reason)
 
-    def _failed_drill_headlines(self) -> Iterator[Headline]:
+    def _failed_drill_headlines(self) -> Iterator[StatusHeadline]:
         for line in sorted(
             self.standing.lines, key=lambda it: it.newest_drill.started, reverse=True
         ):
             title = drill_title(line.scenario, line.targets)
             title += " (simulated)" * line.newest_drill.simulated
             if line.deciding_drill.verdict is FAIL:
-                yield Headline(
+                yield StatusHeadline(
                     FAIL,
                     "FAIL",
                     f"{title} failed",
@@ -236,12 +248,14 @@ class Status:
                 )
             elif line.verdict is FAIL:
                 how = "is flaky" if line.flaky else "recovered more slowly than usual"
-                yield Headline(FAIL, "FAIL", f"{title} {how}", of_drills=True)
+                yield StatusHeadline(FAIL, "FAIL", f"{title} {how}", of_drills=True)
             elif line.verdict is UNPROVEN:
                 text = f"{title} has no result"
-                yield Headline(UNPROVEN, "UNPROVEN", text, line.newest_drill.reason, of_drills=True)
+                yield StatusHeadline(
+                    UNPROVEN, "UNPROVEN", text, line.newest_drill.reason, of_drills=True
+                )
 
-    def _present_reason(self, failure: Attempt) -> str:
+    def _present_reason(self, failure: DrillHistoryEntry) -> str:
         """Return why a drill failed or, once that has changed, what still blocks."""
         findings = self.book.findings_of(failure.drill)
         blocking = [finding for finding in findings if finding in self._blocking]
@@ -249,14 +263,14 @@ class Status:
             return blocking[0].present_problem
         return failure.qualified_reason
 
-    def _failed_twin_drill_headlines(self) -> Iterator[Headline]:
+    def _failed_twin_drill_headlines(self) -> Iterator[StatusHeadline]:
         for line in sorted(
             self.standing.failed_twins, key=lambda it: it.newest_drill.started, reverse=True
         ):
             text = f"{drill_title(line.scenario, line.targets)} failed{ON_TWINS}"
-            yield Headline(FAIL, "FAIL", text, line.deciding_drill.qualified_reason)
+            yield StatusHeadline(FAIL, "FAIL", text, line.deciding_drill.qualified_reason)
 
-    def _finding_headlines(self) -> Iterator[Headline]:
+    def _finding_headlines(self) -> Iterator[StatusHeadline]:
         failing = {
             line.scenario for line in self.history.lines if line.deciding_drill.verdict is FAIL
         }
@@ -269,27 +283,27 @@ class Status:
             if found:
                 count = "1 finding is" if len(found) == 1 else f"{len(found)} findings are"
                 detail = "On twins: " * found[0].is_of_twins + found[0].present_problem
-                yield Headline(FAIL, word, f"{count} {state}", detail)
+                yield StatusHeadline(FAIL, word, f"{count} {state}", detail)
 
-    def _power_forecast_headlines(self) -> Iterator[Headline]:
+    def _power_forecast_headlines(self) -> Iterator[StatusHeadline]:
         if self.power_problem:
             text = "The site is not ready for a power failure"
-            yield Headline(FAIL, "FAIL", text, self.power_problem)
+            yield StatusHeadline(FAIL, "FAIL", text, self.power_problem)
 
-    def _unproven_headlines(self) -> Iterator[Headline]:
+    def _unproven_headlines(self) -> Iterator[StatusHeadline]:
         for error in (*self.errors, *self.history.unreadable)[:1]:
-            yield Headline(UNPROVEN, "UNPROVEN", "A stored result cannot be read", error)
+            yield StatusHeadline(UNPROVEN, "UNPROVEN", "A stored result cannot be read", error)
         unproven = [host for host in self.hosts if host.verdict is UNPROVEN]
         if not any(host.results for host in self.hosts):
             text = "No host has been verified or rebooted yet"
-            yield Headline(UNPROVEN, "UNPROVEN", self._awaited_retests() or text)
+            yield StatusHeadline(UNPROVEN, "UNPROVEN", self._awaited_retests() or text)
         elif unproven:
             reason = next((it.result.reason for it in unproven if it.result), "")
             text = f"{_format_hosts_with_verb([it.name for it in unproven])} not known to come back"
-            yield Headline(UNPROVEN, "UNPROVEN", text, reason)
+            yield StatusHeadline(UNPROVEN, "UNPROVEN", text, reason)
         elif self.decision and self.decision.unseen:
             reason = describe_problem(self.decision.unseen[0])
-            yield Headline(UNPROVEN, "UNPROVEN", "The last verify was incomplete", reason)
+            yield StatusHeadline(UNPROVEN, "UNPROVEN", "The last verify was incomplete", reason)
 
 
 def _format_hosts_with_verb(names: Sequence[str]) -> str:

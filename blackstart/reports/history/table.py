@@ -21,13 +21,13 @@ from blackstart.reports.drill.terminal import COLOURS
 from blackstart.reports.history.hosts import WORST_FIRST
 from blackstart.reports.history.record import (
     RECENT,
-    Forecasted,
-    History,
-    Line,
-    Period,
+    DrillHistory,
+    ForecastAccuracyPeriod,
+    ForecastedDrill,
+    ScenarioHistory,
     split_into_periods,
 )
-from blackstart.reports.history.status import Status
+from blackstart.reports.history.status import StoredSiteStatus
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.terminal import print_text
 
@@ -37,7 +37,7 @@ MOST = 5
 FLAKY = f"failed, passed and failed again within {RECENT} drills"
 
 
-def history_as_json(history: History) -> Mapping[str, Any]:
+def history_as_json(history: DrillHistory) -> Mapping[str, Any]:
     """Return the history as plain data; times are ISO 8601 in UTC, durations seconds."""
     return {
         "site": history.site,
@@ -51,12 +51,12 @@ def history_as_json(history: History) -> Mapping[str, Any]:
     }
 
 
-def _forecast_accuracy_as_json(history: History) -> Mapping[str, Any]:
+def _forecast_accuracy_as_json(history: DrillHistory) -> Mapping[str, Any]:
     def calibration_as_dict(result: Calibration) -> dict[str, Any]:
         return {**result.model_dump(mode="json"), "coverage": result.coverage}
 
     return {
-        **calibration_as_dict(Period.from_drills(history.forecasts).result),
+        **calibration_as_dict(ForecastAccuracyPeriod.from_drills(history.forecasts).result),
         "periods": [
             {
                 "first": it.first.isoformat(),
@@ -77,14 +77,14 @@ def _forecast_accuracy_as_json(history: History) -> Mapping[str, Any]:
     }
 
 
-def _line_as_json(line: Line) -> Mapping[str, Any]:
+def _line_as_json(line: ScenarioHistory) -> Mapping[str, Any]:
     given = line.model_dump(mode="json", exclude={"attempts"})
     attempts = [item.model_dump(mode="json") for item in line.attempts]
     proven = line.last_passed_at.isoformat() if line.last_passed_at else None
     return {**given, "verdict": line.verdict.value, "proven": proven, "attempts": attempts}
 
 
-def show_status(console: Console, status: Status) -> None:
+def show_status(console: Console, status: StoredSiteStatus) -> None:
     """Print the site's worst problem, unless the verdict of the drills already reflects it."""
     drills = WORST_FIRST.index(status.history.verdict)
     for problem in status.problems:
@@ -97,7 +97,9 @@ def show_status(console: Console, status: Status) -> None:
         return
 
 
-def print_history(console: Console, history: History, now: datetime, *, everything: bool) -> None:
+def print_history(
+    console: Console, history: DrillHistory, now: datetime, *, everything: bool
+) -> None:
     """Print the drills. Without ``everything``, each label gets at most five lines."""
     verdict = history.verdict
     headline = Text(verdict.upper(), style=COLOURS[verdict])
@@ -121,12 +123,13 @@ def print_history(console: Console, history: History, now: datetime, *, everythi
         print_text(console, f"warning: {warning}", COLOURS[Verdict.UNPROVEN])
 
 
-def forecast_accuracy(history: History, *, each: bool = False) -> Iterator[tuple[str, str]]:
+def forecast_accuracy(history: DrillHistory, *, each: bool = False) -> Iterator[tuple[str, str]]:
     """Yield coverage and width for each period, or for ``each`` drill, and then overall."""
     drills = _printed_forecasts(history)
     if each:
         yield from (
-            (it.drill, _format_forecast_coverage(Period.from_drills([it]).result)) for it in drills
+            (it.drill, _format_forecast_coverage(ForecastAccuracyPeriod.from_drills([it]).result))
+            for it in drills
         )
     elif len(parts := split_into_periods(drills)) > 1:
         for part in parts:
@@ -135,11 +138,11 @@ def forecast_accuracy(history: History, *, each: bool = False) -> Iterator[tuple
     if drills:
         yield (
             "1 drill" if len(drills) == 1 else f"all {len(drills)} drills",
-            _format_forecast_coverage(Period.from_drills(drills).result),
+            _format_forecast_coverage(ForecastAccuracyPeriod.from_drills(drills).result),
         )
 
 
-def _printed_forecasts(history: History) -> list[Forecasted]:
+def _printed_forecasts(history: DrillHistory) -> list[ForecastedDrill]:
     return [
         drill.model_copy(update={"score": score})
         for drill in history.forecasts
@@ -153,10 +156,10 @@ def _format_forecast_coverage(result: Calibration) -> str:
     return f"{hits} ({result.coverage:.0%}){width}"
 
 
-def forecast_warnings(history: History) -> Iterator[str]:
+def forecast_warnings(history: DrillHistory) -> Iterator[str]:
     """Yield a warning if the forecast intervals have been too narrow."""
     drills = _printed_forecasts(history)
-    if drills and Period.from_drills(drills).result.too_narrow:
+    if drills and ForecastAccuracyPeriod.from_drills(drills).result.too_narrow:
         yield (
             f"blackstart's forecasts should hold in {COVERAGE:.0%} of cases, but on {history.site} "
             "they have recently missed more often than chance explains. This is a finding against "
@@ -164,7 +167,7 @@ def forecast_warnings(history: History) -> Iterator[str]:
         )
 
 
-def _summarise_latest_results(history: History) -> str:
+def _summarise_latest_results(history: DrillHistory) -> str:
     if not history.lines:
         return f"there are none yet; plan one with: {blackstart_command('drill --plan')}"
     wrong = sum(line.verdict is not Verdict.PASS for line in history.lines)
@@ -174,7 +177,7 @@ def _summarise_latest_results(history: History) -> str:
     return f"{wrong} of {total} scenario{'s' * (total > 1)} need{'s' * (wrong == 1)} attention"
 
 
-def _build_history_table(history: History, now: datetime) -> Table:
+def _build_history_table(history: DrillHistory, now: datetime) -> Table:
     table = Table(box=None, pad_edge=False)
     for name in COLUMNS:
         table.add_column(name, overflow="fold")
@@ -193,7 +196,7 @@ def _build_history_table(history: History, now: datetime) -> Table:
     return table
 
 
-def latest_result_word(line: Line) -> str:
+def latest_result_word(line: ScenarioHistory) -> str:
     """Return the result of the reported drill, in one word."""
     if line.reported_drill.verdict is Verdict.PASS and line.slower:
         return "slower"
@@ -204,7 +207,7 @@ def _format_optional_duration(seconds: float | None) -> str:
     return "-" if seconds is None else format_duration(seconds)
 
 
-def _format_earlier_time_range(line: Line) -> str:
+def _format_earlier_time_range(line: ScenarioHistory) -> str:
     """Return the range of the comparable recovery times of the other drills."""
     drill = line.reported_drill
     earlier = (
@@ -227,7 +230,7 @@ def _format_days_ago(proven: datetime | None, now: datetime) -> str:
     return {0: "today", 1: "yesterday"}.get(days, f"{days} days ago")
 
 
-def slower_recoveries(line: Line) -> Iterator[str]:
+def slower_recoveries(line: ScenarioHistory) -> Iterator[str]:
     """Describe each recovery that took longer than usual in the newest drill with a result."""
     hosts = line.newest_decided_drill.services
     last = {it.subject: f"; the last was {it.services[0].service}" for it in hosts if it.services}
@@ -236,7 +239,7 @@ def slower_recoveries(line: Line) -> Iterator[str]:
         yield f"{item.subject} recovered in {took}, usually {usual}{last.get(item.subject, '')}"
 
 
-def undrilled_faults(history: History) -> Mapping[str, str]:
+def undrilled_faults(history: DrillHistory) -> Mapping[str, str]:
     """List, by target, the faults that are permitted but were never drilled."""
     faults: dict[str, list[str]] = {}
     for item in history.undrilled:
@@ -244,7 +247,7 @@ def undrilled_faults(history: History) -> Mapping[str, str]:
     return {target: ", ".join(names) for target, names in faults.items()}
 
 
-def _remarks_by_label(history: History) -> Mapping[str, list[str]]:
+def _remarks_by_label(history: DrillHistory) -> Mapping[str, list[str]]:
     """Return the lines below the table, by label."""
     return {
         "failed": list(_describe_drills_with_verdict(history, Verdict.FAIL)),
@@ -266,7 +269,7 @@ def _remarks_by_label(history: History) -> Mapping[str, list[str]]:
     }
 
 
-def _describe_drills_with_verdict(history: History, verdict: Verdict) -> Iterator[str]:
+def _describe_drills_with_verdict(history: DrillHistory, verdict: Verdict) -> Iterator[str]:
     for line in history.lines:
         if (drill := line.reported_drill).verdict is verdict:
             yield f"{line.scenario}: {drill.qualified_reason} ({drill.drill})"

@@ -16,8 +16,8 @@ from pydantic import AwareDatetime, Field
 from blackstart.errors import UsageError
 from blackstart.loader.stored import load_record
 from blackstart.model.outages.impact import scope_of
-from blackstart.model.outages.operation import COLD_START, REBOOT, Act
-from blackstart.model.results.finding import Finding, Origin, decide
+from blackstart.model.outages.operation import COLD_START, REBOOT, PlannedOperation
+from blackstart.model.results.finding import Finding, FindingOrigin, decide
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import VERDICTS, VerifyResult
 from blackstart.model.site.inventory import Inventory
@@ -40,7 +40,7 @@ class HostResult(Record):
     power_cut_only: bool = False
 
 
-class Verification(Record):
+class VerifyRunRecord(Record):
     """One run of ``verify``. ``reason`` is the first finding against a GO."""
 
     at: AwareDatetime
@@ -55,14 +55,14 @@ class Verification(Record):
         return VERDICTS[self.decision]
 
 
-class Verifications(Record):
+class VerifyHistory(Record):
     """The latest runs, oldest first, and the latest result of each method by host.
 
     ``fixes`` has the suggested fix of each failed check, by check and target.
     """
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
-    runs: tuple[Verification, ...] = ()
+    runs: tuple[VerifyRunRecord, ...] = ()
     checks: dict[str, HostResult] = Field(default_factory=dict)
     twins: dict[str, HostResult] = Field(default_factory=dict)
     fixes: dict[str, dict[str, str]] = Field(default_factory=dict)
@@ -73,9 +73,9 @@ def log_file(directory: Path, site: str) -> Path:
     return directory / "history" / f"{site}.json"
 
 
-def read_log(file: Path) -> Verifications:
+def read_log(file: Path) -> VerifyHistory:
     """Read a log; a missing one is empty. Raises ``UsageError`` for an unreadable one."""
-    return load_record(file, Verifications, "delete it to start a new log") or Verifications()
+    return load_record(file, VerifyHistory, "delete it to start a new log") or VerifyHistory()
 
 
 def read_result(file: Path) -> VerifyResult | None:
@@ -83,9 +83,9 @@ def read_result(file: Path) -> VerifyResult | None:
     return load_record(file, VerifyResult, "delete it and verify again")
 
 
-def read_verifications(directory: Path, inventory: Inventory) -> tuple[Verifications, list[str]]:
+def read_verifications(directory: Path, inventory: Inventory) -> tuple[VerifyHistory, list[str]]:
     """Return the log, including a stored decision that is newer, and any errors in reading them."""
-    log, errors = Verifications(), []
+    log, errors = VerifyHistory(), []
     try:
         log = read_log(log_file(directory, inventory.site))
     except UsageError as error:
@@ -99,13 +99,13 @@ def read_verifications(directory: Path, inventory: Inventory) -> tuple[Verificat
     return log, errors
 
 
-def with_run(log: Verifications, result: VerifyResult, inventory: Inventory) -> Verifications:
+def with_run(log: VerifyHistory, result: VerifyResult, inventory: Inventory) -> VerifyHistory:
     """Return the log with one more run."""
     at, findings, booted = result.taken_at.astimezone(UTC), result.findings, sorted(result.booted)
     of_twins = [item for item in findings if item.is_of_twin]
     of_checks = [*filter(_is_of_checks, findings)]
     against = findings[:1] if result.verdict is not Verdict.PASS else ()
-    run = Verification(
+    run = VerifyRunRecord(
         at=at,
         act=result.act,
         decision=result.decision,
@@ -125,7 +125,7 @@ def with_run(log: Verifications, result: VerifyResult, inventory: Inventory) -> 
         verdict = worst((run.verdict, checks[node].verdict))
         if verdict is not checks[node].verdict:
             checks[node] = HostResult(verdict=verdict, at=at, reason=run.reason)
-    return Verifications(
+    return VerifyHistory(
         runs=(*log.runs, run)[-MAX_RUNS:],
         checks=checks,
         twins=log.twins | twins,
@@ -134,8 +134,8 @@ def with_run(log: Verifications, result: VerifyResult, inventory: Inventory) -> 
 
 
 def as_of_today(
-    log: Verifications, findings: Sequence[Finding], inventory: Inventory, now: datetime
-) -> Verifications:
+    log: VerifyHistory, findings: Sequence[Finding], inventory: Inventory, now: datetime
+) -> VerifyHistory:
     """Update the hosts' results for findings that were closed, accepted or no longer accepted."""
     of_checks = [*filter(_is_of_checks, findings)]
     blockers = decide(findings, None, inventory, now.date()).blockers
@@ -152,7 +152,7 @@ def as_of_today(
 
 
 def _is_of_checks(finding: Finding) -> bool:
-    return finding.origin in (Origin.CHECK, Origin.UPGRADE)
+    return finding.origin in (FindingOrigin.CHECK, FindingOrigin.UPGRADE)
 
 
 def describe_problem(finding: Finding) -> str:
@@ -170,13 +170,15 @@ def _decide_host_result(
 
     To pass, the host itself must have a passed check: the ``required`` one if given, else any.
     """
-    act = Act(kind=REBOOT, node=host)
+    act = PlannedOperation(kind=REBOOT, node=host)
     reboot = decide(findings, act, inventory, at.date())
     if reboot.blockers:
         return HostResult(verdict=Verdict.FAIL, at=at, reason=describe_problem(reboot.blockers[0]))
     scope = scope_of(act, inventory)
     relevant = (item for item in findings if item.is_touched_by(scope))
-    if blockers := decide(relevant, Act(kind=COLD_START), inventory, at.date()).blockers:
+    if blockers := decide(
+        relevant, PlannedOperation(kind=COLD_START), inventory, at.date()
+    ).blockers:
         reason = describe_problem(blockers[0])
         return HostResult(verdict=Verdict.FAIL, at=at, reason=reason, power_cut_only=True)
     if reboot.unseen:

@@ -10,12 +10,12 @@ from typing import Any
 
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.faults.parameters import PROTOCOLS, UNITS
-from blackstart.model.faults.strength import Strength
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.faults.table import kind_of
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.comparison import display_name
-from blackstart.observe.hoststate.model import Mount
-from blackstart.reports.survival.machines import CONTAINER, GUEST, Machine
+from blackstart.observe.hoststate.model import MountedFilesystemState
+from blackstart.reports.survival.machines import CONTAINER, GUEST, ObservedMachine
 from blackstart.reports.survival.model import MEMORY, OOM_KILL, ServiceId
 
 _HOST_WIDE = frozenset(
@@ -37,12 +37,12 @@ _SERVER = re.compile(r"(?://)?(?:\[(.+?)\]|([^:/]+))")
 
 
 @dataclass(frozen=True)
-class Reach:
+class FaultScope:
     """The reach of a drill's first fault, whose ``plan`` is given as the journal has it."""
 
     plan: Mapping[str, Any]
-    strength: Strength
-    machines: Mapping[str, Machine]
+    strength: FaultStrength
+    machines: Mapping[str, ObservedMachine]
 
     @cached_property
     def column(self) -> str:
@@ -137,7 +137,7 @@ class Reach:
             )
         )
 
-    def _dependents_on(self, machine: Machine) -> Iterator[str]:
+    def _dependents_on(self, machine: ObservedMachine) -> Iterator[str]:
         """Yield the units that require a broken one, and the containers of a broken engine."""
         if machine.name != self.target:
             return
@@ -147,7 +147,7 @@ class Reach:
         if {"docker.service", "containerd.service"} & {*self.broken}:
             yield from (CONTAINER + key for key in machine.state.containers.value or ())
 
-    def _clients_on(self, machine: Machine) -> Iterator[str]:
+    def _clients_on(self, machine: ObservedMachine) -> Iterator[str]:
         """Yield the services that had a connection to a broken service or to a stopped host."""
         behaviour = machine.state.behaviour.value
         for name, service in behaviour.services.items() if behaviour else ():
@@ -186,7 +186,7 @@ class Reach:
                 ports |= {port for bindings in container.published.values() for _, port in bindings}
         return frozenset(ports)
 
-    def _mount_users_on(self, machine: Machine) -> Iterator[str]:
+    def _mount_users_on(self, machine: ObservedMachine) -> Iterator[str]:
         """Yield the services that use an interrupted network mount, or a disk image on one."""
         state = machine.state
         mounts = (state.mounts.value or {}).items()
@@ -207,7 +207,7 @@ class Reach:
             if name.endswith(".service") and any(map(is_affected, service.files)):
                 yield name
 
-    def _interrupts(self, machine: Machine, mount: Mount) -> bool:
+    def _interrupts(self, machine: ObservedMachine, mount: MountedFilesystemState) -> bool:
         protocol, source = PROTOCOL_OF_TYPE.get(mount.type), _SERVER.match(mount.source)
         if protocol is None or source is None:
             return False

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from functools import lru_cache
 from itertools import pairwise
 
-from blackstart.reports.survival.machines import CONTAINER, Machine
+from blackstart.reports.survival.machines import CONTAINER, ObservedMachine
 
 _UNKNOWN_PROGRAM = "0d4cbb29"
 """The digest of a program whose files could not be read."""
 
 
-def describe_change(service: str, earlier: Machine, later: Machine) -> str:
+def describe_change(service: str, earlier: ObservedMachine, later: ObservedMachine) -> str:
     """Return what has changed in a service, or ``""`` if the two states show no change."""
     if 0 < later.state.taken_at < earlier.state.taken_at:
         return ""
@@ -26,7 +26,7 @@ def describe_change(service: str, earlier: Machine, later: Machine) -> str:
     return next((f"{path} was edited" for path in paths), "")
 
 
-def _edited_between(earlier: Machine, later: Machine) -> Iterator[str]:
+def _edited_between(earlier: ObservedMachine, later: ObservedMachine) -> Iterator[str]:
     """Yield the files in /etc that were edited after the earlier state's drill.
 
     A state lists only the edits of its own boot, and those of older versions have no times.
@@ -40,7 +40,7 @@ def _edited_between(earlier: Machine, later: Machine) -> Iterator[str]:
         yield from (path for path in new.edited.value or () if path not in old.edited.value)
 
 
-def _revision(service: str, machine: Machine) -> Iterator[tuple[str, object]]:
+def _revision(service: str, machine: ObservedMachine) -> Iterator[tuple[str, object]]:
     """Yield each aspect of a service that the state has recorded, with its value."""
     state = machine.state
     if container := (state.containers.value or {}).get(service.removeprefix(CONTAINER)):

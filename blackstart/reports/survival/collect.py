@@ -13,30 +13,34 @@ from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import READ_ERRORS, DrillCache
 from blackstart.errors import JournalError
 from blackstart.model.faults.table import faults, kind_of
-from blackstart.model.outages.subjects import Subject, subjects_of
+from blackstart.model.outages.subjects import ProbeTargetNode, subjects_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.observed import Record
 from blackstart.reports.drill.directory import read_subjects
 from blackstart.reports.drill.summary import stored_summary
-from blackstart.reports.survival.affected import Reach
+from blackstart.reports.survival.affected import FaultScope
 from blackstart.reports.survival.changes import describe_change
-from blackstart.reports.survival.machines import Machine, machines_of_drill, machines_of_verify
+from blackstart.reports.survival.machines import (
+    ObservedMachine,
+    machines_of_drill,
+    machines_of_verify,
+)
 from blackstart.reports.survival.model import (
     MEMORY,
     OOM_KILL,
-    Outcome,
-    Result,
-    Row,
+    ServiceDrillResult,
     ServiceId,
-    Survival,
+    ServiceOutcome,
+    ServiceSurvivalRow,
+    SurvivalTable,
 )
 from blackstart.reports.survival.outcomes import DrillOutcomes, declared_service
 from blackstart.runtime.directories import VERIFIED, site_path
 
 
-class _Selection(Record):
+class _DrillFilter(Record):
     """What decides whether a drill counts for the table.
 
     Attributes:
@@ -49,10 +53,10 @@ class _Selection(Record):
     outcome: str
 
 
-_Stored = tuple[Path, _Selection]
+_Stored = tuple[Path, _DrillFilter]
 
 
-def survival_of_site(inventory: Inventory, drills: Path, today: date) -> Survival:
+def survival_of_site(inventory: Inventory, drills: Path, today: date) -> SurvivalTable:
     """Return the table of an inventory's site. An unreadable drill proves nothing in it."""
     stored = _stored_drills(drills, inventory.site)
     return _build(inventory.site, stored, site_path(VERIFIED), inventory, today)
@@ -60,7 +64,7 @@ def survival_of_site(inventory: Inventory, drills: Path, today: date) -> Surviva
 
 def survival_of_drills(
     site: str, drills: Path, today: date, inventory: Inventory | None = None
-) -> Survival:
+) -> SurvivalTable:
     """Return the table of a site whose record is beside ``drills``, even without its inventory."""
     stored = _stored_drills(drills, site)
     return _build(site, stored, drills.absolute().parent / VERIFIED.name, inventory, today)
@@ -77,7 +81,7 @@ def _stored_drills(drills: Path, site: str) -> list[_Stored]:
 
 def _build(
     site: str, stored: Sequence[_Stored], verified: Path, inventory: Inventory | None, today: date
-) -> Survival:
+) -> SurvivalTable:
     drills = [drill for path in _distinct(stored) if (drill := _read_outcomes(path))]
     states = [drill.reach.machines for drill in drills]
     if stored and not (drills and drills[-1].directory == stored[-1][0]):
@@ -102,11 +106,13 @@ def _build(
     columns |= set(_consented_columns(inventory, today)) if inventory else set()
     order = list(faults())
     order.insert(order.index(MEMORY) + 1, OOM_KILL)
-    return Survival(
+    return SurvivalTable(
         site=site,
         faults=(*(name for name in order if name in columns), *sorted(columns - {*order})),
         rows=tuple(
-            Row(host=service.host, service=service.name, results=results.get(service, {}))
+            ServiceSurvivalRow(
+                host=service.host, service=service.name, results=results.get(service, {})
+            )
             for service in sorted(services)
         ),
     )
@@ -125,7 +131,7 @@ def _distinct(stored: Sequence[_Stored]) -> list[Path]:
     return list(latest.values())
 
 
-def _read_selection(directory: Path) -> _Selection:
+def _read_selection(directory: Path) -> _DrillFilter:
     summary = stored_summary(directory)
     judgements = (item for item in summary.invariants if item.verdict is not Verdict.PASS)
     rows = (row for host in summary.hosts for row in host.rows)
@@ -142,7 +148,7 @@ def _read_selection(directory: Path) -> _Selection:
         },
     )
     shows_nothing = summary.verdict is Verdict.UNPROVEN or kind_of(summary.fault).beside
-    return _Selection(
+    return _DrillFilter(
         site=summary.site,
         started=summary.started,
         has_real_fault=summary.kind is SiteKind.REAL and summary.marks.injected_at is not None,
@@ -150,7 +156,7 @@ def _read_selection(directory: Path) -> _Selection:
     )
 
 
-_SELECTIONS = DrillCache("survival", _Selection, _read_selection)
+_SELECTIONS = DrillCache("survival", _DrillFilter, _read_selection)
 
 
 def _read_outcomes(directory: Path) -> DrillOutcomes | None:
@@ -159,19 +165,19 @@ def _read_outcomes(directory: Path) -> DrillOutcomes | None:
         entries = journal.read(directory / journal.FILE_NAME)
         plan, *later = (entry.data["plan"] for entry in entries.of("fault.planned"))
         then = tuple(dict.fromkeys(f"{item['fault']} of {item['target']}" for item in later))
-        reach = Reach(plan, summary.strength, machines_of_drill(directory))
+        reach = FaultScope(plan, summary.strength, machines_of_drill(directory))
         healed_at = next((entry.at for entry in entries.of("fault.healed")), 0.0)
         return DrillOutcomes(directory, summary, reach, read_subjects(directory), then, healed_at)
     return None
 
 
-def _latest_subjects(stored: Sequence[_Stored]) -> tuple[Subject, ...]:
+def _latest_subjects(stored: Sequence[_Stored]) -> tuple[ProbeTargetNode, ...]:
     return next(filter(None, (read_subjects(directory) for directory, _ in reversed(stored))), ())
 
 
 def _current_machines(
-    machines: Mapping[str, Machine], subjects: Sequence[Subject]
-) -> Iterator[tuple[str, Machine]]:
+    machines: Mapping[str, ObservedMachine], subjects: Sequence[ProbeTargetNode]
+) -> Iterator[tuple[str, ObservedMachine]]:
     """Yield the machines that still belong to the site."""
     declared = {subject.name for subject in subjects}
     for name, machine in machines.items():
@@ -183,8 +189,8 @@ def _current_machines(
 
 
 def _results_by_service(
-    drills: Sequence[DrillOutcomes], states: Sequence[Mapping[str, Machine]]
-) -> dict[ServiceId, dict[str, tuple[Result, ...]]]:
+    drills: Sequence[DrillOutcomes], states: Sequence[Mapping[str, ObservedMachine]]
+) -> dict[ServiceId, dict[str, tuple[ServiceDrillResult, ...]]]:
     """Return each service's results by column. ``states`` begins with those of the ``drills``.
 
     Once a scenario has concerned a service, its later runs do too: a client that failed in one run
@@ -196,7 +202,9 @@ def _results_by_service(
             key = service, drill.reach.column, drill.summary.scenario
             if key in series or drill.concerns(service):
                 series[key] = [*_still_valid(drills, series[key], drill, service), index]
-    cells: dict[ServiceId, dict[str, list[Result]]] = defaultdict(lambda: defaultdict(list))
+    cells: dict[ServiceId, dict[str, list[ServiceDrillResult]]] = defaultdict(
+        lambda: defaultdict(list)
+    )
     for (service, column, _), indexes in series.items():
         for index in indexes:
             changed = _first_change(service, states[index:])
@@ -215,15 +223,15 @@ def _still_valid(
     service: ServiceId,
 ) -> Iterator[int]:
     """Yield the earlier results that are stronger than a later one and not refuted by it."""
-    has_failed = later.outcomes[service][0] is Outcome.FAILED
+    has_failed = later.outcomes[service][0] is ServiceOutcome.FAILED
     for index in earlier:
         drill = drills[index]
-        is_refuted = has_failed and drill.outcomes[service][0] is not Outcome.FAILED
+        is_refuted = has_failed and drill.outcomes[service][0] is not ServiceOutcome.FAILED
         if not (is_refuted or later.summary.strength.covers(drill.summary.strength)):
             yield index
 
 
-def _first_change(service: ServiceId, states: Sequence[Mapping[str, Machine]]) -> str:
+def _first_change(service: ServiceId, states: Sequence[Mapping[str, ObservedMachine]]) -> str:
     """Return how a service has changed since the first of these states."""
     if service.host not in states[0]:
         return ""
@@ -232,11 +240,11 @@ def _first_change(service: ServiceId, states: Sequence[Mapping[str, Machine]]) -
     return next(filter(None, (describe_change(service.name, earlier, own) for own in later)), "")
 
 
-def _importance(result: Result) -> tuple[float, ...]:
+def _importance(result: ServiceDrillResult) -> tuple[float, ...]:
     """Sort failures first, then current results, those of the service itself, and recent ones."""
     return (
-        result.outcome is not Outcome.FAILED,
-        result.outcome is not Outcome.TOLERATED,
+        result.outcome is not ServiceOutcome.FAILED,
+        result.outcome is not ServiceOutcome.TOLERATED,
         bool(result.changed),
         bool(result.target),
         -result.started.timestamp(),
@@ -244,13 +252,14 @@ def _importance(result: Result) -> tuple[float, ...]:
 
 
 def _notable_services(
-    drills: Sequence[DrillOutcomes], results: Mapping[ServiceId, Mapping[str, Sequence[Result]]]
+    drills: Sequence[DrillOutcomes],
+    results: Mapping[ServiceId, Mapping[str, Sequence[ServiceDrillResult]]],
 ) -> Iterator[ServiceId]:
     """Yield the services that have failed or were a target, which may not run or be plumbing."""
     for drill in drills:
         yield from (ServiceId(drill.reach.target, name) for name in drill.reach.broken)
     for service, cells in results.items():
-        if any(cell[0].outcome is Outcome.FAILED for cell in cells.values()):
+        if any(cell[0].outcome is ServiceOutcome.FAILED for cell in cells.values()):
             yield service
 
 

@@ -11,7 +11,7 @@ from functools import cached_property
 from pathlib import Path
 
 from blackstart.observe.hoststate.guests.compare import guests_of
-from blackstart.observe.hoststate.model import HostState, Unit
+from blackstart.observe.hoststate.model import HostState, SystemdUnit
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 from blackstart.observe.hoststate.subjects.units import should_stay_active
 from blackstart.reports.findings.drill_losses import STATES_FILE
@@ -28,7 +28,7 @@ _UNREADABLE = (OSError, ValueError, LookupError, TypeError, AttributeError)
 
 
 @dataclass(frozen=True)
-class Machine:
+class ObservedMachine:
     """A host, or a guest that was read through its ``parent``.
 
     ``compared_at`` is the Unix time on its clock at which a drill read it after the fault.
@@ -40,7 +40,7 @@ class Machine:
     compared_at: int = 0
 
     @cached_property
-    def units(self) -> dict[str, Unit]:
+    def units(self) -> dict[str, SystemdUnit]:
         """The loaded services of the system and of its users."""
         managers = (*(self.state.user_units.value or {}).values(), self.state.units.value)
         return {
@@ -102,9 +102,9 @@ class Machine:
         return CONTAINER + next((key for key, own in containers.items() if own.name == name), name)
 
 
-def machines_of_drill(directory: Path) -> dict[str, Machine]:
+def machines_of_drill(directory: Path) -> dict[str, ObservedMachine]:
     """Return the machines as they were before a drill's fault; none if they cannot be read."""
-    machines: dict[str, Machine] = {}
+    machines: dict[str, ObservedMachine] = {}
     with suppress(*_UNREADABLE):
         for host, stored in json.loads((directory / STATES_FILE).read_bytes())["hosts"].items():
             with suppress(*_UNREADABLE):
@@ -114,7 +114,7 @@ def machines_of_drill(directory: Path) -> dict[str, Machine]:
     return machines
 
 
-def machines_of_verify(states: Path) -> Iterator[Machine]:
+def machines_of_verify(states: Path) -> Iterator[ObservedMachine]:
     """Yield the machines in a site's directory of ``verify`` states, each latest state last."""
     for file in sorted(states.glob("*.json")):
         with suppress(*_UNREADABLE):
@@ -124,9 +124,9 @@ def machines_of_verify(states: Path) -> Iterator[Machine]:
                 yield from _with_guests(file.stem, HostState.model_validate(snapshot["state"]), 0)
 
 
-def _with_guests(host: str, state: HostState, compared_at: int) -> Iterator[Machine]:
-    yield Machine(host, state, compared_at=compared_at)
+def _with_guests(host: str, state: HostState, compared_at: int) -> Iterator[ObservedMachine]:
+    yield ObservedMachine(host, state, compared_at=compared_at)
     for guest in guests_of(state).values():
         if guest.key in state.guest_states and not (guest.has_reader or guest.is_temporary):
             name = guest.declared_as or guest.name or guest.id
-            yield Machine(name, state.guest_states[guest.key], host, compared_at)
+            yield ObservedMachine(name, state.guest_states[guest.key], host, compared_at)

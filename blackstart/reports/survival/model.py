@@ -6,7 +6,7 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Any, NamedTuple
 
-from blackstart.model.faults.strength import Strength
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.values.observed import Record
 
 MEMORY, OOM_KILL = "memory", "oom-kill"
@@ -21,7 +21,7 @@ class ServiceId(NamedTuple):
     name: str
 
 
-class Outcome(StrEnum):
+class ServiceOutcome(StrEnum):
     """What became of a service in one drill.
 
     A service has ``SURVIVED`` if it worked afterwards, but its outage was not measured. A
@@ -35,7 +35,7 @@ class Outcome(StrEnum):
     STAYED_UP = "stayed up"
 
 
-class Result(Record):
+class ServiceDrillResult(Record):
     """The result of one drill for one service.
 
     Attributes:
@@ -45,11 +45,11 @@ class Result(Record):
         changed: What has changed in the service since, which makes the result old.
     """
 
-    outcome: Outcome
+    outcome: ServiceOutcome
     drill: str
     scenario: str
     started: datetime
-    strength: Strength = Strength()
+    strength: FaultStrength = FaultStrength()
     recovery_s: float | None = None
     target: str = ""
     notes: tuple[str, ...] = ()
@@ -61,25 +61,25 @@ class Result(Record):
         return values | {"strength": values["strength"]["values"], "old": bool(self.changed)}
 
 
-class Row(Record):
+class ServiceSurvivalRow(Record):
     """A service with its results by fault, the most important first."""
 
     host: str
     service: str
-    results: dict[str, tuple[Result, ...]]
+    results: dict[str, tuple[ServiceDrillResult, ...]]
 
     @property
     def has_failure(self) -> bool:
         """Whether the service has failed a drill, and not passed it since."""
-        return any(results[0].outcome is Outcome.FAILED for results in self.results.values())
+        return any(results[0].outcome is ServiceOutcome.FAILED for results in self.results.values())
 
 
-class Survival(Record):
+class SurvivalTable(Record):
     """What the services of a site have survived. ``faults`` are the columns."""
 
     site: str
     faults: tuple[str, ...] = ()
-    rows: tuple[Row, ...] = ()
+    rows: tuple[ServiceSurvivalRow, ...] = ()
 
     @property
     def is_empty(self) -> bool:

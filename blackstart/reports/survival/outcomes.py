@@ -9,19 +9,25 @@ from functools import cached_property
 from pathlib import Path
 
 from blackstart.drills.invariants import came_back
-from blackstart.model.outages.subjects import Subject
-from blackstart.model.results.reasons import Reason
+from blackstart.model.outages.subjects import ProbeTargetNode
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.reports.drill.previous_times import fault_took_effect, recovery_times_of
-from blackstart.reports.drill.summary import Summary
-from blackstart.reports.survival.affected import Reach
-from blackstart.reports.survival.machines import CONTAINER, GUEST, Machine
-from blackstart.reports.survival.model import Outcome, Result, ServiceId
+from blackstart.reports.drill.summary import DrillSummary
+from blackstart.reports.survival.affected import FaultScope
+from blackstart.reports.survival.machines import CONTAINER, GUEST, ObservedMachine
+from blackstart.reports.survival.model import ServiceDrillResult, ServiceId, ServiceOutcome
 
 _CUT_SHORT = frozenset(
-    {Reason.NO_EFFECT, Reason.DID_NOT_LAST, Reason.DEAD_MAN, Reason.HALTED, Reason.SCENARIO}
-    | {Reason.STOP_CONDITION}
+    {
+        EngineVerdictReason.NO_EFFECT,
+        EngineVerdictReason.DID_NOT_LAST,
+        EngineVerdictReason.DEAD_MAN,
+        EngineVerdictReason.HALTED,
+        EngineVerdictReason.SCENARIO,
+    }
+    | {EngineVerdictReason.STOP_CONDITION}
 )
 """After these judgements, the fault may have been weaker than planned."""
 _INVARIANTS = {
@@ -34,10 +40,10 @@ _INVARIANTS = {
 """The kinds of declared subjects that have a row, with the invariants that judge them."""
 _START_ERROR_S = 2.0
 """Hosts report the age of a service in whole seconds, and a read takes time."""
-_Finding = tuple[Outcome, float | None]
+_Finding = tuple[ServiceOutcome, float | None]
 
 
-def declared_service(subject: Subject) -> ServiceId | None:
+def declared_service(subject: ProbeTargetNode) -> ServiceId | None:
     """Return the row of a declared guest or service; a node or mount has none."""
     kind, _, name = subject.name.partition("/")
     if kind not in _INVARIANTS:
@@ -56,9 +62,9 @@ class DrillOutcomes:
     """
 
     directory: Path
-    summary: Summary
-    reach: Reach
-    subjects: tuple[Subject, ...]
+    summary: DrillSummary
+    reach: FaultScope
+    subjects: tuple[ProbeTargetNode, ...]
     then: tuple[str, ...] = ()
     waited_until: float = 0.0
 
@@ -71,21 +77,26 @@ class DrillOutcomes:
                 found.setdefault(ServiceId(machine.name, name), finding)
         if self._is_conclusive:
             return found
-        return {key: finding for key, finding in found.items() if finding[0] is Outcome.FAILED}
+        return {
+            key: finding for key, finding in found.items() if finding[0] is ServiceOutcome.FAILED
+        }
 
     def concerns(self, service: ServiceId) -> bool:
         """Return whether a judged service was within the fault's reach, or showed an effect."""
-        unaffected = self.outcomes[service][0] in (Outcome.STAYED_UP, Outcome.SURVIVED)
+        unaffected = self.outcomes[service][0] in (
+            ServiceOutcome.STAYED_UP,
+            ServiceOutcome.SURVIVED,
+        )
         return not unaffected or self.reach.concerns(service)
 
-    def result_for(self, service: ServiceId) -> Result:
+    def result_for(self, service: ServiceId) -> ServiceDrillResult:
         """Return the result of a judged service."""
         outcome, recovery_s = self.outcomes[service]
         later = (f"then {fault}" for fault in self.then)
         notes = (*self.reach.notes, *later)
-        if outcome is Outcome.RECOVERED and self.reach.restarts_guests:
+        if outcome is ServiceOutcome.RECOVERED and self.reach.restarts_guests:
             notes += ("started by the drill",)
-        return Result(
+        return ServiceDrillResult(
             outcome=outcome,
             drill=self.summary.id,
             scenario=self.summary.scenario,
@@ -126,42 +137,45 @@ class DrillOutcomes:
             verdicts = self._verdicts(name, *_INVARIANTS[kind])
             probes = [probe for probe in self.summary.probes if probe.subject == subject.name]
             if Verdict.FAIL in verdicts or self._stayed_down(subject.name):
-                yield service, (Outcome.FAILED, None)
+                yield service, (ServiceOutcome.FAILED, None)
             elif Verdict.UNPROVEN in verdicts or not probes or any(p.distrusted for p in probes):
                 continue
             elif all(probe.outage is None for probe in probes):
-                yield service, (Outcome.STAYED_UP, None)
+                yield service, (ServiceOutcome.STAYED_UP, None)
             elif times is not None and subject.name in times.back_s:
-                yield service, (Outcome.RECOVERED, times.back_s[subject.name])
+                yield service, (ServiceOutcome.RECOVERED, times.back_s[subject.name])
 
     # --- The units, containers and guests whose states were compared.
 
-    def _outcomes_on(self, machine: Machine) -> Iterator[tuple[str, _Finding]]:
+    def _outcomes_on(self, machine: ObservedMachine) -> Iterator[tuple[str, _Finding]]:
         host, losses = machine.parent or machine.name, self._losses_on(machine)
         is_compared, of_machine = self._was_compared(machine), losses.pop("", None)
         if not is_compared and self._stayed_down(f"node/{host}", f"guest/{host}"):
-            of_machine = Outcome.FAILED
+            of_machine = ServiceOutcome.FAILED
         if of_machine is not None:
             is_compared, losses = False, dict.fromkeys(machine.services, of_machine) | losses
         rescued = self._started_by_undo(machine)
         broken = self.reach.broken if machine.name == self.reach.target else ()
         for name in machine.compared | {*broken, *losses}:
             if name in rescued:
-                yield name, (Outcome.FAILED, None)
+                yield name, (ServiceOutcome.FAILED, None)
             elif name in losses:
                 yield name, (losses[name], None)
             elif is_compared and name in machine.compared:
                 yield name, self._recovery_of(machine, name)
 
-    def _started_by_undo(self, machine: Machine) -> set[str]:
+    def _started_by_undo(self, machine: ObservedMachine) -> set[str]:
         """Return the services that ran again only because the undo started them."""
         started: set[str] = set()
         for item in self.summary.judgements_with(Verdict.FAIL):
-            if (item.name, item.target.partition("/")[0]) == (Reason.NOT_HEALED, machine.name):
+            if (item.name, item.target.partition("/")[0]) == (
+                EngineVerdictReason.NOT_HEALED,
+                machine.name,
+            ):
                 started |= {*_side_effects(machine, item.evidence)} or self._started_late(machine)
         return started
 
-    def _started_late(self, machine: Machine) -> set[str]:
+    def _started_late(self, machine: ObservedMachine) -> set[str]:
         waited_s = self.waited_until - (self.summary.marks.injected_at or 0.0) - _START_ERROR_S
         late = {
             outage.service
@@ -172,7 +186,7 @@ class DrillOutcomes:
         started = {name for name in machine.compared if display_name(name) in late}
         return started or set(self.reach.broken)
 
-    def _was_compared(self, machine: Machine) -> bool:
+    def _was_compared(self, machine: ObservedMachine) -> bool:
         host = machine.parent or machine.name
         table = next((table for table in self.summary.hosts if table.host == host), None)
         if table is None or not table.compared:
@@ -182,33 +196,35 @@ class DrillOutcomes:
             return False
         return Verdict.UNPROVEN not in self._verdicts(host, came_back.NAME)
 
-    def _losses_on(self, machine: Machine) -> dict[str, Outcome]:
+    def _losses_on(self, machine: ObservedMachine) -> dict[str, ServiceOutcome]:
         """Return the services that lost something; ``""`` stands for a guest as a whole."""
         host = machine.parent or machine.name
         start = f"hosts/{host}/guests/{machine.name}/" if machine.parent else f"hosts/{host}/"
-        losses: dict[str, Outcome] = {}
+        losses: dict[str, ServiceOutcome] = {}
         for row in (row for table in self.summary.hosts for row in table.rows):
             if row.result == "warning" or not f"{row.path}/".startswith(start):
                 continue
             item = f"{row.path}/".removeprefix(start).removesuffix("/")
             owner = "" if machine.parent and item in ("", "boot") else _owner_of(machine, item)
-            if owner is not None and losses.get(owner) is not Outcome.FAILED:
-                losses[owner] = Outcome.TOLERATED if row.result == "tolerated" else Outcome.FAILED
+            if owner is not None and losses.get(owner) is not ServiceOutcome.FAILED:
+                losses[owner] = (
+                    ServiceOutcome.TOLERATED if row.result == "tolerated" else ServiceOutcome.FAILED
+                )
         return losses
 
-    def _recovery_of(self, machine: Machine, name: str) -> _Finding:
+    def _recovery_of(self, machine: ObservedMachine, name: str) -> _Finding:
         label = display_name(name) + (f" in {machine.name}" if machine.parent else "")
         host = {own.host: own for own in self.summary.services}.get(machine.parent or machine.name)
         if host is None or label in host.untimed:
-            return Outcome.SURVIVED, None
+            return ServiceOutcome.SURVIVED, None
         if outage := next((own for own in host.services if own.service == label), None):
             seconds = host.recovery_of(outage)
-            return (Outcome.FAILED if seconds is None else Outcome.RECOVERED), seconds
+            return (ServiceOutcome.FAILED if seconds is None else ServiceOutcome.RECOVERED), seconds
         service = ServiceId(machine.name, name)
         has_restarted = self.reach.is_shutdown and self._has_gone_down(machine.name)
         if has_restarted or self.reach.is_broken(service):
-            return Outcome.SURVIVED, None
-        return Outcome.STAYED_UP, None
+            return ServiceOutcome.SURVIVED, None
+        return ServiceOutcome.STAYED_UP, None
 
     def _has_gone_down(self, host: str) -> bool:
         subjects = (f"node/{host}", f"guest/{host}")
@@ -216,7 +232,7 @@ class DrillOutcomes:
         return any(probe.outage for probe in probes) if probes else host in self.reach.hosts
 
 
-def _side_effects(machine: Machine, evidence: Iterable[str]) -> Iterator[str]:
+def _side_effects(machine: ObservedMachine, evidence: Iterable[str]) -> Iterator[str]:
     """Yield the services that a judgement names as stopped together with the fault's target."""
     for line in evidence:
         label, _, key = line.partition(": ")
@@ -225,7 +241,7 @@ def _side_effects(machine: Machine, evidence: Iterable[str]) -> Iterator[str]:
             yield machine.container_named(name) if engine in ("container", "podman") else name
 
 
-def _owner_of(machine: Machine, path: str) -> str | None:
+def _owner_of(machine: ObservedMachine, path: str) -> str | None:
     """Return the service that a path of ``tolerate:`` belongs to, given without its host."""
     state, (part, _, item) = machine.state, path.partition("/")
     if part in ("units", "user_units"):

@@ -8,7 +8,13 @@ from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count
-from blackstart.reports.survival.model import NOT_TRIED, Outcome, Result, Row, Survival
+from blackstart.reports.survival.model import (
+    NOT_TRIED,
+    ServiceDrillResult,
+    ServiceOutcome,
+    ServiceSurvivalRow,
+    SurvivalTable,
+)
 from blackstart.reports.titles import fault_title
 from blackstart.ui.web import paragraph
 
@@ -54,14 +60,14 @@ STYLE = """
 @media print { .survival { overflow: visible; max-height: none } .survival td { min-width: 0 } }
 """
 _TEXTS = {
-    Outcome.FAILED: ("FAIL", "fail"),
-    Outcome.TOLERATED: ("lost, tolerated", "unproven"),
-    Outcome.SURVIVED: ("survived, not timed", "pass"),
-    Outcome.STAYED_UP: ("stayed up", "pass"),
+    ServiceOutcome.FAILED: ("FAIL", "fail"),
+    ServiceOutcome.TOLERATED: ("lost, tolerated", "unproven"),
+    ServiceOutcome.SURVIVED: ("survived, not timed", "pass"),
+    ServiceOutcome.STAYED_UP: ("stayed up", "pass"),
 }
 
 
-def add_survival(parent: Element, survival: Survival, *, with_site: bool = False) -> None:
+def add_survival(parent: Element, survival: SurvivalTable, *, with_site: bool = False) -> None:
     """Add the table by host, with failed services first. Add nothing if it is empty."""
     if survival.is_empty:
         return
@@ -86,19 +92,19 @@ def add_survival(parent: Element, survival: Survival, *, with_site: bool = False
     paragraph(parent, LEGEND, "faint")
 
 
-def add_link(parent: Element, survival: Survival) -> None:
+def add_link(parent: Element, survival: SurvivalTable) -> None:
     """Add a line that summarises the table and links to it."""
     if not survival.is_empty:
         link = SubElement(SubElement(parent, "p"), "a", href=f"#survival-{survival.site}")
         link.text, link.tail = TITLE, f" {_summarise(survival.rows)}"
 
 
-def _summarise(rows: Sequence[Row]) -> str:
+def _summarise(rows: Sequence[ServiceSurvivalRow]) -> str:
     failed, untried = sum(row.has_failure for row in rows), sum(not row.results for row in rows)
     return f"{count(len(rows), 'service')}: {failed} with a failure, {untried} never tried."
 
 
-def _add_row(line: Element, row: Row, faults: Sequence[str]) -> None:
+def _add_row(line: Element, row: ServiceSurvivalRow, faults: Sequence[str]) -> None:
     SubElement(line, "th", scope="row").text = row.service.removesuffix(".service")
     for fault in faults:
         cell = SubElement(line, "td", {"data-of": fault_title(fault)})
@@ -113,8 +119,8 @@ def _add_row(line: Element, row: Row, faults: Sequence[str]) -> None:
         SubElement(line, "td", {"class": "rest"}).text = text
 
 
-def _add_results(cell: Element, results: Sequence[Result]) -> None:
-    if results[0].outcome is Outcome.FAILED:
+def _add_results(cell: Element, results: Sequence[ServiceDrillResult]) -> None:
+    if results[0].outcome is ServiceOutcome.FAILED:
         cell.set("class", "failed")
     parent = SubElement(cell, "div")
     for number, result in enumerate(results):
@@ -124,7 +130,7 @@ def _add_results(cell: Element, results: Sequence[Result]) -> None:
         _add_result(SubElement(parent, "p", title=result.drill), result)
 
 
-def _add_result(line: Element, result: Result) -> None:
+def _add_result(line: Element, result: ServiceDrillResult) -> None:
     text, colour = _TEXTS.get(result.outcome) or (format_duration(result.recovery_s or 0), "pass")
     SubElement(line, "b", {"class": colour}).text = text
     if result.changed:

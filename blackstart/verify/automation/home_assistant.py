@@ -8,10 +8,10 @@ from typing import Any
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.store import Book
+from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.findings.table import open_critical_findings, overdue_findings
-from blackstart.reports.history.record import History
-from blackstart.verify.automation.metrics import DECISIONS, Decided
+from blackstart.reports.history.record import DrillHistory
+from blackstart.verify.automation.metrics import DECISIONS, LatestDecision
 from blackstart.verify.automation.watch.state import DECISION_WORDS, WatchState
 
 DISCOVERY = "homeassistant"
@@ -47,13 +47,13 @@ TWIN_ENTITIES: Mapping[str, tuple[str, str, Payload]] = {
 
 def messages(  # noqa: PLR0913 - one parameter per source of results
     inventory: Inventory,
-    history: History,
-    book: Book,
-    decided: Decided | None,
+    history: DrillHistory,
+    book: FindingStore,
+    decided: LatestDecision | None,
     today: date,
     *,
     watch: WatchState | None = None,
-    standing: History | None = None,
+    standing: DrillHistory | None = None,
 ) -> Mapping[str, Payload]:
     """Return the payloads by topic: the discovery messages first, then the state.
 
@@ -97,7 +97,11 @@ def _discovery_messages(
 
 
 def _state_payload(
-    inventory: Inventory, history: History, book: Book, decided: Decided | None, today: date
+    inventory: Inventory,
+    history: DrillHistory,
+    book: FindingStore,
+    decided: LatestDecision | None,
+    today: date,
 ) -> Payload:
     """Return the value of each entity; Home Assistant shows ``None`` as unknown."""
     last = max(

@@ -16,9 +16,9 @@ from blackstart.model.results.questions import repeats_comparison
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import count, join_first
-from blackstart.reports.drill.directory import Recorded
+from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.key_points import MOST, explain_verdict
-from blackstart.reports.drill.summary import Summary, summary_of
+from blackstart.reports.drill.summary import DrillSummary, summary_of
 from blackstart.reports.findings.drill_runs import run_of_drill
 
 TITLE, LINE = 150, 300
@@ -27,7 +27,7 @@ _OPTION_PATH = re.compile(r"(--inventory|--drills) ('[^']+'|[^\s;]+)")
 
 
 @dataclass(frozen=True, slots=True)
-class Message:
+class Notification:
     """A notification in plain text."""
 
     verdict: Verdict
@@ -37,11 +37,11 @@ class Message:
 
 def compose_drill_message(
     site: str,
-    drills: Sequence[Recorded],
+    drills: Sequence[RecordedDrill],
     more: Collection[str] = (),
     slower: Collection[str] = (),
     inventory: Inventory | None = None,
-) -> Message:
+) -> Notification:
     """Compose one notification for all drills of a run, with the worst result first.
 
     ``slower`` has a line for each recovery that took longer than usual, and ``more`` has lines
@@ -67,14 +67,14 @@ def compose_drill_message(
 
 def compose_message(
     verdict: Verdict, site: str, headline: str, lines: Sequence[str] = ()
-) -> Message:
+) -> Notification:
     """Build a notification, with a short title and lines; indented causes and fixes stay whole."""
     title = shorten(f"{verdict.upper()} {site}: {headline}", TITLE)
     body = (shorten(line, None if line.startswith(" ") else LINE) for line in lines)
-    return Message(verdict, title, "\n".join(body))
+    return Notification(verdict, title, "\n".join(body))
 
 
-def _headline(recorded: Recorded, summary: Summary) -> str:
+def _headline(recorded: RecordedDrill, summary: DrillSummary) -> str:
     """Sum up a drill by what it lost or what refused it; the body has the causes."""
     explanation = explain_verdict(recorded, summary)
     if explanation != summary.reason:
@@ -88,7 +88,7 @@ def _headline(recorded: Recorded, summary: Summary) -> str:
 
 
 def _describe_drill(
-    recorded: Recorded, summary: Summary, inventory: Inventory | None, listed: set[str]
+    recorded: RecordedDrill, summary: DrillSummary, inventory: Inventory | None, listed: set[str]
 ) -> Iterator[str]:
     """Yield a drill's lines, without the causes that are already ``listed``, and add its own."""
     causes = _causes_and_fixes(recorded, summary, inventory)
@@ -115,7 +115,7 @@ def _describe_drill(
 
 
 def _causes_and_fixes(
-    recorded: Recorded, summary: Summary, inventory: Inventory | None
+    recorded: RecordedDrill, summary: DrillSummary, inventory: Inventory | None
 ) -> dict[str, str]:
     """Return why a drill did not pass. The fix is empty if it is unknown or part of the text."""
     if summary.verdict is Verdict.FAIL:

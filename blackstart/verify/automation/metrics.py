@@ -10,12 +10,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta
 
-from blackstart.model.outages.operation import Act
+from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.store import Book
+from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.findings.table import overdue_findings
-from blackstart.reports.history.record import History, Line
+from blackstart.reports.history.record import DrillHistory, ScenarioHistory
 from blackstart.verify.automation.watch.state import DECISION_WORDS, WatchState
 from blackstart.verify.verification.status import SiteStatus
 
@@ -45,7 +45,7 @@ def _escape_label(text: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Decided:
+class LatestDecision:
     """Today's decision for any operation, and when ``verify`` last ran.
 
     ``by_act`` has the decision for the operation of that run, if it was for a single one.
@@ -56,22 +56,30 @@ class Decided:
     by_act: Mapping[str, str] = field(default_factory=dict)
 
 
-def current_decision(status: SiteStatus) -> Decided | None:
+def current_decision(status: SiteStatus) -> LatestDecision | None:
     """Return a site's decision; ``None`` if it has neither been verified nor has a blocker."""
     decision, last = status.decide(), status.last
     if last is None:
-        return Decided(decision.word, datetime.fromtimestamp(0, UTC)) if decision.blockers else None
+        return (
+            LatestDecision(decision.word, datetime.fromtimestamp(0, UTC))
+            if decision.blockers
+            else None
+        )
     if last.act is None:
-        return Decided(decision.word, last.taken_at)
+        return LatestDecision(decision.word, last.taken_at)
     kind, _, node = last.act.partition(":")
-    verdict = status.decide(Act(kind=kind, node=node or None)).verdict
+    verdict = status.decide(PlannedOperation(kind=kind, node=node or None)).verdict
     if decision.verdict is last.verdict:  # that run also knew the node's undeclared guests
         verdict = last.verdict
-    return Decided(decision.word, last.taken_at, {last.act: DECISION_WORDS[verdict]})
+    return LatestDecision(decision.word, last.taken_at, {last.act: DECISION_WORDS[verdict]})
 
 
 def metrics(
-    inventory: Inventory, history: History, book: Book, decided: Decided | None, today: date
+    inventory: Inventory,
+    history: DrillHistory,
+    book: FindingStore,
+    decided: LatestDecision | None,
+    today: date,
 ) -> str:
     """Return a site's metrics in the Prometheus text format, omitting those without a series."""
     site = {"site": inventory.site}
@@ -147,7 +155,7 @@ def watch_metrics(watch: WatchState | None) -> str:
     return "".join(str(gauge) for gauge in gauges if gauge.series)
 
 
-def _drill_gauges(site: Labels, lines: Iterable[Line]) -> tuple[Gauge, ...]:
+def _drill_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> tuple[Gauge, ...]:
     verdict = Gauge("blackstart_drill_verdict", "1 for the verdict of the last drill.")
     recovery = Gauge(
         "blackstart_drill_recovery_seconds",
@@ -180,12 +188,12 @@ def _drill_gauges(site: Labels, lines: Iterable[Line]) -> tuple[Gauge, ...]:
     return verdict, recovery, budget, last, proven, strength
 
 
-def _drill_labels(site: Labels, line: Line) -> Labels:
+def _drill_labels(site: Labels, line: ScenarioHistory) -> Labels:
     target = ",".join(line.targets)
     return {**site, "scenario": line.scenario, "fault": line.fault, "target": target}
 
 
-def _service_gauges(site: Labels, lines: Iterable[Line]) -> tuple[Gauge, ...]:
+def _service_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> tuple[Gauge, ...]:
     measure = Gauge(
         "blackstart_drill_recovery_measure",
         "1 for what the last drill's recovery time covers: probes, or services too.",
@@ -207,7 +215,7 @@ def _service_gauges(site: Labels, lines: Iterable[Line]) -> tuple[Gauge, ...]:
     return measure, recovery
 
 
-def _twin_drill_gauges(site: Labels, lines: Iterable[Line]) -> Iterator[Gauge]:
+def _twin_drill_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> Iterator[Gauge]:
     """Yield the gauges of twin drills: they have their own names, and no recovery times."""
     verdict, _, _, last, proven, _ = _drill_gauges(site, lines)
     for gauge in (verdict, last, proven):
@@ -215,7 +223,9 @@ def _twin_drill_gauges(site: Labels, lines: Iterable[Line]) -> Iterator[Gauge]:
         yield Gauge(name, gauge.about.replace("drill", "twin drill"), gauge.series)
 
 
-def _next_overdue_timestamp(book: Book, inventory: Inventory, today: date) -> tuple[float, ...]:
+def _next_overdue_timestamp(
+    book: FindingStore, inventory: Inventory, today: date
+) -> tuple[float, ...]:
     """Return when the next open, unaccepted finding becomes overdue; empty if none has a date."""
     days = [
         item.due

@@ -19,20 +19,24 @@ from blackstart.errors import BlackstartError, JournalError, missing_dependency_
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_duration
-from blackstart.reports.drill.directory import Recorded, read_directory
+from blackstart.reports.drill.directory import RecordedDrill, read_directory
 from blackstart.reports.findings.table import truncate_lines
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.record import history
 from blackstart.runtime import directories
 from blackstart.secrets import resolve
-from blackstart.verify.automation.message import Message, compose_drill_message, compose_message
+from blackstart.verify.automation.message import (
+    Notification,
+    compose_drill_message,
+    compose_message,
+)
 
 DRILLS = directories.DRILLS
 UNKNOWN, MONITOR = "unknown", "heartbeat monitor"
 
 
 @dataclass(frozen=True, slots=True)
-class Delivery:
+class DeliveryResult:
     """The result of sending to one destination.
 
     Attributes:
@@ -67,7 +71,7 @@ def notifying_about_drills(inventory: Inventory, pytest_args: Sequence[str]) -> 
 
 def _read_drills_of_site(
     inventory: Inventory, journal_files: Collection[Path]
-) -> Iterator[Recorded]:
+) -> Iterator[RecordedDrill]:
     """Yield this site's drills; other sites may store theirs in the same directory."""
     for journal in sorted(journal_files):
         with suppress(JournalError):
@@ -77,7 +81,10 @@ def _read_drills_of_site(
 
 
 def _record_deliveries(
-    recorded: Sequence[Recorded], sent: Message, at: datetime, deliveries: Sequence[Delivery]
+    recorded: Sequence[RecordedDrill],
+    sent: Notification,
+    at: datetime,
+    deliveries: Sequence[DeliveryResult],
 ) -> None:
     """Append the deliveries to each drill's journal, without addresses or secrets."""
     to = [{"service": it.service, "arrived": not it.error, "why": it.error} for it in deliveries]
@@ -109,7 +116,9 @@ def list_journal_files(drills: Path) -> frozenset[Path]:
     return frozenset()
 
 
-def _summarize_drills(inventory: Inventory, drills: Path, recorded: Sequence[Recorded]) -> Message:
+def _summarize_drills(
+    inventory: Inventory, drills: Path, recorded: Sequence[RecordedDrill]
+) -> Notification:
     late, _ = save_findings(inventory, drills)
     lines = [f"overdue: {item}" for item in truncate_lines(late)]
     if not recorded:
@@ -130,7 +139,9 @@ def _describe_slow_recoveries(
                 yield f"{line.scenario}: {item.subject} recovered in {took}, usually {usual}"
 
 
-def send_with_heartbeat(inventory: Inventory, notification: Message) -> tuple[Delivery, ...]:
+def send_with_heartbeat(
+    inventory: Inventory, notification: Notification
+) -> tuple[DeliveryResult, ...]:
     """Send a message to all destinations, then the heartbeat. Errors are printed, never raised."""
     if inventory.notify is None:
         return ()
@@ -138,7 +149,9 @@ def send_with_heartbeat(inventory: Inventory, notification: Message) -> tuple[De
     return (*deliveries.values(), *send_heartbeat(inventory.notify.alive))
 
 
-def send_message(references: Iterable[str], notification: Message) -> dict[str, Delivery]:
+def send_message(
+    references: Iterable[str], notification: Notification
+) -> dict[str, DeliveryResult]:
     """Send a message to the Apprise URL behind each reference, and return each one's result.
 
     Errors are printed, never raised.
@@ -152,7 +165,7 @@ def send_message(references: Iterable[str], notification: Message) -> dict[str, 
     return _deliver_to_references(references, send_to, service_name)
 
 
-def send_heartbeat(reference: str | None) -> tuple[Delivery, ...]:
+def send_heartbeat(reference: str | None) -> tuple[DeliveryResult, ...]:
     """Request the URL of the heartbeat monitor, if there is one. Errors are printed."""
     from blackstart.drivers.notify import ping_monitors
 
@@ -164,7 +177,7 @@ def _deliver_to_references(
     references: Iterable[str],
     send_to: Callable[[Mapping[str, str]], Mapping[str, str]],
     service_name: Callable[[str], str],
-) -> dict[str, Delivery]:
+) -> dict[str, DeliveryResult]:
     urls: dict[str, str] = {}
     services: dict[str, str] = {}
     errors: dict[str, str] = {}
@@ -183,4 +196,4 @@ def _deliver_to_references(
         click.echo(f"could not notify {reference}: {reason}", err=True)
     # Deliveries end up in evidence packs, which should not name the user's secret files.
     errors |= dict.fromkeys(services.keys() - urls.keys(), "the notification URL could not be read")
-    return {it: Delivery(service, errors.get(it, "")) for it, service in services.items()}
+    return {it: DeliveryResult(service, errors.get(it, "")) for it, service in services.items()}

@@ -11,18 +11,18 @@ from pathlib import Path
 from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.results.schedule_outlook import Obstacle, Outlook
+from blackstart.model.results.schedule_outlook import RunPrecheck, RunRefusalReason
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.redaction import mask
 from blackstart.runtime.signals import child_environment
 from blackstart.verify.automation import systemd
-from blackstart.verify.automation.schedule import Schedule, reject_environment_secrets
+from blackstart.verify.automation.schedule import DrillSchedule, reject_environment_secrets
 
 TIMEOUT_S = paced(600.0)
 
 
-def next_drill_time(schedule: Schedule) -> datetime | None:
+def next_drill_time(schedule: DrillSchedule) -> datetime | None:
     """Return the next time of a schedule outside its pauses, or ``None`` if there is none."""
     try:
         due = systemd.next_elapse(schedule.calendar, datetime.now(UTC))
@@ -34,7 +34,7 @@ def next_drill_time(schedule: Schedule) -> datetime | None:
     return due
 
 
-def read_outlook(schedule: Schedule, due: datetime) -> Outlook:
+def read_outlook(schedule: DrillSchedule, due: datetime) -> RunPrecheck:
     """Run the guards for a schedule's run at ``due``. Raises ``Unproven`` if that is impossible."""
     try:
         inventory = load(Path(schedule.inventory))
@@ -65,11 +65,13 @@ def read_outlook(schedule: Schedule, due: datetime) -> Outlook:
         except OSError as error:
             return _cannot_start(str(error))
         if file.exists():
-            return Outlook.model_validate_json(file.read_bytes())
+            return RunPrecheck.model_validate_json(file.read_bytes())
     by_hand = blackstart_command(f"schedule run {schedule.name}")
     fallback = f"it ends with exit code {result.returncode}; to see why, run: {by_hand}"
     return _cannot_start(result.stderr.strip().removeprefix("blackstart: ") or fallback)
 
 
-def _cannot_start(error: str) -> Outlook:
-    return Outlook(obstacles=(Obstacle(key="error", text=mask(" ".join(error.split()))),))
+def _cannot_start(error: str) -> RunPrecheck:
+    return RunPrecheck(
+        obstacles=(RunRefusalReason(key="error", text=mask(" ".join(error.split()))),)
+    )

@@ -16,13 +16,13 @@ from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import VERDICTS
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.store import (
-    Book,
+    FindingStore,
     exclusive_lock,
     findings_file,
 )
 from blackstart.reports.history.amendments import amended
-from blackstart.reports.history.record import History, history
-from blackstart.reports.history.status import Headline, Status
+from blackstart.reports.history.record import DrillHistory, history
+from blackstart.reports.history.status import StatusHeadline, StoredSiteStatus
 from blackstart.reports.history.verifications import (
     as_of_today,
     read_verifications,
@@ -31,7 +31,12 @@ from blackstart.runtime.directories import DRILLS, VERIFIED, site_path, using_di
 from blackstart.secrets import resolve
 from blackstart.ui.output import write_atomically
 from blackstart.verify.automation.home_assistant import Payload, messages
-from blackstart.verify.automation.metrics import Decided, current_decision, metrics, watch_metrics
+from blackstart.verify.automation.metrics import (
+    LatestDecision,
+    current_decision,
+    metrics,
+    watch_metrics,
+)
 from blackstart.verify.automation.watch.state import WatchState, read_state, state_file
 from blackstart.verify.verification.status import SiteStatus, read_site_status
 from blackstart.verify.verification.stored_states import read_running_services
@@ -87,8 +92,8 @@ def render_page(
 
 
 def read_status(
-    inventory: Inventory, past: History, drills: Path, inventory_file: str | None = None
-) -> Status:
+    inventory: Inventory, past: DrillHistory, drills: Path, inventory_file: str | None = None
+) -> StoredSiteStatus:
     """Combine the past drills with the site's findings and ``verify`` runs.
 
     A damaged file is reported in the status, not raised.
@@ -109,8 +114,8 @@ def read_status(
     malfunctions = watch.list_malfunctions(now) if watch else []
     for twin in _unproven_twins(watch, status) if watch else ():
         malfunctions.append((f"The watch's twin of {twin.target} is unproven", twin.problem))
-    notices = [Headline(Verdict.UNPROVEN, "UNPROVEN", *it) for it in malfunctions]
-    return Status(
+    notices = [StatusHeadline(Verdict.UNPROVEN, "UNPROVEN", *it) for it in malfunctions]
+    return StoredSiteStatus(
         inventory,
         amended(past, status.book),
         status.book,
@@ -192,7 +197,9 @@ def render_mqtt_messages(inventory: Inventory, drills: Path) -> Mapping[str, Pay
 
 def _load_results(
     inventory: Inventory, drills: Path
-) -> tuple[tuple[Inventory, History, Book, Decided | None, date], WatchState | None]:
+) -> tuple[
+    tuple[Inventory, DrillHistory, FindingStore, LatestDecision | None, date], WatchState | None
+]:
     """Return the site's results, and the watch's state with the decision as it is now."""
     status = read_site_status(inventory, drills)
     today, decided = status.now.date(), current_decision(status)

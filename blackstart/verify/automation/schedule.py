@@ -42,7 +42,7 @@ def _require_one_line(text: str) -> str:
 SingleLine = Annotated[str, AfterValidator(_require_one_line)]
 
 
-class Pause(BaseModel):
+class SchedulePause(BaseModel):
     """A range of days on which no drill runs, including the first and the last."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -51,7 +51,7 @@ class Pause(BaseModel):
     last: date
 
     @classmethod
-    def parse(cls, text: str) -> Pause:
+    def parse(cls, text: str) -> SchedulePause:
         """Parse ``2026-12-24`` or ``2026-12-24..2027-01-06``. Raises ``ValueError``."""
         first, dots, last = text.partition("..")
         pause = cls(
@@ -65,7 +65,7 @@ class Pause(BaseModel):
         return f"{self.first}..{self.last}" if self.first != self.last else f"{self.first}"
 
 
-class Schedule(BaseModel):
+class DrillSchedule(BaseModel):
     """A drill that runs unattended at set times.
 
     Attributes:
@@ -83,11 +83,11 @@ class Schedule(BaseModel):
     directory: SingleLine
     calendar: SingleLine
     jitter_s: Annotated[int, Field(ge=0, le=86400)] = 0
-    pauses: tuple[Pause, ...] = ()
+    pauses: tuple[SchedulePause, ...] = ()
     words: tuple[SingleLine, ...] = ()
     refuses_blockers: bool = False
 
-    def pause_on(self, day: date) -> Pause | None:
+    def pause_on(self, day: date) -> SchedulePause | None:
         """Return the pause that includes this day, if any."""
         return next((it for it in self.pauses if it.first <= day <= it.last), None)
 
@@ -102,7 +102,7 @@ class Schedule(BaseModel):
         return [*self.drill_command(python, unattended=unattended), f"--of-schedule={self.name}"]
 
 
-def format_service(schedule: Schedule, python: str, state: str = "") -> str:
+def format_service(schedule: DrillSchedule, python: str, state: str = "") -> str:
     """Return the text of the service file.
 
     systemd sends SIGTERM only to the main process, so that the drill can revert its faults.
@@ -128,7 +128,7 @@ TimeoutStopSec={STOP_TIMEOUT_S}
 """
 
 
-def format_timer(schedule: Schedule) -> str:
+def format_timer(schedule: DrillSchedule) -> str:
     """Return the text of the schedule's systemd timer file.
 
     If a run was missed, systemd starts the service late; it then only reports the miss.
@@ -137,7 +137,7 @@ def format_timer(schedule: Schedule) -> str:
     return systemd.format_timer(description, schedule.calendar, schedule.jitter_s)
 
 
-def read_schedule(file: Path) -> Schedule:
+def read_schedule(file: Path) -> DrillSchedule:
     """Read the schedule from a service file. Raises ``UsageError``."""
     name = file.stem.removeprefix(PREFIX)
     try:
@@ -150,7 +150,7 @@ def read_schedule(file: Path) -> Schedule:
         raise UsageError(f"{file} could not be read: {error}") from error
     values = [line.removeprefix(_KEY) for line in lines if line.startswith(_KEY)]
     try:
-        return Schedule.model_validate(json.loads(values[-1]))
+        return DrillSchedule.model_validate(json.loads(values[-1]))
     except (IndexError, ValueError, ValidationError) as error:
         raise UsageError(
             f"{file} is damaged or was written by another version of blackstart; remove it with: "
@@ -196,7 +196,7 @@ def list_timer_files() -> list[Path]:
     return sorted(file for file in timers if "@" not in file.name)
 
 
-def install_schedule(schedule: Schedule) -> None:
+def install_schedule(schedule: DrillSchedule) -> None:
     """Install and start the timer of a schedule.
 
     Raises ``UsageError`` if the name is taken, and ``Unproven`` if systemd reports an error.

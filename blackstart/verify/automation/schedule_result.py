@@ -11,7 +11,7 @@ from pydantic import AwareDatetime, ValidationError
 
 from blackstart.model.values.observed import Record
 from blackstart.runtime.permissions import private_directory, write_private
-from blackstart.verify.automation.schedule import Schedule
+from blackstart.verify.automation.schedule import DrillSchedule
 
 
 class _LastRun(Record):
@@ -19,7 +19,7 @@ class _LastRun(Record):
     outcome: str
 
 
-def save_outcome(schedule: Schedule, outcome: str) -> None:
+def save_outcome(schedule: DrillSchedule, outcome: str) -> None:
     """Replace the stored result. Errors are printed, never raised."""
     file = _result_file(schedule)
     try:
@@ -29,7 +29,7 @@ def save_outcome(schedule: Schedule, outcome: str) -> None:
         click.echo(f"could not save the result of schedule {schedule.name}: {error}", err=True)
 
 
-def outcome_since(schedule: Schedule, triggered: datetime) -> str | None:
+def outcome_since(schedule: DrillSchedule, triggered: datetime) -> str | None:
     """Return the stored result, or ``None`` if there is none or it is older than ``triggered``."""
     try:
         record = _LastRun.model_validate_json(_result_file(schedule).read_bytes())
@@ -38,14 +38,14 @@ def outcome_since(schedule: Schedule, triggered: datetime) -> str | None:
     return record.outcome if record.written >= triggered else None
 
 
-def delete_outcome(schedule: Schedule) -> None:
+def delete_outcome(schedule: DrillSchedule) -> None:
     """Delete the stored result, and its directory if that is then empty."""
     with suppress(OSError):
         _result_file(schedule).unlink()
         _result_file(schedule).parent.rmdir()
 
 
-def _result_file(schedule: Schedule) -> Path:
+def _result_file(schedule: DrillSchedule) -> Path:
     from blackstart.verify.automation.notify import drills_directory
 
     reports = Path(schedule.directory, drills_directory(schedule.words)).parent

@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from blackstart.model.faults.table import kind_of
-from blackstart.model.outages.operation import COLD_START, REBOOT, Act
+from blackstart.model.outages.operation import COLD_START, REBOOT, PlannedOperation
 from blackstart.model.results.finding import OPEN_FAULT, SERVICE_ANSWERS, Finding
 from blackstart.model.values.ages import format_age
-from blackstart.reports.findings.tracked_finding import VERIFY, Deficiency
+from blackstart.reports.findings.tracked_finding import VERIFY, TrackedFinding
 from blackstart.reports.history.verifications import describe_problem
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.verify.verification.open_failures import next_steps, repair_step
@@ -17,7 +17,7 @@ from blackstart.verify.verification.status import SiteStatus
 
 
 @dataclass(frozen=True, slots=True)
-class Blocker:
+class DrillBlocker:
     """A reason to refuse a drill that runs with ``--refuse-blockers``.
 
     Attributes:
@@ -37,13 +37,13 @@ class Blocker:
 
 def drill_blockers(
     status: SiteStatus, fault: str, target: str, affected: Iterable[str] = ()
-) -> list[Blocker]:
+) -> list[DrillBlocker]:
     """Return what blocks a fault, from the record alone. ``affected`` is its blast radius."""
     kind = kind_of(fault)
     if kind.takes_all_down:
-        results = status.decide(Act(kind=COLD_START)).blockers
+        results = status.decide(PlannedOperation(kind=COLD_START)).blockers
     elif kind.reboots and target in status.inventory.nodes:
-        results = status.decide(Act(kind=REBOOT, node=target)).blockers
+        results = status.decide(PlannedOperation(kind=REBOOT, node=target)).blockers
     else:
         names = frozenset({target, *(name.rpartition("/")[2] for name in affected)})
         results = tuple(own for own in status.decide().blockers if own.is_touched_by(names))
@@ -60,33 +60,37 @@ def drill_blockers(
         *(_of_drill(status, finding, of_drills) for finding in of_drills),
         *(_of_verify(status, own, finding) for finding, own in tracked if finding.source == VERIFY),
         *(_of_verify(status, own, None) for own in untracked),
-        *(Blocker(error, error) for error in status.errors),
+        *(DrillBlocker(error, error) for error in status.errors),
     ]
 
 
-def _key(finding: Deficiency) -> str:
+def _key(finding: TrackedFinding) -> str:
     return f"{finding.id} {finding.since.isoformat()} {len(finding.failed_in)}"
 
 
-def _of_drill(status: SiteStatus, finding: Deficiency, blocking: list[Deficiency]) -> Blocker:
+def _of_drill(
+    status: SiteStatus, finding: TrackedFinding, blocking: list[TrackedFinding]
+) -> DrillBlocker:
     """Describe a drill's finding, with one command that marks all of the ``blocking`` ones."""
     close = blackstart_command(f"findings close {finding.id}")
     remedy = f"{repair_step(blocking)}; if it is intended: {close}"
-    return Blocker(_key(finding), f"finding {finding.id}: {finding.describe(status.now)}", remedy)
+    return DrillBlocker(
+        _key(finding), f"finding {finding.id}: {finding.describe(status.now)}", remedy
+    )
 
 
-def _of_verify(status: SiteStatus, result: Finding, finding: Deficiency | None) -> Blocker:
+def _of_verify(status: SiteStatus, result: Finding, finding: TrackedFinding | None) -> DrillBlocker:
     text, remedy = describe_problem(result), f"repair it, then run: {blackstart_command('verify')}"
     if finding is None:
         age = format_age(status.last.taken_at if status.last else status.now, status.now)
-        return Blocker(" ".join(result.key), f"{text} (seen {age})", remedy, needs_verify=True)
+        return DrillBlocker(" ".join(result.key), f"{text} (seen {age})", remedy, needs_verify=True)
     text = f"finding {finding.id}: {text}"
     if result.is_of_twin:
         steps = next_steps(finding, status.inventory, status.now)
-        return Blocker(_key(finding), text, "; ".join(steps))
+        return DrillBlocker(_key(finding), text, "; ".join(steps))
     if finding.claim == SERVICE_ANSWERS:
         remedy += "; if it is intended, remove its entry from `services:`"
     else:
         remedy += f"; if it is intended: {blackstart_command(f'findings close {finding.id}')}"
     text += f" (seen {format_age(finding.seen, status.now)})"
-    return Blocker(_key(finding), text, remedy, needs_verify=True)
+    return DrillBlocker(_key(finding), text, remedy, needs_verify=True)

@@ -11,15 +11,15 @@ from blackstart.model.results.fixes import (
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.values.ages import format_age
-from blackstart.observe.hoststate.assessment import Assessment
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.changes import STOPPED, Problem, join_first_names
+from blackstart.observe.hoststate.changes import STOPPED, StateRegression, join_first_names
 from blackstart.observe.hoststate.model import HostState
 from blackstart.verify.verification.losses import local_time
-from blackstart.verify.verification.previous_boot import Boot
+from blackstart.verify.verification.previous_boot import CurrentBoot
 from blackstart.verify.verification.services import service_names
 from blackstart.verify.verification.stops import deliberate_stops
-from blackstart.verify.verification.stored_states import GoodState
+from blackstart.verify.verification.stored_states import PreRebootBaseline
 
 _SHORT = 100
 
@@ -39,9 +39,9 @@ def started_late(before: HostState, after: HostState, budget_s: float) -> tuple[
 
 
 def judge_boot(  # noqa: PLR0913 - a keyword each
-    result: Assessment,
-    boot: Boot,
-    good: GoodState,
+    result: RecoveryAssessment,
+    boot: CurrentBoot,
+    good: PreRebootBaseline,
     *,
     clean: bool | None,
     has_older_loss: bool,
@@ -91,7 +91,7 @@ def judge_boot(  # noqa: PLR0913 - a keyword each
     )
 
 
-def _warnings_by_service(problems: Sequence[Problem]) -> tuple[str, ...]:
+def _warnings_by_service(problems: Sequence[StateRegression]) -> tuple[str, ...]:
     """Join a service's warnings that share a fix. A deliberate stop has a finding of its own."""
     groups: dict[tuple[str, str], list[str]] = {}
     for problem in problems:
@@ -101,7 +101,7 @@ def _warnings_by_service(problems: Sequence[Problem]) -> tuple[str, ...]:
     return tuple(append_fix("; ".join(texts), fix) for (_, fix), texts in groups.items())
 
 
-def _name_briefly(label: str, problems: Sequence[Problem]) -> str:
+def _name_briefly(label: str, problems: Sequence[StateRegression]) -> str:
     """Return the text of one short problem, or else only names; the findings have the rest."""
     if len(problems) == 1 and len(problems[0].text) <= _SHORT:
         return problems[0].text

@@ -12,27 +12,27 @@ from pathlib import Path
 
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.outages.impact import scope_of
-from blackstart.model.outages.operation import Act
+from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.outages.subjects import host_batch_count, hosts_with_login
 from blackstart.model.results.finding import (
     FINDINGS,
     Finding,
 )
-from blackstart.model.site.census import Census, with_census_additions
+from blackstart.model.site.census import UndeclaredByHost, with_census_additions
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import CLUSTERS, Cluster
 from blackstart.model.values.text import count, join_first
 from blackstart.pace import paced
-from blackstart.predict.forecast.expectation import Expectation
-from blackstart.predict.upgrades.rollback import READINGS, HostReading
+from blackstart.predict.forecast.expectation import ExplainedForecast
+from blackstart.predict.upgrades.rollback import READINGS, HostUpgradeFacts
 from blackstart.reports import verify as result
 from blackstart.runtime.directories import own_checks_path, site_path
 from blackstart.runtime.invocation import pytest_command
 from blackstart.runtime.shipped import PACKAGE, is_source_copy
 from blackstart.runtime.signals import child_environment
 from blackstart.ui.progress import last_step, showing_progress
-from blackstart.verify.verification.named_hosts import Named
-from blackstart.verify.verification.observation import ObservationRequest, Observations
+from blackstart.verify.verification.named_hosts import AdHocInventory
+from blackstart.verify.verification.observation import HostObservations, ObservationRequest
 from blackstart.verify.verification.observe import observation_timeout_s
 from blackstart.verify.verification.preconditions import NOT_EVALUATED, PROBLEMS, Problems
 
@@ -61,23 +61,23 @@ class CheckResults:
     """The findings of the checks and, for an upgrade, each host's state and pending packages."""
 
     findings: tuple[Finding, ...]
-    hosts: Mapping[str, HostReading]
+    hosts: Mapping[str, HostUpgradeFacts]
     due: Mapping[str, str]
-    expected: Expectation | None
-    census: Census
+    expected: ExplainedForecast | None
+    census: UndeclaredByHost
     changed: result.ChangedServices
-    observations: Observations
+    observations: HostObservations
     preconditions: Problems = field(default_factory=dict)
     clusters: tuple[Cluster, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class VerifyTarget:
     """The site to verify: an inventory ``file``, or hosts ``named`` on the command line."""
 
     inventory: Inventory
     file: str = ""
-    named: Named | None = None
+    named: AdHocInventory | None = None
 
     def pytest_options(self, scratch: Path) -> Iterator[str]:
         """Yield the options that select the site; a temporary inventory goes into ``scratch``."""
@@ -132,15 +132,15 @@ def describe_own_checks(asked: Iterable[Finding]) -> str:
 
 def run_checks(  # noqa: PLR0913 - a keyword each
     checks: Path,
-    site: Target,
+    site: VerifyTarget,
     engine: str | None,
     when: str,
     *,
-    act: Act | None,
+    act: PlannedOperation | None,
     drills: Path,
     only_own: bool,
     observe: ObservationRequest | None = None,
-    planned: Act | None = None,
+    planned: PlannedOperation | None = None,
     sends_requests: bool = True,
 ) -> CheckResults:
     """Run the checks in a pytest child, and return their findings and the downtime forecast.
@@ -203,12 +203,14 @@ def run_checks(  # noqa: PLR0913 - a keyword each
             hosts = dict.fromkeys(hosts_with_login(site.inventory), unread)
         lines = json.loads(due.read_bytes()) if due.exists() else {}
         expected = None if ahead is None else _read_forecast(forecast)
-        census = Census.model_validate_json(listed.read_bytes() if listed.exists() else "{}")
+        census = UndeclaredByHost.model_validate_json(
+            listed.read_bytes() if listed.exists() else "{}"
+        )
         findings = FINDINGS.validate_json(file.read_bytes())
         services = _read_changed_services(
             changed, act, with_census_additions(site.inventory, census)
         )
-        seen = Observations.model_validate_json(
+        seen = HostObservations.model_validate_json(
             observed.read_bytes() if observed.exists() else "{}"
         )
         unmet = _read_preconditions(scratch) if planned else {}
@@ -244,7 +246,7 @@ def _observation_options(request: ObservationRequest, output: Path) -> list[str]
     return ["-p", "blackstart.plugin.observations", f"--observe={file}", f"--observations={output}"]
 
 
-def _precondition_options(planned: Act | None, scratch: str) -> list[str]:
+def _precondition_options(planned: PlannedOperation | None, scratch: str) -> list[str]:
     if planned is None:
         return []
     plugin = ("-p", "blackstart.plugin.preconditions")
@@ -263,7 +265,7 @@ def _read_preconditions(scratch: str) -> Problems:
 
 
 def _read_changed_services(
-    file: Path, act: Act | None, inventory: Inventory
+    file: Path, act: PlannedOperation | None, inventory: Inventory
 ) -> result.ChangedServices:
     """Read the changed services of the hosts that the operation affects."""
     hosts = json.loads(file.read_bytes()) if file.exists() else {}
@@ -293,11 +295,11 @@ def _run_pytest(
         raise Unproven(f"the checks timed out after {timeout_s:.0f} s, while {step}") from None
 
 
-def _read_forecast(file: Path) -> Expectation:
+def _read_forecast(file: Path) -> ExplainedForecast:
     try:
-        return Expectation.model_validate_json(file.read_bytes())
+        return ExplainedForecast.model_validate_json(file.read_bytes())
     except (OSError, ValueError):
-        return Expectation(error="the checks ran but wrote no forecast of the recovery")
+        return ExplainedForecast(error="the checks ran but wrote no forecast of the recovery")
 
 
 def _collection_errors(output: str) -> str:

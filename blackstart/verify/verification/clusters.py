@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from blackstart.model.outages.impact import impact
-from blackstart.model.outages.operation import REBOOT, Act
-from blackstart.model.results.finding import CAME_BACK, Decision, Finding
+from blackstart.model.outages.operation import REBOOT, PlannedOperation
+from blackstart.model.results.finding import CAME_BACK, Finding, GoNoGoDecision
 from blackstart.model.results.verdict import Verdict
-from blackstart.model.results.verify_result import ClusterStatus, HostLoss
+from blackstart.model.results.verify_result import ClusterStatus, NodeLossImpact
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import Cluster
 from blackstart.observe.clusters.rules import (
@@ -25,7 +25,7 @@ from blackstart.observe.hoststate.kubernetes.views import (
     describe_unread_pods,
 )
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.startup.clients import Client
+from blackstart.observe.hoststate.startup.clients import DependentService
 
 _CHECKS = ("clusters_can_lose_the_host", "clusters_are_healthy")
 _NODE = "proxmox/members/{target}"
@@ -40,10 +40,13 @@ _DAMAGE_OF_CHECK = {
 
 def cluster_statuses(clusters: Iterable[Cluster], inventory: Inventory) -> Iterator[ClusterStatus]:
     """Yield for each cluster which nodes it can lose now, for the JSON and the status page."""
-    down = {node: impact(Act(kind=REBOOT, node=node), inventory).hosts for node in inventory.nodes}
+    down = {
+        node: impact(PlannedOperation(kind=REBOOT, node=node), inventory).hosts
+        for node in inventory.nodes
+    }
     for cluster in clusters:
         without = tuple(
-            HostLoss(host=node, outcome=ruling.outcome, reason=ruling.text)
+            NodeLossImpact(host=node, outcome=ruling.outcome, reason=ruling.text)
             for node, hosts in down.items()
             for ruling in rulings_for([cluster], hosts)
         )
@@ -93,7 +96,7 @@ def end_of_maintenance(clusters: Iterable[Cluster], hosts: Collection[str]) -> s
     return "; ".join(item.fix for item in damage if item.is_deliberate and item.host in hosts)
 
 
-def is_peer(client: Client, clusters: Iterable[Cluster]) -> bool:
+def is_peer(client: DependentService, clusters: Iterable[Cluster]) -> bool:
     """Return whether a service uses another machine only as a member of the same cluster."""
     units = {client.dependency.consumer}
     return any(
@@ -102,7 +105,9 @@ def is_peer(client: Client, clusters: Iterable[Cluster]) -> bool:
     )
 
 
-def without_repeated_findings(findings: Sequence[Finding], decision: Decision) -> list[Finding]:
+def without_repeated_findings(
+    findings: Sequence[Finding], decision: GoNoGoDecision
+) -> list[Finding]:
     """Omit what the checks say about a cluster if the loss of a reboot already blocks for it."""
     lost = [
         f"{item}/"

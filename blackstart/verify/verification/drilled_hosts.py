@@ -13,18 +13,18 @@ from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.assessment import Assessment, assess_in_place
+from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess_in_place
 from blackstart.observe.hoststate.model import HostState
-from blackstart.reports.drill.summary import Summary
+from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.findings.drill_losses import stored_states
 from blackstart.reports.findings.drill_runs import time_span
 from blackstart.verify.verification.losses import CONFIRM_AFTER, local_time, state_to_keep
 from blackstart.verify.verification.services import service_names
 from blackstart.verify.verification.stored_states import (
     DrillVerdict,
-    GoodState,
-    HostMemory,
-    Snapshot,
+    HostStateSnapshot,
+    PreRebootBaseline,
+    StoredHostRecord,
 )
 
 
@@ -33,10 +33,10 @@ class DrilledHost:
     """A host during one drill. ``after`` is ``None`` unless the drill compared the two states."""
 
     inventory: Inventory
-    summary: Summary
+    summary: DrillSummary
     name: str
-    before: Snapshot
-    after: Snapshot | None
+    before: HostStateSnapshot
+    after: HostStateSnapshot | None
 
     @cached_property
     def _verdict(self) -> DrillVerdict:
@@ -76,7 +76,7 @@ class DrilledHost:
             drill=summary.id,
         )
 
-    def update(self, memory: HostMemory) -> HostMemory:
+    def update(self, memory: StoredHostRecord) -> StoredHostRecord:
         """Return the host's memory after this drill, unless a later run has read the host."""
         latest, ended = self.after or self.before, self._verdict.ended
         if memory.at is not None and memory.at >= ended:
@@ -95,10 +95,10 @@ class DrilledHost:
             update["drill"] = self._verdict
         return memory.model_copy(update=update)
 
-    def _compare(self, before: HostState, after: HostState) -> Assessment:
+    def _compare(self, before: HostState, after: HostState) -> RecoveryAssessment:
         return assess_in_place(self.inventory, self.name, before, after, self.before.at.date())
 
-    def _good_states(self, memory: HostMemory) -> Iterator[GoodState]:
+    def _good_states(self, memory: StoredHostRecord) -> Iterator[PreRebootBaseline]:
         """Yield what remains to be judged: of earlier reboots, and then of the drill's own."""
         for good in memory.good:
             if good.missing is None:
@@ -109,11 +109,11 @@ class DrilledHost:
             result = self._compare(self.before.state, self.after.state)
             lost = {key for loss in result.losses for key in loss.keys}  # these have findings
             confirm_at = self.boot.at + CONFIRM_AFTER
-            good = GoodState(snapshot=self.before, confirm_at=confirm_at, is_of_drill=True)
+            good = PreRebootBaseline(snapshot=self.before, confirm_at=confirm_at, is_of_drill=True)
             if kept := state_to_keep(good, replace(result, losses=()), self.after.at):
                 yield kept.model_copy(update={"returned": tuple(sorted({*kept.returned} - lost))})
 
-    def _narrowed(self, good: GoodState) -> Iterator[GoodState]:
+    def _narrowed(self, good: PreRebootBaseline) -> Iterator[PreRebootBaseline]:
         """Limit a reboot that no run has judged to what was missing when the drill began."""
         result = self._compare(good.snapshot.state, self.before.state)
         suspects = {key for loss in result.losses for key in loss.keys}
@@ -124,7 +124,9 @@ class DrilledHost:
             yield good.model_copy(update={"suspects": tuple(sorted(suspects))})
 
 
-def drilled_hosts(inventory: Inventory, drills: Path, summary: Summary) -> Iterator[DrilledHost]:
+def drilled_hosts(
+    inventory: Inventory, drills: Path, summary: DrillSummary
+) -> Iterator[DrilledHost]:
     """Yield each host with a login whose state a drill has stored."""
     if summary.marks.injected_at is None:
         return
@@ -141,9 +143,9 @@ def drilled_hosts(inventory: Inventory, drills: Path, summary: Summary) -> Itera
         yield DrilledHost(inventory, summary, name, first, last)
 
 
-def _snapshot(state: HostState, at: datetime) -> Snapshot | None:
+def _snapshot(state: HostState, at: datetime) -> HostStateSnapshot | None:
     system = state.system.value
-    return Snapshot(at=at, boot_id=system.boot_id, state=state) if system else None
+    return HostStateSnapshot(at=at, boot_id=system.boot_id, state=state) if system else None
 
 
 def _states_with_guests(drills: Path, drill: str, host: str) -> Iterator[HostState | None]:

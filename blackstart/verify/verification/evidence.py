@@ -11,14 +11,14 @@ from pathlib import Path
 from blackstart.checking.fixes import join_fixes, with_shell_comment
 from blackstart.linux.systemd import quote_units
 from blackstart.model.faults.table import kind_of
-from blackstart.model.hosts.races import RACES, RaceTest, SurvivedDelays
+from blackstart.model.hosts.races import RACES, RaceTestResult, SurvivedDelays
 from blackstart.model.results import monitor_results
 from blackstart.model.results.applicability import DUE_CHECKS
 from blackstart.model.results.finding import (
     CAME_BACK,
     SERVICE_ANSWERS,
-    Breaks,
     Finding,
+    FindingImpact,
     Severity,
     valid_acceptances,
 )
@@ -30,19 +30,19 @@ from blackstart.model.values.measurements import mask_measurements
 from blackstart.observe.hoststate.model import HostState
 from blackstart.reports.findings.declarations import declaring_section
 from blackstart.reports.findings.drill_losses import is_still_lost
-from blackstart.reports.findings.store import Book
+from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.findings.tracked_finding import (
     CAUSE_GONE,
     NEWLY_HIDDEN,
     OWNER,
     TOLD_WHEN_WRONG,
     VERIFY,
-    Deficiency,
-    Said,
+    RunResult,
+    TrackedFinding,
     apply_runs,
     run_of_verify,
 )
-from blackstart.verify.verification.observation import ItemReading
+from blackstart.verify.verification.observation import LostItemStatus
 from blackstart.verify.verification.races import result_for_record
 
 MAX_BOOTS = 100
@@ -51,7 +51,7 @@ _COMPARING = ("came-back", "first-boot", "services-answer")
 
 
 @dataclass(frozen=True, slots=True)
-class Evidence:
+class VerifyEvidence:
     """What one run saw. ``at`` is when it began, and ``whole`` that all checks ran.
 
     ``observed`` are the hosts whose boot was compared with that of their stored state, and
@@ -67,8 +67,8 @@ class Evidence:
     whole: bool = True
     observed: Collection[str] = ()
     accepted: Mapping[str, Collection[str]] = field(default_factory=dict)
-    races: Mapping[str, RaceTest] = field(default_factory=dict)
-    items: Mapping[str, ItemReading] = field(default_factory=dict)
+    races: Mapping[str, RaceTestResult] = field(default_factory=dict)
+    items: Mapping[str, LostItemStatus] = field(default_factory=dict)
     accepted_paths: Collection[str] = ()
     of_verify: bool = True
 
@@ -84,10 +84,12 @@ def running_items(state: HostState) -> set[str]:
     }
 
 
-def apply_evidence(book: Book, evidence: Evidence, inventory: Inventory, drills: Path) -> Book:
+def apply_evidence(
+    book: FindingStore, evidence: VerifyEvidence, inventory: Inventory, drills: Path
+) -> FindingStore:
     """Return the record with the observations of one run added."""
     known = {(it.host, it.boot_id) for it in book.boots}
-    judge = _Judge(evidence, inventory, drills, known)
+    judge = _EvidenceEvaluator(evidence, inventory, drills, known)
     book = book.model_copy(update={"findings": tuple(map(judge.with_reading, book.findings))})
     if not evidence.of_verify:
         # The drill's journal has its verdicts, also on a boot that another run saw meanwhile.
@@ -117,9 +119,9 @@ def apply_evidence(book: Book, evidence: Evidence, inventory: Inventory, drills:
     return book.model_copy(update=update)
 
 
-def _by_check(findings: Iterable[Deficiency]) -> dict[tuple[str, str], Deficiency]:
+def _by_check(findings: Iterable[TrackedFinding]) -> dict[tuple[str, str], TrackedFinding]:
     """Return the open findings of ``verify``, with the causes of each check and target joined."""
-    joined: dict[tuple[str, str], Deficiency] = {}
+    joined: dict[tuple[str, str], TrackedFinding] = {}
     for finding in findings:
         if finding.source == VERIFY and finding.closed is None:
             first = joined.setdefault(finding.key[1:], finding)
@@ -152,7 +154,7 @@ def _was_known(item: str, finding: Finding, clauses: Collection[str]) -> bool:
     return mask_measurements(item) in words or present <= {*clauses}
 
 
-def _affects_any(item: Deficiency, services: Collection[str]) -> bool:
+def _affects_any(item: TrackedFinding, services: Collection[str]) -> bool:
     """Return whether a finding may be about one of these units or containers."""
     if any(result.path and not result.services for result in item.results):
         return bool(services)  # the owner of the loss is not known
@@ -172,13 +174,15 @@ def _start_command(item: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _Judge:
-    evidence: Evidence
+class _EvidenceEvaluator:
+    evidence: VerifyEvidence
     inventory: Inventory
     drills: Path
     recorded_boots: set[tuple[str, str]]
 
-    def qualify(self, key: tuple[str, str], result: Said, earlier: Deficiency | None) -> Said:
+    def qualify(
+        self, key: tuple[str, str], result: RunResult, earlier: TrackedFinding | None
+    ) -> RunResult:
         """Return a check's result, corrected for what has vanished since it last failed."""
         if key[0] == RACES:
             return self._qualify_races(key[1], result, earlier)
@@ -204,19 +208,21 @@ class _Judge:
             result = run_of_verify([*failed, vanished], self.evidence.at).said[key]
             update["vanished"] = not failed
         elif earlier and not failed and gone:
-            return Said(Verdict.UNPROVEN)
+            return RunResult(Verdict.UNPROVEN)
         elif earlier and not failed and self._may_explain_loss(earlier):
-            result = Said(Verdict.FAIL, earlier.problem, earlier.severity, earlier.details)
+            result = RunResult(Verdict.FAIL, earlier.problem, earlier.severity, earlier.details)
             update = {"vanished": True}
         return replace(result, details=result.details.model_copy(update=update))
 
-    def _qualify_races(self, host: str, result: Said, earlier: Deficiency | None) -> Said:
-        test = self.evidence.races.get(host, RaceTest(host=host))
+    def _qualify_races(
+        self, host: str, result: RunResult, earlier: TrackedFinding | None
+    ) -> RunResult:
+        test = self.evidence.races.get(host, RaceTestResult(host=host))
         result = result_for_record(test, result.details.results, earlier, self.evidence.at)
         known = self._known_parts((RACES, host), result.details.results, earlier)
         return replace(result, details=result.details.model_copy(update={"known": known}))
 
-    def _missing_items(self, item: Deficiency) -> list[str]:
+    def _missing_items(self, item: TrackedFinding) -> list[str]:
         """Return what ran when a check failed, is not known to run now, and was not accepted."""
         state = self.evidence.states.get(item.target)
         accepted = self._acceptances(item.key[1:])
@@ -233,7 +239,7 @@ class _Judge:
             if it.key == (CAME_BACK, host)
         )
 
-    def _may_explain_loss(self, item: Deficiency) -> bool:
+    def _may_explain_loss(self, item: TrackedFinding) -> bool:
         """Return whether a check may pass now only because a reboot has lost its subject."""
         if item.details.running or item.results[0].own or item.claim in TOLD_WHEN_WRONG:
             return False
@@ -244,7 +250,7 @@ class _Judge:
         return predates_boot and self._has_loss(item.target)
 
     def _known_parts(
-        self, key: tuple[str, str], failed: Sequence[Finding], earlier: Deficiency | None
+        self, key: tuple[str, str], failed: Sequence[Finding], earlier: TrackedFinding | None
     ) -> tuple[str, ...]:
         """Return the parts of a failure that the owner has seen without an entry hiding them."""
         parts = _parts_of(failed)
@@ -268,7 +274,7 @@ class _Judge:
     def _acceptances(self, key: tuple[str, str]) -> set[str | None]:
         return {*valid_acceptances(self.inventory.accept, key, self.evidence.at.date())}
 
-    def newly_hidden(self, item: Deficiency) -> Iterator[Finding]:
+    def newly_hidden(self, item: TrackedFinding) -> Iterator[Finding]:
         """Yield a warning if an entry without an ``item`` hides more than when it was written."""
         accepted, known = self._acceptances(item.key[1:]), item.details.known
         if item.closed is not None or known is None or None not in accepted:
@@ -279,7 +285,7 @@ class _Judge:
                 target=item.target,
                 verdict=Verdict.FAIL,
                 severity=Severity.WARNING,
-                breaks=Breaks.VISIBILITY,
+                breaks=FindingImpact.VISIBILITY,
                 claim="An entry in `accept:` hides only what was known when it was written.",
                 problem=f"the acceptance of {item.claim} now also hides {', '.join(new)}",
                 evidence=("inventory: accept",),
@@ -289,7 +295,7 @@ class _Judge:
                 touches=item.results[0].touches,
             )
 
-    def with_reading(self, finding: Deficiency) -> Deficiency:
+    def with_reading(self, finding: TrackedFinding) -> TrackedFinding:
         """Return a drill's open finding in the state in which this run has found its item."""
         at, reading = self.evidence.at, self.evidence.items.get(finding.id)
         latest = max(filter(None, (finding.seen, finding.checked, finding.repaired)))
@@ -299,7 +305,7 @@ class _Judge:
             return finding.closed_at(at, OWNER)
         return finding if reading is None else self._apply_reading(finding, reading)
 
-    def _apply_reading(self, finding: Deficiency, reading: ItemReading) -> Deficiency:
+    def _apply_reading(self, finding: TrackedFinding, reading: LostItemStatus) -> TrackedFinding:
         """Note a repair, or withdraw one whose cause is back or that a boot has disproved."""
         at = self.evidence.at
         finding = finding.with_details(works=reading.works).model_copy(update={"checked": at})
@@ -314,7 +320,7 @@ class _Judge:
             return finding.repaired_at(at, CAUSE_GONE)
         return finding
 
-    def close_if_disproved(self, item: Deficiency) -> Deficiency:
+    def close_if_disproved(self, item: TrackedFinding) -> TrackedFinding:
         """Close the failure of a twin or a drill if a later boot of that host lost nothing.
 
         That does not apply to a race, which most boots win.
@@ -349,7 +355,7 @@ class _Judge:
             return item.closed_at(self.evidence.at, "a twin")
         return item
 
-    def _needs_drill(self, finding: Deficiency) -> bool:
+    def _needs_drill(self, finding: TrackedFinding) -> bool:
         """Return whether neither a twin nor a boot in this run may close a real drill's finding."""
         if finding.is_of_twins:
             return False
@@ -357,7 +363,7 @@ class _Judge:
         needs_owner = finding.details.retest_failed and not finding.repaired
         return needs_owner or not self.evidence.of_verify or bool(reading and not reading.works)
 
-    def _is_reachable_again(self, item: Deficiency) -> bool:
+    def _is_reachable_again(self, item: TrackedFinding) -> bool:
         """Return whether a host that ``--after reboot`` could not reach had not rebooted at all."""
         key = (CAME_BACK, item.target)
         if item.key != (VERIFY, *key) or any(it.items for it in item.results):
@@ -369,7 +375,7 @@ class _Judge:
         """Return whether this run judged the boot; by a later run, more may have been started."""
         return (boot.host, boot.boot_id) not in self.recorded_boots
 
-    def _is_repeated_by_boot(self, item: Deficiency, host: str) -> bool:
+    def _is_repeated_by_boot(self, item: TrackedFinding, host: str) -> bool:
         """Return whether booting one host tests what failed in a drill."""
         state, boot = self.evidence.states.get(host), self.evidence.boots.get(host)
         if state is None or not kind_of(item.details.fault).reboots:

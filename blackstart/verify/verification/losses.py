@@ -6,13 +6,13 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from blackstart.model.results.finding import CAME_BACK, Decision, Finding, Severity
+from blackstart.model.results.finding import CAME_BACK, Finding, GoNoGoDecision, Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import Assessment, Loss
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.assessment import RecoveryAssessment, RootCauseProblems
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.verify.verification.observation import came_back_finding
-from blackstart.verify.verification.stored_states import GoodState
+from blackstart.verify.verification.stored_states import PreRebootBaseline
 
 CONFIRM_AFTER = timedelta(minutes=30)
 """A service that gives up within this time after a boot is a loss of that boot."""
@@ -25,10 +25,12 @@ UNREAD_FOR = timedelta(days=7)
 def path_of_key(host: str, key: str) -> str:
     """Return the path that names a stored loss in ``--accept`` and in ``tolerate:``."""
     part, _, subject = key.partition("/")
-    return path_of(host, Problem(part=part, text="", subject=subject))
+    return path_of(host, StateRegression(part=part, text="", subject=subject))
 
 
-def of_that_reboot(result: Assessment, good: GoodState, now: datetime) -> Assessment:
+def of_that_reboot(
+    result: RecoveryAssessment, good: PreRebootBaseline, now: datetime
+) -> RecoveryAssessment:
     """Remove what came back from a judged reboot and was changed later."""
     if good.missing is None:
         if good.suspects is None:
@@ -42,7 +44,9 @@ def of_that_reboot(result: Assessment, good: GoodState, now: datetime) -> Assess
     return replace(result, losses=tuple(losses), unread=tuple(unread))
 
 
-def without_repairs(result: Assessment, older: Iterable[GoodState]) -> Assessment:
+def without_repairs(
+    result: RecoveryAssessment, older: Iterable[PreRebootBaseline]
+) -> RecoveryAssessment:
     """Remove the differences that only undo the losses of an earlier reboot.
 
     The state after that reboot is not the specification for what it had lost: a port that it had
@@ -53,7 +57,7 @@ def without_repairs(result: Assessment, older: Iterable[GoodState]) -> Assessmen
     return replace(result, losses=tuple(losses))
 
 
-def _has_given_up(loss: Loss, good: GoodState, now: datetime) -> bool:
+def _has_given_up(loss: RootCauseProblems, good: PreRebootBaseline, now: datetime) -> bool:
     """Return whether a service that had come back ended before its recovery was confirmed."""
     problem = loss.problem
     if good.confirm_at is None or problem.key not in good.returned:
@@ -66,7 +70,7 @@ def _has_given_up(loss: Loss, good: GoodState, now: datetime) -> bool:
     return problem.looping or now <= good.confirm_at + CONFIRMING_RUN
 
 
-def new_losses(result: Assessment, good: GoodState) -> list[Loss]:
+def new_losses(result: RecoveryAssessment, good: PreRebootBaseline) -> list[RootCauseProblems]:
     """Return the losses that no earlier run has reported."""
     missing = good.missing or ()
     return [
@@ -76,7 +80,7 @@ def new_losses(result: Assessment, good: GoodState) -> list[Loss]:
     ]
 
 
-def _is_open(problem: Problem, missing: Collection[str]) -> bool:
+def _is_open(problem: StateRegression, missing: Collection[str]) -> bool:
     """Return whether a problem concerns something that has not been seen back since the reboot.
 
     While a guest is down or cannot be read, that is true of everything in it.
@@ -92,7 +96,9 @@ def _is_open(problem: Problem, missing: Collection[str]) -> bool:
     return not whole.isdisjoint(missing)
 
 
-def split_accepted(result: Assessment, paths: Collection[str]) -> tuple[Assessment, list[Problem]]:
+def split_accepted(
+    result: RecoveryAssessment, paths: Collection[str]
+) -> tuple[RecoveryAssessment, list[StateRegression]]:
     """Return an assessment without the accepted items, and those items."""
     accepted = [item.problem for item in result.results() if item.path in paths]
     losses = tuple(loss for loss in result.losses if loss.problem not in accepted)
@@ -100,7 +106,9 @@ def split_accepted(result: Assessment, paths: Collection[str]) -> tuple[Assessme
     return replace(result, losses=losses, unread=unread), accepted
 
 
-def state_to_keep(good: GoodState, result: Assessment, now: datetime) -> GoodState | None:
+def state_to_keep(
+    good: PreRebootBaseline, result: RecoveryAssessment, now: datetime
+) -> PreRebootBaseline | None:
     """Return a good state with what is still open, or ``None`` if it can be discarded."""
     judged_at = good.judged_at or now
     unread = {problem.key for problem in result.unread if problem.subject or not problem.final}
@@ -123,7 +131,7 @@ def state_to_keep(good: GoodState, result: Assessment, now: datetime) -> GoodSta
 
 
 def loss_findings(
-    result: Assessment, good: GoodState, now: datetime, *, is_awaited: bool
+    result: RecoveryAssessment, good: PreRebootBaseline, now: datetime, *, is_awaited: bool
 ) -> Iterator[Finding]:
     """Yield a finding for each loss and each unproven item.
 
@@ -153,7 +161,7 @@ def loss_findings(
         )
 
 
-def without_joined_checks(findings: Iterable[Finding], decision: Decision) -> list[Finding]:
+def without_joined_checks(findings: Iterable[Finding], decision: GoNoGoDecision) -> list[Finding]:
     """Omit each failed check whose items are all lost, if the blockers for those name the check."""
 
     def is_joined(finding: Finding) -> bool:
@@ -168,7 +176,9 @@ def without_joined_checks(findings: Iterable[Finding], decision: Decision) -> li
     return [finding for finding in findings if finding.path or not is_joined(finding)]
 
 
-def _describe_loss(reason: str, problem: Problem, good: GoodState, read_at: datetime) -> str:
+def _describe_loss(
+    reason: str, problem: StateRegression, good: PreRebootBaseline, read_at: datetime
+) -> str:
     if good.beside is None:
         return f"since a reboot, {reason}"
     if problem.ended_s is None:

@@ -9,16 +9,16 @@ from datetime import UTC, datetime, timedelta
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, UsageError
-from blackstart.model.outages.operation import COLD_START, Act
+from blackstart.model.outages.operation import COLD_START, PlannedOperation
 from blackstart.model.results.finding import CAME_BACK, Finding
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.verify.verification.losses import path_of_key
-from blackstart.verify.verification.observation import Observations, came_back_finding
+from blackstart.verify.verification.observation import HostObservations, came_back_finding
 from blackstart.verify.verification.previous_boot import read_boot
-from blackstart.verify.verification.stored_states import HostMemory, PlannedReboot
+from blackstart.verify.verification.stored_states import PlannedReboot, StoredHostRecord
 
 POLL_S = 5.0
 SHUTDOWN_BUDGETS = 6
@@ -28,8 +28,8 @@ JUST_REBOOTED = timedelta(hours=1)
 
 
 def with_planned_reboot(
-    memories: Mapping[str, HostMemory], node: str, run_began: datetime
-) -> dict[str, HostMemory]:
+    memories: Mapping[str, StoredHostRecord], node: str, run_began: datetime
+) -> dict[str, StoredHostRecord]:
     """Note a node's present boot and its neighbours' states, for ``--after reboot``."""
     if node not in memories or (latest := memories[node].latest) is None:
         return dict(memories)
@@ -43,8 +43,8 @@ def with_planned_reboot(
 
 
 def with_planned_cold_start(
-    memories: Mapping[str, HostMemory], nodes: Iterable[str], run_began: datetime
-) -> dict[str, HostMemory]:
+    memories: Mapping[str, StoredHostRecord], nodes: Iterable[str], run_began: datetime
+) -> dict[str, StoredHostRecord]:
     """Note each node's present boot, unless its own reboot is already planned in that boot."""
     result = dict(memories)
     for node in memories.keys() & nodes:
@@ -60,11 +60,11 @@ def with_planned_cold_start(
     return result
 
 
-def _valid_plan(memory: HostMemory) -> PlannedReboot | None:
+def _valid_plan(memory: StoredHostRecord) -> PlannedReboot | None:
     return memory.valid_plan(datetime.now(UTC))
 
 
-def neighbours_read_before(node: str, memories: Mapping[str, HostMemory]) -> list[str]:
+def neighbours_read_before(node: str, memories: Mapping[str, StoredHostRecord]) -> list[str]:
     """Return the other hosts that the ``--before`` of a node's reboot could read."""
     plan = _valid_plan(memories[node])
     if plan is None or (since := plan.run_began) is None:
@@ -73,7 +73,7 @@ def neighbours_read_before(node: str, memories: Mapping[str, HostMemory]) -> lis
 
 
 def check_accepted(
-    paths: Iterable[str], memories: Mapping[str, HostMemory], of_drills: Iterable[str] = ()
+    paths: Iterable[str], memories: Mapping[str, StoredHostRecord], of_drills: Iterable[str] = ()
 ) -> None:
     """Raise ``UsageError`` unless each path of ``--accept`` names an open loss."""
     known = {
@@ -90,7 +90,7 @@ def check_accepted(
             raise UsageError(f"--accept {path!r} is not an open loss of a reboot; {remedy}")
 
 
-def planned_node(inventory: Inventory, memories: Mapping[str, HostMemory]) -> str:
+def planned_node(inventory: Inventory, memories: Mapping[str, StoredHostRecord]) -> str:
     """Return the node of the latest ``--before reboot``, or the only one. Raises ``UsageError``."""
     plans = {
         host: plan.at
@@ -105,14 +105,14 @@ def planned_node(inventory: Inventory, memories: Mapping[str, HostMemory]) -> st
     return max(plans, key=plans.__getitem__) if plans else next(iter(inventory.nodes))
 
 
-def nodes_that_boot(act: Act, inventory: Inventory) -> tuple[str, ...]:
+def nodes_that_boot(act: PlannedOperation, inventory: Inventory) -> tuple[str, ...]:
     """Return the nodes whose boots ``--after`` judges; for a cold start, all with a login."""
     if act.kind == COLD_START:
         return tuple(filter(inventory.ssh_of, inventory.nodes))
     return (act.node,) if act.node else ()
 
 
-def _boot_to_leave(memory: HostMemory) -> str:
+def _boot_to_leave(memory: StoredHostRecord) -> str:
     """Return the boot id that must change; none if another run has just seen the reboot."""
     if plan := _valid_plan(memory):
         return plan.boot_id
@@ -124,7 +124,7 @@ def _boot_to_leave(memory: HostMemory) -> str:
 def wait_for_reboot(
     runner: CommandRunner,
     host: str,
-    memory: HostMemory,
+    memory: StoredHostRecord,
     budget_s: float,
     report: Callable[[str], None],
 ) -> Finding | None:
@@ -172,7 +172,7 @@ def wait_for_login(runner: CommandRunner, host: str, deadline: float) -> None:
         time.sleep(POLL_S)
 
 
-def missing_comparison(host: str, seen: Observations) -> Iterator[Finding]:
+def missing_comparison(host: str, seen: HostObservations) -> Iterator[Finding]:
     """Yield an unproven finding unless this run or an earlier one judged the host's reboot."""
     observed = seen.hosts.get(host)
     if observed is None:

@@ -8,14 +8,14 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.outages.impact import Disruption, impact
 from blackstart.model.outages.operation import UPGRADE
 from blackstart.model.results.finding import (
     CAME_BACK,
-    Breaks,
     Finding,
-    Origin,
+    FindingImpact,
+    FindingOrigin,
     Severity,
     is_critical_failure,
 )
@@ -31,28 +31,40 @@ from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.values.text import join_with_and
 from blackstart.observe.hoststate.waiting import boot_budget_s
-from blackstart.observe.monitors.baseline import Baseline, critical_alerts, take_baseline
-from blackstart.observe.monitors.compare import ATTRIBUTABLE_S, HostLoss, Outage, compare, works_now
-from blackstart.observe.monitors.model import Snapshot
+from blackstart.observe.monitors.baseline import MonitoringBaseline, critical_alerts, take_baseline
+from blackstart.observe.monitors.compare import (
+    ATTRIBUTABLE_S,
+    HostRegression,
+    OutageTimes,
+    compare,
+    works_now,
+)
+from blackstart.observe.monitors.model import MonitorSnapshot
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.observe.monitors.waiting import wait_for_monitors
-from blackstart.verify.verification.observation import ObservationRequest, Observations
+from blackstart.verify.verification.observation import HostObservations, ObservationRequest
 from blackstart.verify.verification.reboots import STARTUP_S
 from blackstart.verify.verification.stops import excuse
-from blackstart.verify.verification.stored_states import HostMemory, MonitorBaseline
+from blackstart.verify.verification.stored_states import MonitorBaseline, StoredHostRecord
 
 UNPLANNED_OUTAGE_S = 600.0
 _CLAIMS = {
-    CHECK: (Breaks.BOOT, "After an outage, your monitoring shows no new problem."),
-    NO_CRITICAL_ALERT: (Breaks.BOOT, "No critical alert is firing about a machine that goes down."),
-    READABLE: (Breaks.VISIBILITY, "Each monitor that is declared or found can be read."),
-    STAYS_UP: (Breaks.VISIBILITY, "Your monitoring keeps running during the operation."),
+    CHECK: (FindingImpact.BOOT, "After an outage, your monitoring shows no new problem."),
+    NO_CRITICAL_ALERT: (
+        FindingImpact.BOOT,
+        "No critical alert is firing about a machine that goes down.",
+    ),
+    READABLE: (FindingImpact.VISIBILITY, "Each monitor that is declared or found can be read."),
+    STAYS_UP: (FindingImpact.VISIBILITY, "Your monitoring keeps running during the operation."),
 }
 
 
 def with_monitors(
-    site: Site, request: ObservationRequest, seen: Observations, report: Callable[[str], None]
-) -> Observations:
+    site: SiteDrivers,
+    request: ObservationRequest,
+    seen: HostObservations,
+    report: Callable[[str], None],
+) -> HostObservations:
     """Add the monitors' findings to a run, and their baselines to the hosts' memories."""
     reader: MonitorReader | None = site.monitors
     if reader is None or not (request.memories or request.upgraded or request.operation):
@@ -78,16 +90,16 @@ def _finding(check: str, target: str, verdict: Verdict, problem: str = "", **mor
 
 @dataclass
 class _MonitorRun:
-    site: Site
+    site: SiteDrivers
     reader: MonitorReader
     request: ObservationRequest
-    seen: Observations
+    seen: HostObservations
     report: Callable[[str], None]
-    snapshots: list[Snapshot]
+    snapshots: list[MonitorSnapshot]
     findings: list[Finding] = field(default_factory=list)
     results: list[MonitorResults] = field(default_factory=list)
 
-    def run(self) -> Observations:
+    def run(self) -> HostObservations:
         memories = {host: self._observe(host, own.memory) for host, own in self.seen.hosts.items()}
         for baseline in self.request.upgraded:
             self._judge_upgrade(baseline)
@@ -107,7 +119,7 @@ class _MonitorRun:
             update={"hosts": hosts, "findings": (*self.seen.findings, *findings)}
         )
 
-    def _observe(self, host: str, memory: HostMemory) -> HostMemory:
+    def _observe(self, host: str, memory: StoredHostRecord) -> StoredHostRecord:
         """Judge a host's new boot, and renew its baseline unless that is still needed."""
         kept, boot, request = memory.monitors, memory.boot, self.request
         if memory.is_starting or memory.latest is None:
@@ -136,8 +148,8 @@ class _MonitorRun:
         return memory.model_copy(update=update)
 
     def _outage(
-        self, baseline: Baseline, began_at: float, origin: float, recovered_at: float
-    ) -> Outage:
+        self, baseline: MonitoringBaseline, began_at: float, origin: float, recovered_at: float
+    ) -> OutageTimes:
         inventory = self.reader.inventory
         machines = {*inventory.nodes, *inventory.guests}.intersection(baseline.affected)
         deadline = origin + max((boot_budget_s(inventory, name) for name in machines), default=0.0)
@@ -151,11 +163,11 @@ class _MonitorRun:
                     tolerate += excuse(host, [loss.path.removeprefix(f"hosts/{host}/")])
                 else:
                     keys = {*loss.affected, *(f"container {name}" for name in loss.affected)}
-                    losses.append(HostLoss(host, loss.path, keys))
-        return Outage(began_at, origin, recovered_at, deadline, losses, tolerate)
+                    losses.append(HostRegression(host, loss.path, keys))
+        return OutageTimes(began_at, origin, recovered_at, deadline, losses, tolerate)
 
     def _judge_boot(
-        self, baseline: Baseline, boot: ObservedBoot, *, was_planned: bool
+        self, baseline: MonitoringBaseline, boot: ObservedBoot, *, was_planned: bool
     ) -> MonitorResults | None:
         """Compare the monitors after a boot; ``None`` if a later run must do that."""
         booted_at, now, request = boot.at.timestamp(), self.site.clock.wall(), self.request
@@ -181,12 +193,12 @@ class _MonitorRun:
                     _finding(CHECK, boot.host, Verdict.UNPROVEN, text, severity=Severity.WARNING)
                 )
                 return None
-        return self._wait(baseline, outage, Origin.CHECK)
+        return self._wait(baseline, outage, FindingOrigin.CHECK)
 
-    def _judge_upgrade(self, baseline: Baseline) -> None:
+    def _judge_upgrade(self, baseline: MonitoringBaseline) -> None:
         began = self.request.began.timestamp()
         outage = self._outage(baseline, baseline.at, began, began)
-        results = self._wait(self._still_wanted(baseline), outage, Origin.UPGRADE)
+        results = self._wait(self._still_wanted(baseline), outage, FindingOrigin.UPGRADE)
         for verdict, texts in ((Verdict.FAIL, results.warnings), (Verdict.UNPROVEN, results.gaps)):
             self.findings += (
                 _finding(
@@ -195,12 +207,12 @@ class _MonitorRun:
                     verdict,
                     text,
                     severity=Severity.WARNING,
-                    origin=Origin.UPGRADE,
+                    origin=FindingOrigin.UPGRADE,
                 )
                 for text in texts
             )
 
-    def _still_wanted(self, baseline: Baseline) -> Baseline:
+    def _still_wanted(self, baseline: MonitoringBaseline) -> MonitoringBaseline:
         """Remove the servers that the inventory has dropped or turned off since."""
         inventory = self.reader.inventory
         machines = {*inventory.nodes, *inventory.guests} if inventory.monitors.discover else ()
@@ -212,7 +224,9 @@ class _MonitorRun:
         )
         return baseline.model_copy(update={"servers": tuple(servers)})
 
-    def _wait(self, baseline: Baseline, outage: Outage, origin: Origin) -> MonitorResults:
+    def _wait(
+        self, baseline: MonitoringBaseline, outage: OutageTimes, origin: FindingOrigin
+    ) -> MonitorResults:
         results, snapshots = wait_for_monitors(
             self.reader,
             baseline,

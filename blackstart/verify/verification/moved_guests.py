@@ -7,7 +7,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.placement import declared_node, with_placement
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.guests.compare import guests_of
-from blackstart.observe.hoststate.guests.model import Hypervisor
+from blackstart.observe.hoststate.guests.model import HypervisorState
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import StateReader
 from blackstart.verify.verification.observation import ObservationRequest
@@ -39,13 +39,15 @@ def with_departed_guests(state: HostState, earlier: HostState, reader: StateRead
     departed = {key: before.guests[key] for key in missing if key in located and located[key].node}
     if not departed:
         return state
-    present = state.hypervisor.value or Hypervisor()
+    present = state.hypervisor.value or HypervisorState()
     hypervisor = present.model_copy(update={"guests": present.guests | departed})
     inside = {key: own for key, own in earlier.guest_states.items() if key in departed}
     varying = (key for key in earlier.varying if key.startswith("guests/"))
     return state.model_copy(
         update={
-            "hypervisor": Observed[Hypervisor](source=earlier.hypervisor.source, value=hypervisor),
+            "hypervisor": Observed[HypervisorState](
+                source=earlier.hypervisor.source, value=hypervisor
+            ),
             "guest_states": state.guest_states | inside,
             "varying": tuple(sorted({*state.varying, *varying})),
         }

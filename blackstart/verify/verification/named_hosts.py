@@ -25,7 +25,7 @@ NEEDS_INVENTORY = re.compile(r"\b(power|addresses) --inventory (?:'[^']*'|[^\s`]
 
 
 @dataclass(frozen=True, slots=True)
-class Named:
+class AdHocInventory:
     """The hosts given to ``blackstart verify HOST...``, with the inventory generated for them.
 
     - ``typed``: the host arguments and ssh options, as on the command line.

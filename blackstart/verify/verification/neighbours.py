@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.finding import Finding, is_critical_failure
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.dns_losses import describe_symptoms, group_symptoms
@@ -18,10 +18,10 @@ from blackstart.verify.verification.observation import (
 )
 from blackstart.verify.verification.stored_states import (
     PLAN_LASTS,
-    GoodState,
-    HostMemory,
+    HostStateSnapshot,
     NeighbourReboot,
-    Snapshot,
+    PreRebootBaseline,
+    StoredHostRecord,
 )
 
 _ONE_RUN = timedelta(minutes=2)
@@ -29,7 +29,7 @@ _ONE_RUN = timedelta(minutes=2)
 
 
 @dataclass(frozen=True, slots=True)
-class Neighbourhood:
+class NeighbourHosts:
     """The hosts of a site, once this run has judged those that have ``rebooted``."""
 
     request: ObservationRequest
@@ -38,7 +38,7 @@ class Neighbourhood:
     without_login: Collection[str] = ()
 
     @property
-    def _memories(self) -> dict[str, HostMemory]:
+    def _memories(self) -> dict[str, StoredHostRecord]:
         return self.request.memories | {host: seen.memory for host, seen in self.rebooted.items()}
 
     def _reboots(self) -> Iterator[tuple[NeighbourReboot, datetime]]:
@@ -53,18 +53,18 @@ class Neighbourhood:
             reboot = NeighbourReboot(host=host, at=boot.at, is_planned=plan is not None)
             yield reboot, (plan and plan.run_began) or since
 
-    def baseline(self, host: str) -> GoodState | None:
+    def baseline(self, host: str) -> PreRebootBaseline | None:
         """Return the state that a host had before another one rebooted, unless it was compared."""
         memory = self.request.memories[host]
         candidates = [
-            GoodState(snapshot=snapshot, beside=reboot)
+            PreRebootBaseline(snapshot=snapshot, beside=reboot)
             for reboot, since in sorted(self._reboots(), key=lambda pair: not pair[0].is_planned)
             for snapshot in (memory.pinned, memory.latest)
             if reboot.host != host and snapshot and since <= snapshot.at < reboot.at
         ]
         return next(iter(candidates), None)
 
-    def prepare(self, host: str) -> HostMemory:
+    def prepare(self, host: str) -> StoredHostRecord:
         """Return the memory with which to observe a host that has not rebooted."""
         memory = self.request.memories[host]
         baseline = self.baseline(host)
@@ -72,7 +72,7 @@ class Neighbourhood:
             return memory.model_copy(update={"pinned": self._pinned(host)})
         return memory.model_copy(update={"good": (*memory.good, baseline), "pinned": None})
 
-    def _pinned(self, host: str) -> Snapshot | None:
+    def _pinned(self, host: str) -> HostStateSnapshot | None:
         """Keep a host's earlier state while another one is about to reboot, down or starting."""
         now, own = self.request.began, self.request.memories[host]
         for other, memory in self._memories.items():
@@ -123,16 +123,21 @@ class Neighbourhood:
         memory = seen.memory.model_copy(update={"boot": boot})
         return seen.model_copy(update={"memory": memory, "findings": tuple(findings)})
 
-    def _uncompared(self, hosts: Collection[str]) -> Iterator[tuple[str, Coverage]]:
+    def _uncompared(self, hosts: Collection[str]) -> Iterator[tuple[str, ComparisonCoverage]]:
         for name in self.without_login:
             how = "name it on the command line, or give it one in the inventory"
             gap = f"{name} and its guests: it has no ssh login ({how})"
-            yield name, Coverage(not_compared=(gap,))
+            yield name, ComparisonCoverage(not_compared=(gap,))
         for name in self.request.memories.keys() - self.rebooted.keys():
             if self.baseline(name) is None:
-                yield name, Coverage(not_compared=(f"{name}: it was not read before the reboot",))
+                yield (
+                    name,
+                    ComparisonCoverage(
+                        not_compared=(f"{name}: it was not read before the reboot",)
+                    ),
+                )
             elif name not in hosts:
-                yield name, Coverage(not_compared=(f"{name}: it could not be read now",))
+                yield name, ComparisonCoverage(not_compared=(f"{name}: it could not be read now",))
 
 
 def without_repeated_losses(hosts: Mapping[str, HostObservation]) -> dict[str, HostObservation]:

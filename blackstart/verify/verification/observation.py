@@ -8,17 +8,17 @@ from typing import Any
 
 from pydantic import AwareDatetime, Field
 
-from blackstart.model.outages.operation import Act
-from blackstart.model.results.coverage import Coverage
-from blackstart.model.results.finding import CAME_BACK, Breaks, Finding, Severity
+from blackstart.model.outages.operation import PlannedOperation
+from blackstart.model.results.coverage import ComparisonCoverage
+from blackstart.model.results.finding import CAME_BACK, Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.model.snapshots.cluster import Cluster, View
+from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.dns_losses import DnsLoss
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.monitors.baseline import Baseline
-from blackstart.reports.findings.tracked_finding import Deficiency
-from blackstart.verify.verification.stored_states import HostMemory
+from blackstart.observe.monitors.baseline import MonitoringBaseline
+from blackstart.reports.findings.tracked_finding import TrackedFinding
+from blackstart.verify.verification.stored_states import StoredHostRecord
 
 
 class ObservationRequest(Record):
@@ -34,20 +34,20 @@ class ObservationRequest(Record):
         upgraded: For ``--after upgrade``, the monitors' baseline of each host.
     """
 
-    memories: dict[str, HostMemory] = Field(default_factory=dict)
+    memories: dict[str, StoredHostRecord] = Field(default_factory=dict)
     awaited: tuple[str, ...] = ()
     is_unattended: bool = False
     accepted: tuple[str, ...] = ()
     planned: tuple[str, ...] = ()
     began: AwareDatetime = Field(default_factory=lambda: datetime.now(UTC))
-    expected: tuple[Deficiency, ...] = ()
+    expected: tuple[TrackedFinding, ...] = ()
     drills: Path = Path()
-    operation: Act | None = None
-    upgraded: tuple[Baseline, ...] = ()
+    operation: PlannedOperation | None = None
+    upgraded: tuple[MonitoringBaseline, ...] = ()
     open_monitor_findings: tuple[Finding, ...] = ()
 
 
-class ItemReading(Record):
+class LostItemStatus(Record):
     """The present state of what a drill has lost."""
 
     works: bool
@@ -61,25 +61,25 @@ class HostObservation(Record):
     """
 
     state: HostState
-    memory: HostMemory
+    memory: StoredHostRecord
     findings: tuple[Finding, ...] = ()
     accepted: tuple[str, ...] = ()
-    beside: dict[str, Coverage] = Field(default_factory=dict)
+    beside: dict[str, ComparisonCoverage] = Field(default_factory=dict)
     """What came back on this host, by the neighbour whose reboot it was compared for."""
     moves: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     """What has moved away from this host, by the same neighbours."""
     dns_losses: tuple[DnsLoss, ...] = ()
 
 
-class Observations(Record):
+class HostObservations(Record):
     """The hosts that were read, the errors of the others, and the remaining findings."""
 
     hosts: dict[str, HostObservation] = Field(default_factory=dict)
     errors: dict[str, str] = Field(default_factory=dict)
     findings: tuple[Finding, ...] = ()
-    items: dict[str, ItemReading] = Field(default_factory=dict)
+    items: dict[str, LostItemStatus] = Field(default_factory=dict)
     """The items of the expected findings, by ID."""
-    views: dict[str, View] | None = Field(default=None, exclude=True)
+    views: dict[str, MachineClusterReport] | None = Field(default=None, exclude=True)
     """What each machine reports about its clusters, if that was read."""
     known_clusters: tuple[Cluster, ...] = Field(default=(), exclude=True)
     """The clusters of an earlier run that have a member on a host which cannot be read now."""
@@ -92,7 +92,7 @@ def came_back_finding(host: str, verdict: Verdict, problem: str = "", **more: An
         target=host,
         verdict=verdict,
         severity=more.pop("severity", Severity.CRITICAL),
-        breaks=Breaks.BOOT,
+        breaks=FindingImpact.BOOT,
         claim="After a reboot, the host runs, answers, keeps and filters what it did before.",
         problem=problem,
         **more,

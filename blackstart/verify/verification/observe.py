@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from functools import partial
 from math import inf
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_login
@@ -21,13 +21,13 @@ from blackstart.observe.hoststate.read import READ_S
 from blackstart.observe.hoststate.waiting import LoginLost, longest_wait_s
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
-from blackstart.reports.findings.tracked_finding import Deficiency
+from blackstart.reports.findings.tracked_finding import TrackedFinding
 from blackstart.verify.verification.monitors import with_monitors
-from blackstart.verify.verification.neighbours import Neighbourhood, without_repeated_losses
+from blackstart.verify.verification.neighbours import NeighbourHosts, without_repeated_losses
 from blackstart.verify.verification.observation import (
     HostObservation,
+    HostObservations,
     ObservationRequest,
-    Observations,
     came_back_finding,
 )
 from blackstart.verify.verification.reboots import HostObserver, startup_s
@@ -40,7 +40,7 @@ def observation_timeout_s(inventory: Inventory) -> float:
     return 2 * longest_wait_s(inventory) + 2 * READ_S
 
 
-def read_states(site: Site) -> dict[str, HostState]:
+def read_states(site: SiteDrivers) -> dict[str, HostState]:
     """Read each host once, leaving out those that do not answer."""
     readers = site.state_readers or {}
 
@@ -56,18 +56,18 @@ def read_states(site: Site) -> dict[str, HostState]:
     return {host: it for host, it in results.items() if isinstance(it, HostState)}
 
 
-def _raise_if_down(site: Site, host: str) -> None:
+def _raise_if_down(site: SiteDrivers, host: str) -> None:
     """Fail at once for a host that did not answer earlier in this run."""
     if host in site.greetings:
         site.greetings[host]()
 
 
 def observe_site(
-    site: Site,
+    site: SiteDrivers,
     request: ObservationRequest,
     states: Mapping[str, HostState],
     report: Callable[[str], None],
-) -> Observations:
+) -> HostObservations:
     """Observe the requested hosts; ``states`` has those that this run has read already.
 
     The hosts that have rebooted come first, so that the others are compared once those are back.
@@ -122,7 +122,7 @@ def observe_site(
 
     rebooted = for_each(observers, observe_if_rebooted)
     without_login = inventory.nodes.keys() - hosts_with_login(inventory)
-    neighbourhood = Neighbourhood(request, rebooted, {*failures}, without_login)
+    neighbourhood = NeighbourHosts(request, rebooted, {*failures}, without_login)
     seen = rebooted | for_each(sorted(not_rebooted), observe_neighbour)
     seen = without_repeated_losses({host: neighbourhood.complete(host, seen) for host in seen})
     errors = {host: str(error) for host, error in failures.items()}
@@ -135,13 +135,13 @@ def observe_site(
         is_accepted = finding.item in request.accepted
         if is_down and not is_accepted and finding.item and finding.target in rebooted:
             seen[finding.target] = _with_missing_item(seen[finding.target], finding)
-    observations = Observations(
+    observations = HostObservations(
         hosts=seen, errors=errors, findings=(*unread, *services), items=items
     )
     return with_monitors(site, request, _with_clusters(site, request, observations), report)
 
 
-def _with_missing_item(seen: HostObservation, finding: Deficiency) -> HostObservation:
+def _with_missing_item(seen: HostObservation, finding: TrackedFinding) -> HostObservation:
     """Fail a boot after which a drill's loss is still missing, because it is still expected."""
     boot = seen.memory.boot
     if boot is None or boot.drill or boot.at < finding.seen or seen.memory.is_starting:
@@ -152,7 +152,9 @@ def _with_missing_item(seen: HostObservation, finding: Deficiency) -> HostObserv
     return seen.model_copy(update={"memory": memory})
 
 
-def _with_clusters(site: Site, request: ObservationRequest, seen: Observations) -> Observations:
+def _with_clusters(
+    site: SiteDrivers, request: ObservationRequest, seen: HostObservations
+) -> HostObservations:
     """Merge the hosts' views of their clusters, and keep the result with each host's state."""
     if site.cluster_views is None or not seen.hosts:
         return seen
@@ -175,7 +177,7 @@ def _with_clusters(site: Site, request: ObservationRequest, seen: Observations) 
 
 
 def _unread_findings(
-    neighbourhood: Neighbourhood, failures: Mapping[str, DriverError], reachable: Collection[str]
+    neighbourhood: NeighbourHosts, failures: Mapping[str, DriverError], reachable: Collection[str]
 ) -> Iterator[Finding]:
     """Report the hosts whose earlier state was not compared. The checks report one that is down."""
     request = neighbourhood.request
@@ -207,7 +209,7 @@ def _startup_left_s(
 
 
 def _ask_services(
-    site: Site, unreachable: Collection[str], startup_left_s: Mapping[str, float]
+    site: SiteDrivers, unreachable: Collection[str], startup_left_s: Mapping[str, float]
 ) -> tuple[Finding, ...]:
     """Ask the services; those of a host that has just rebooted get time to answer."""
     inventory, began = site.inventory, site.clock.monotonic()

@@ -18,7 +18,7 @@ from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.hosts.races import RACES
 from blackstart.model.results.applicability import apply_not_applicable
-from blackstart.model.results.finding import CAME_BACK, OPEN_FAULT, Breaks, Finding, Severity
+from blackstart.model.results.finding import CAME_BACK, OPEN_FAULT, Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.ages import format_age
@@ -27,7 +27,7 @@ from blackstart.reports.findings.tracked_finding import (
     NEWLY_HIDDEN,
     ON_TWINS,
     VERIFY,
-    Deficiency,
+    TrackedFinding,
 )
 from blackstart.runtime.invocation import blackstart_command, program_command
 
@@ -36,7 +36,7 @@ RECORD_IS_READABLE = "record_is_readable"
 
 def with_open_failures(
     findings: Iterable[Finding],
-    still_open: Iterable[Deficiency],
+    still_open: Iterable[TrackedFinding],
     inventory: Inventory,
     now: datetime,
     hosts: str = "",
@@ -63,7 +63,7 @@ def with_open_failures(
     return [*kept, *apply_not_applicable(recalled, inventory, whole=False)]
 
 
-def repair_step(findings: Sequence[Deficiency]) -> str:
+def repair_step(findings: Sequence[TrackedFinding]) -> str:
     """Return the one command that marks these findings of drills as repaired."""
     ids = " ".join(finding.id for finding in findings)
     causes = "the cause is" if len(findings) == 1 else f"the {len(findings)} causes are"
@@ -71,11 +71,11 @@ def repair_step(findings: Sequence[Deficiency]) -> str:
 
 
 def next_steps(
-    item: Deficiency,
+    item: TrackedFinding,
     inventory: Inventory,
     now: datetime,
     hosts: str = "",
-    still_open: Iterable[Deficiency] = (),
+    still_open: Iterable[TrackedFinding] = (),
 ) -> tuple[str, ...]:
     """Return a finding's age, and the commands that retest it, mark it repaired and close it.
 
@@ -148,7 +148,7 @@ def _fault_finding(fault: OpenFault, site: str, recover: str) -> Finding:
         target=fault.plan.target,
         verdict=Verdict.FAIL,
         severity=Severity.CRITICAL,
-        breaks=Breaks.BOOT,
+        breaks=FindingImpact.BOOT,
         claim="Every fault that a drill injected has been reverted.",
         problem=f"a drill's fault has not been reverted: {fault.plan.fault} on {fault.plan.target}",
         evidence=(str(fault.journal),),
@@ -164,7 +164,7 @@ def unreadable_record_finding(site: str, problem: str) -> Finding:
         target=site,
         verdict=Verdict.UNPROVEN,
         severity=Severity.CRITICAL,
-        breaks=Breaks.VISIBILITY,
+        breaks=FindingImpact.VISIBILITY,
         claim="The site's stored results can be read.",
         problem=problem,
     )

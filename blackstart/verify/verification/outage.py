@@ -10,9 +10,15 @@ from functools import partial
 
 from blackstart.drivers.known_addresses import look_up
 from blackstart.drivers.timeouts import in_background
-from blackstart.model.network.address_map import Role
+from blackstart.model.network.address_map import ServerRole
 from blackstart.model.results.cause import NO_QUORUM, Cause
-from blackstart.model.results.finding import CAME_BACK, SERVICE_ANSWERS, Breaks, Finding, Severity
+from blackstart.model.results.finding import (
+    CAME_BACK,
+    SERVICE_ANSWERS,
+    Finding,
+    FindingImpact,
+    Severity,
+)
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import Cluster
@@ -20,8 +26,8 @@ from blackstart.observe.clusters.quorum import QuorumWait, find_quorum_wait
 from blackstart.observe.hoststate.clients.site import site_resolvers
 from blackstart.observe.hoststate.machines import site_map
 from blackstart.observe.hoststate.model import HostState
-from blackstart.verify.verification.named_hosts import Named
-from blackstart.verify.verification.stored_states import HostMemory
+from blackstart.verify.verification.named_hosts import AdHocInventory
+from blackstart.verify.verification.stored_states import StoredHostRecord
 
 NAME_RESOLVES = "host_name_resolves"
 LOOKUP_S = 7.0
@@ -40,7 +46,7 @@ _NEED_QUORUM = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class Outage:
+class QuorumOutage:
     """A wait for quorum, with the nodes, guests and services that are ``down`` until it ends."""
 
     wait: QuorumWait
@@ -72,17 +78,17 @@ class Outage:
 def find_outages(
     clusters: Iterable[Cluster],
     inventory: Inventory,
-    memories: Mapping[str, HostMemory],
-    named: Named | None = None,
-) -> list[Outage]:
+    memories: Mapping[str, StoredHostRecord],
+    named: AdHocInventory | None = None,
+) -> list[QuorumOutage]:
     """Return an outage for each cluster whose guests wait for machines that are off."""
     waits = (find_quorum_wait(cluster, named.unreachable if named else ()) for cluster in clusters)
     return [_build_outage(waiting, inventory, memories) for waiting in waits if waiting]
 
 
 def _build_outage(
-    waiting: QuorumWait, inventory: Inventory, memories: Mapping[str, HostMemory]
-) -> Outage:
+    waiting: QuorumWait, inventory: Inventory, memories: Mapping[str, StoredHostRecord]
+) -> QuorumOutage:
     absent = {member.machine for member in waiting.absent}
     nodes = {*absent, *(member.machine for member in waiting.waiting)}
     down = {*absent, *(name for name, guest in inventory.guests.items() if guest.node in nodes)}
@@ -95,7 +101,7 @@ def _build_outage(
         if snapshot
     }
     problem = waiting.describe(with_dns=_is_dns_in_guests(inventory, states, nodes))
-    return Outage(waiting, Cause("quorum", problem, waiting.fix, NO_QUORUM), frozenset(down))
+    return QuorumOutage(waiting, Cause("quorum", problem, waiting.fix, NO_QUORUM), frozenset(down))
 
 
 def _is_dns_in_guests(
@@ -107,7 +113,7 @@ def _is_dns_in_guests(
     addresses = [str(server.address) for server in servers]
     addresses += (address for state in states.values() for address in site_resolvers(state))
     resolvers = {
-        *machines.providers(Role.RESOLVER),
+        *machines.providers(ServerRole.RESOLVER),
         *filter(None, map(machines.machine_at, addresses)),
     }
     return bool(resolvers) and all(
@@ -115,7 +121,7 @@ def _is_dns_in_guests(
     )
 
 
-def unresolved_name_findings(named: Named, *, is_after: bool) -> Iterator[Finding]:
+def unresolved_name_findings(named: AdHocInventory, *, is_after: bool) -> Iterator[Finding]:
     """Report the hosts whose names still do not resolve at the end of a run.
 
     This computer may be at fault, so the finding is unproven; after a reboot it prevents a GO.
@@ -133,7 +139,7 @@ def unresolved_name_findings(named: Named, *, is_after: bool) -> Iterator[Findin
             target=node,
             verdict=Verdict.UNPROVEN,
             severity=Severity.CRITICAL if is_after else Severity.WARNING,
-            breaks=Breaks.ADDRESS,
+            breaks=FindingImpact.ADDRESS,
             claim="The name of every host on the command line resolves.",
             problem=problem,
             because=Cause("host names", problem, shlex.join(["getent", "hosts", *names])),

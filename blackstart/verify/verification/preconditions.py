@@ -19,18 +19,24 @@ from blackstart.drills.preconditions.power import (
     monitored_readings,
     power_problems,
 )
-from blackstart.drills.preconditions.problem import Effect, Problem
+from blackstart.drills.preconditions.problem import PreconditionProblem, PreconditionSeverity
 from blackstart.drills.preconditions.running_work import work_problems
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.outages.impact import impact
-from blackstart.model.outages.operation import COLD_START, REBOOT, Act
+from blackstart.model.outages.operation import COLD_START, REBOOT, PlannedOperation
 from blackstart.model.outages.subjects import hosts_with_login, subject
-from blackstart.model.results.finding import SERVICE_ANSWERS, Breaks, Finding, Origin, Severity
+from blackstart.model.results.finding import (
+    SERVICE_ANSWERS,
+    Finding,
+    FindingImpact,
+    FindingOrigin,
+    Severity,
+)
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.redundancy import GROUP, NEVER_DOWN
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.model.snapshots.precondition_facts import Activity
+from blackstart.model.snapshots.precondition_facts import SiteActivity
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.observed import propagate_unknown
 from blackstart.runtime.redaction import mask
@@ -38,25 +44,25 @@ from blackstart.runtime.redaction import mask
 WORK, LOCKS = "no_work_is_interrupted", "no_guest_in_use_is_locked"
 POWER, GROUPS = "ups_is_on_mains", "never_down_groups_keep_a_member"
 CLAIMS = {
-    WORK: (Breaks.DATA, "The operation interrupts no backup, migration or upgrade."),
-    LOCKS: (Breaks.DATA, "No guest that the operation affects is locked."),
-    POWER: (Breaks.BOOT, "Each UPS of the hosts that go down is on mains power."),
-    GROUPS: (Breaks.REDUNDANCY, "Every `never_down` group keeps a working member."),
+    WORK: (FindingImpact.DATA, "The operation interrupts no backup, migration or upgrade."),
+    LOCKS: (FindingImpact.DATA, "No guest that the operation affects is locked."),
+    POWER: (FindingImpact.BOOT, "Each UPS of the hosts that go down is on mains power."),
+    GROUPS: (FindingImpact.REDUNDANCY, "Every `never_down` group keeps a working member."),
 }
 _RESULTS = {
-    Effect.BLOCKS: (Verdict.FAIL, Severity.CRITICAL),
-    Effect.WARNS: (Verdict.FAIL, Severity.WARNING),
-    Effect.UNPROVEN: (Verdict.UNPROVEN, Severity.CRITICAL),
-    Effect.GAP: (Verdict.UNPROVEN, Severity.WARNING),
+    PreconditionSeverity.BLOCKS: (Verdict.FAIL, Severity.CRITICAL),
+    PreconditionSeverity.WARNS: (Verdict.FAIL, Severity.WARNING),
+    PreconditionSeverity.UNPROVEN: (Verdict.UNPROVEN, Severity.CRITICAL),
+    PreconditionSeverity.GAP: (Verdict.UNPROVEN, Severity.WARNING),
 }
 
-Problems = dict[str, list[Problem]]
+Problems = dict[str, list[PreconditionProblem]]
 """The problems of each precondition that applies to a site, by the name of its check."""
 PROBLEMS: TypeAdapter[Problems] = TypeAdapter(Problems)
 NOT_EVALUATED: Problems = {
     WORK: [
-        Problem(
-            effect=Effect.UNPROVEN,
+        PreconditionProblem(
+            effect=PreconditionSeverity.UNPROVEN,
             key="site",
             text="could not determine whether a backup or other work is running",
         )
@@ -65,7 +71,7 @@ NOT_EVALUATED: Problems = {
 
 
 @dataclass(frozen=True, slots=True)
-class Snapshots:
+class CollectedFacts:
     """What the checks have read."""
 
     inventory: Inventory
@@ -75,7 +81,10 @@ class Snapshots:
 
 
 def find_problems(
-    act: Act, snapshots: Snapshots, read: Callable[..., Activity], services: Iterable[Finding] = ()
+    act: PlannedOperation,
+    snapshots: CollectedFacts,
+    read: Callable[..., SiteActivity],
+    services: Iterable[Finding] = (),
 ) -> Problems:
     """Evaluate the preconditions. ``read`` is ``read_activity``, bound to the site."""
     inventory, facts, proxmox = snapshots.inventory, snapshots.facts, snapshots.readiness.proxmox
@@ -92,8 +101,8 @@ def find_problems(
         # A power failure is a good reason to shut a whole site down.
         is_shutdown = act.kind == COLD_START
         problems[POWER] = [
-            problem.model_copy(update={"effect": Effect.WARNS})
-            if is_shutdown and problem.effect is Effect.BLOCKS
+            problem.model_copy(update={"effect": PreconditionSeverity.WARNS})
+            if is_shutdown and problem.effect is PreconditionSeverity.BLOCKS
             else problem
             for problem in power_problems(readings, down.hosts)
         ]
@@ -102,7 +111,9 @@ def find_problems(
     return problems
 
 
-def _read_what_answers(snapshots: Snapshots, read: Callable[..., Activity]) -> Activity:
+def _read_what_answers(
+    snapshots: CollectedFacts, read: Callable[..., SiteActivity]
+) -> SiteActivity:
     """Read the activity, without waiting again for a host or API that has just failed."""
     inventory, facts = snapshots.inventory, snapshots.facts
     hosts = hosts_with_login(inventory)
@@ -116,10 +127,12 @@ def _read_what_answers(snapshots: Snapshots, read: Callable[..., Activity]) -> A
         [host for host in hosts if host not in silent], with_tasks=bool(online and online.known)
     )
     tasks = propagate_unknown(online) if online and not online.known else activity.tasks
-    return Activity(tasks, {**activity.work, **silent}, activity.ups)
+    return SiteActivity(tasks, {**activity.work, **silent}, activity.ups)
 
 
-def _group_problems(act: Act, snapshots: Snapshots, services: Iterable[Finding]) -> list[Problem]:
+def _group_problems(
+    act: PlannedOperation, snapshots: CollectedFacts, services: Iterable[Finding]
+) -> list[PreconditionProblem]:
     """Return each group's first problem. An upgrade reboots the nodes one at a time."""
     inventory, facts = snapshots.inventory, snapshots.facts
     answers = {
@@ -131,17 +144,19 @@ def _group_problems(act: Act, snapshots: Snapshots, services: Iterable[Finding])
         problem
         for node in ([act.node] if act.node else inventory.nodes)
         for problem in never_down_problems(
-            impact(Act(kind=REBOOT, node=node), inventory, facts), facts, answers
+            impact(PlannedOperation(kind=REBOOT, node=node), inventory, facts), facts, answers
         )
     ]
-    worst: dict[str, Problem] = {}
-    for problem in sorted(problems, key=lambda problem: [*Effect].index(problem.effect)):
+    worst: dict[str, PreconditionProblem] = {}
+    for problem in sorted(
+        problems, key=lambda problem: [*PreconditionSeverity].index(problem.effect)
+    ):
         worst.setdefault(problem.key, problem)
     return [*worst.values()]
 
 
 def precondition_findings(
-    problems: Problems, act: Act, inventory: Inventory, checked: Sequence[Finding]
+    problems: Problems, act: PlannedOperation, inventory: Inventory, checked: Sequence[Finding]
 ) -> Iterator[Finding]:
     """Yield a finding for each problem, so that each can be accepted alone, or else a pass.
 
@@ -163,9 +178,9 @@ def precondition_findings(
             severity=Severity.CRITICAL,
             breaks=breaks,
             claim=claim,
-            origin=Origin.PRECONDITION,
+            origin=FindingOrigin.PRECONDITION,
         )
-        reported = [problem for problem in own if problem.effect is not Effect.NONE]
+        reported = [problem for problem in own if problem.effect is not PreconditionSeverity.NONE]
         if not reported:
             yield passed
         for problem in reported:
@@ -173,7 +188,7 @@ def precondition_findings(
                 yield _with_problem(passed, problem)
 
 
-def _with_problem(finding: Finding, problem: Problem) -> Finding:
+def _with_problem(finding: Finding, problem: PreconditionProblem) -> Finding:
     verdict, severity = _RESULTS[problem.effect]
     fix = problem.fix
     if finding.check == LOCKS:

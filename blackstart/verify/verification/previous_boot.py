@@ -13,9 +13,9 @@ from typing import NamedTuple
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.model import DIGEST_DIGITS, Container, HostState
-from blackstart.verify.verification.removals import Removal, find_removals, removal_scripts
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.model import DIGEST_DIGITS, ContainerState, HostState
+from blackstart.verify.verification.removals import PackageRemoval, find_removals, removal_scripts
 
 # The message ids of systemd's catalog.
 SHUTDOWN, STOPPED = "98268866d1d54a499c4e98921d93bc40", "9d1aaa27d60140bd96365438aad20286"
@@ -35,7 +35,7 @@ _SH = sections.ShellFile(__file__)
 
 
 @dataclass(frozen=True, slots=True)
-class Boot:
+class CurrentBoot:
     """A host's current boot. ``at`` is on this computer's clock."""
 
     id: str
@@ -54,9 +54,9 @@ class PreviousBoot:
     clean: bool | None = None
     units: frozenset[str] = frozenset()
     containers: frozenset[str] = frozenset()
-    removals: Mapping[str, Removal] = field(default_factory=dict)
+    removals: Mapping[str, PackageRemoval] = field(default_factory=dict)
 
-    def excuses(self, problem: Problem, before: HostState) -> bool:
+    def excuses(self, problem: StateRegression, before: HostState) -> bool:
         """Return whether a lost unit or container was stopped or removed on purpose."""
         if problem.key in self.removals:
             return self.removals[problem.key].is_named
@@ -68,7 +68,7 @@ class PreviousBoot:
         return problem.part in ("units", "user_units") and _unit_of(problem) in self.units
 
 
-def _unit_of(problem: Problem) -> str:
+def _unit_of(problem: StateRegression) -> str:
     if problem.part == "user_units":
         return _OF_USER + problem.owner
     return problem.subject if problem.part == "units" else problem.owner
@@ -83,10 +83,10 @@ class LostItems(NamedTuple):
     since: float
     settled_at: float
     requires: Mapping[str, Sequence[str]]
-    containers: Sequence[Container]
+    containers: Sequence[ContainerState]
 
 
-class _Entry(NamedTuple):
+class _ShutdownJournalEntry(NamedTuple):
     boot: str
     at: float
     message: str
@@ -100,21 +100,21 @@ def _run(runner: CommandRunner, host: str, **scripts: str) -> dict[str, tuple[st
     return {name: it.lines if it.error is None else () for name, it in answers.items()}
 
 
-def read_boot(runner: CommandRunner, host: str) -> Boot:
+def read_boot(runner: CommandRunner, host: str) -> CurrentBoot:
     """Read a host's boot id and age. Raises ``DriverError``."""
     try:
         boot, age_s, user, *state = _run(runner, host, boot=_SH("boot"))["boot"]
         at = datetime.now(UTC) - timedelta(seconds=int(age_s))
     except (ValueError, OverflowError):
         raise DriverError(f"{host}: its boot id cannot be read") from None
-    return Boot(boot, at, user == "0", state == ["stopping"])
+    return CurrentBoot(boot, at, user == "0", state == ["stopping"])
 
 
 def read_previous_boot(
     runner: CommandRunner,
     host: str,
     before: HostState,
-    lost: Collection[Problem],
+    lost: Collection[StateRegression],
     settled_at: float,
 ) -> PreviousBoot:
     """Read what has happened to lost units and containers since the earlier state.
@@ -158,9 +158,9 @@ def parse_previous_boot(output: Mapping[str, Sequence[str]], items: LostItems) -
     began = {it.boot: it.at - TARGET_DELAY_S for it in entries if it.message == STOPPED}
     began |= {it.boot: it.at for it in reversed(entries) if it.message == SHUTDOWN}
     ends = ({last.boot: last.at} | began) if last else {}
-    times = _OwnerTimes(items.since, ends, items.settled_at)
+    times = _ManualStopWindows(items.since, ends, items.settled_at)
     units = _stopped_units([*_parse_entries(output.get("units", ()))], items, times)
-    docker = _Docker.parse(output.get("docker", ()), output.get("scopes", ()))
+    docker = _DockerState.parse(output.get("docker", ()), output.get("scopes", ()))
     return PreviousBoot(
         clean=last.boot in began if last else None,
         units=frozenset(units),
@@ -168,17 +168,17 @@ def parse_previous_boot(output: Mapping[str, Sequence[str]], items: LostItems) -
     )
 
 
-def _parse_entries(lines: Iterable[str]) -> Iterator[_Entry]:
+def _parse_entries(lines: Iterable[str]) -> Iterator[_ShutdownJournalEntry]:
     for line in lines:
         with suppress(ValueError, LookupError, TypeError):
             it = json.loads(line)
             at = int(it["__REALTIME_TIMESTAMP"]) / 1e6
             unit = _OF_USER + it["USER_UNIT"] if "USER_UNIT" in it else str(it.get("UNIT", ""))
-            yield _Entry(it["_BOOT_ID"], at, it.get("MESSAGE_ID", ""), unit)
+            yield _ShutdownJournalEntry(it["_BOOT_ID"], at, it.get("MESSAGE_ID", ""), unit)
 
 
 @dataclass(frozen=True, slots=True)
-class _OwnerTimes:
+class _ManualStopWindows:
     """The times at which a stop is neither part of a shutdown nor of a boot."""
 
     since: float
@@ -188,13 +188,15 @@ class _OwnerTimes:
     def precedes_shutdown(self, at: float) -> bool:
         return self.since <= at < min(self.shutdowns.values(), default=0.0)
 
-    def has_entry(self, entry: _Entry) -> bool:
+    def has_entry(self, entry: _ShutdownJournalEntry) -> bool:
         if entry.boot in self.shutdowns:
             return entry.at <= self.shutdowns[entry.boot]
         return entry.at >= self.settled_at
 
 
-def _stopped_units(entries: list[_Entry], items: LostItems, times: _OwnerTimes) -> Iterator[str]:
+def _stopped_units(
+    entries: list[_ShutdownJournalEntry], items: LostItems, times: _ManualStopWindows
+) -> Iterator[str]:
     """Yield the units whose last event is a stop that did not follow another unit's end."""
     stops = [entry for entry in entries if entry.message == STOPPED]
     unasked_ends = [
@@ -214,7 +216,7 @@ def _stopped_units(entries: list[_Entry], items: LostItems, times: _OwnerTimes) 
 
 
 @dataclass
-class _Docker:
+class _DockerState:
     """Docker's containers, the directory that holds them, and the last event of each one's scope.
 
     ``is_complete`` means that Docker lists every container in that directory; after a change of its
@@ -223,13 +225,13 @@ class _Docker:
 
     containers: dict[str, list[str]] = field(default_factory=dict)
     stopped_by_hand: set[str] = field(default_factory=set)
-    scopes: dict[str, _Entry] = field(default_factory=dict)
+    scopes: dict[str, _ShutdownJournalEntry] = field(default_factory=dict)
     created_at: float = 0.0
     changed_at: float = 0.0
     is_complete: bool = False
 
     @classmethod
-    def parse(cls, lines: Sequence[str], scopes: Iterable[str]) -> _Docker:
+    def parse(cls, lines: Sequence[str], scopes: Iterable[str]) -> _DockerState:
         docker = cls()
         for line in lines:
             match line.split():
@@ -245,7 +247,7 @@ class _Docker:
             docker.scopes[entry.unit.removeprefix("docker-")[:DIGEST_DIGITS]] = entry
         return docker
 
-    def was_ended(self, container: Container, times: _OwnerTimes) -> bool:
+    def was_ended(self, container: ContainerState, times: _ManualStopWindows) -> bool:
         """Return whether the owner has stopped or removed a container."""
         if container.name not in self.containers:
             return self._was_removed(container, times)
@@ -260,7 +262,7 @@ class _Docker:
             return by_hand or code in _STOP_CODES
         return by_hand and at >= times.settled_at
 
-    def _was_removed(self, container: Container, times: _OwnerTimes) -> bool:
+    def _was_removed(self, container: ContainerState, times: _ManualStopWindows) -> bool:
         """Return whether a container is gone although Docker still has the same data."""
         if not (self.is_complete and 0 < self.created_at <= times.since <= self.changed_at):
             return False

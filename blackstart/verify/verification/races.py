@@ -7,25 +7,25 @@ from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
-from blackstart.model.hosts.races import CHANGE_RACES, RACES, RaceTest
+from blackstart.model.hosts.races import CHANGE_RACES, RACES, RaceTestResult
 from blackstart.model.outages.operation import COLD_START
-from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.model import HostState
-from blackstart.reports.findings.tracked_finding import Deficiency, Said, run_of_verify
+from blackstart.reports.findings.tracked_finding import RunResult, TrackedFinding, run_of_verify
 
 CLAIM = "Each service recovers if something that it uses, and does not wait for, starts late."
 
 
-def race_findings(test: RaceTest, state: HostState | None = None) -> Iterator[Finding]:
+def race_findings(test: RaceTestResult, state: HostState | None = None) -> Iterator[Finding]:
     """Yield a test's findings as they are stored: the host's races block only a cold start."""
     finding = partial(
         Finding,
         check=CHANGE_RACES if test.is_of_change else RACES,
-        origin=Origin.MODIFIED_TWIN if test.is_of_change else Origin.TWIN,
+        origin=FindingOrigin.MODIFIED_TWIN if test.is_of_change else FindingOrigin.TWIN,
         target=test.host,
         severity=Severity.CRITICAL,
-        breaks=Breaks.BOOT,
+        breaks=FindingImpact.BOOT,
         claim=CLAIM,
         evidence=test.evidence,
     )
@@ -51,7 +51,9 @@ def _service_name(owner: str, state: HostState | None) -> str:
     return container.name if container else key
 
 
-def with_blocking_races(findings: Iterable[Finding], tests: Iterable[RaceTest]) -> list[Finding]:
+def with_blocking_races(
+    findings: Iterable[Finding], tests: Iterable[RaceTestResult]
+) -> list[Finding]:
     """Make the races that this run has confirmed block its operation, whichever that is."""
     confirmed = {
         (RACES, test.host, entry.race.item)
@@ -74,8 +76,8 @@ def as_stored(finding: Finding) -> Finding:
 
 
 def result_for_record(
-    test: RaceTest, failed: Sequence[Finding], earlier: Deficiency | None, at: datetime
-) -> Said:
+    test: RaceTestResult, failed: Sequence[Finding], earlier: TrackedFinding | None, at: datetime
+) -> RunResult:
     """Combine a test's failures with the host's open races that it has not shown to be fixed."""
     known = earlier.details.races if earlier else ()
     confirmed = {entry.race.item: entry.race for entry in test.confirmed}
@@ -85,10 +87,10 @@ def result_for_record(
         if race.item not in confirmed and not test.clears(race.consumer, race.provider)
     }
     if not failed and (confirmed or len(untested) == len(known)):
-        return Said(Verdict.UNPROVEN)
+        return RunResult(Verdict.UNPROVEN)
     kept = [old for old in earlier.results if untested.keys() & old.items] if earlier else []
     if not (failed or kept):
-        return Said(Verdict.PASS)
+        return RunResult(Verdict.PASS)
     result = run_of_verify([*failed, *kept], at).said[RACES, test.host]
     races = (*confirmed.values(), *untested.values())
     return replace(result, details=result.details.model_copy(update={"races": races}))

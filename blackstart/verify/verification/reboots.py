@@ -9,24 +9,24 @@ from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from math import inf
 
-from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.finding import CAME_BACK, Finding
 from blackstart.model.results.fixes import labelled
 from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.assessment import Assessment, assess
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.compare import without_variation
 from blackstart.observe.hoststate.comparison import rules_for
 from blackstart.observe.hoststate.diagnosis import read_causes
 from blackstart.observe.hoststate.dns_losses import DnsLoss, dns_losses
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, HostState
-from blackstart.observe.hoststate.outages import Reading, time_boot
+from blackstart.observe.hoststate.outages import TimedHostRead, time_boot
 from blackstart.observe.hoststate.read import PAUSE_S, StateReader
-from blackstart.observe.hoststate.recovery import Policy
-from blackstart.observe.hoststate.waiting import HostWait, boot_budget_s
+from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
+from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s
 from blackstart.pace import paced
 from blackstart.ui.progress import NOTICE
 from blackstart.verify.verification import losses, stops
@@ -35,7 +35,7 @@ from blackstart.verify.verification.losses import CONFIRM_AFTER, UNREAD_FOR
 from blackstart.verify.verification.moved_guests import with_departed_guests
 from blackstart.verify.verification.observation import HostObservation, came_back_finding
 from blackstart.verify.verification.previous_boot import (
-    Boot,
+    CurrentBoot,
     PreviousBoot,
     read_boot,
     read_previous_boot,
@@ -44,9 +44,9 @@ from blackstart.verify.verification.removals import with_side_effects
 from blackstart.verify.verification.services import service_names
 from blackstart.verify.verification.stored_states import (
     DrillVerdict,
-    GoodState,
-    HostMemory,
-    Snapshot,
+    HostStateSnapshot,
+    PreRebootBaseline,
+    StoredHostRecord,
 )
 
 STARTUP_S = paced(120.0)
@@ -61,17 +61,17 @@ def startup_s(*, is_unattended: bool) -> float:
 
 
 @dataclass
-class _Comparer:
+class _BaselineComparer:
     """Compares states with a good one, and adds to that what the owner stopped on purpose."""
 
     observer: HostObserver
-    good: GoodState
-    older: Collection[GoodState] = ()
+    good: PreRebootBaseline
+    older: Collection[PreRebootBaseline] = ()
     previous: PreviousBoot = field(default_factory=PreviousBoot)
-    readings: list[Reading] = field(default_factory=list)
+    readings: list[TimedHostRead] = field(default_factory=list)
     _examined: set[str] | None = None
 
-    def __call__(self, after: HostState) -> Assessment:
+    def __call__(self, after: HostState) -> RecoveryAssessment:
         result, good = self._assess(after), self.good
         lost = {key for loss in losses.new_losses(result, good) for key in loss.keys}
         if lost == self._examined or not (lost or good.missing is None):
@@ -99,7 +99,7 @@ class _Comparer:
         budget = timedelta(seconds=boot_budget_s(observer.inventory, observer.reader.host))
         return after.taken_at - _age_s(good.judged_at or observer.boot.at + budget)
 
-    def _assess(self, after: HostState) -> Assessment:
+    def _assess(self, after: HostState) -> RecoveryAssessment:
         inventory, host, now = self.observer.inventory, self.observer.reader.host, datetime.now(UTC)
         result = assess(
             host,
@@ -115,15 +115,15 @@ class _Comparer:
 
 
 @dataclass
-class _Judged:
+class _ComparisonResults:
     """What the comparisons with a host's good states have shown so far."""
 
     boot: ObservedBoot | None
     drill: DrillVerdict | None
-    kept: list[GoodState] = field(default_factory=list)
+    kept: list[PreRebootBaseline] = field(default_factory=list)
     findings: dict[tuple[str, ...], Finding] = field(default_factory=dict)
-    accepted: list[Problem] = field(default_factory=list)
-    beside: dict[str, Coverage] = field(default_factory=dict)
+    accepted: list[StateRegression] = field(default_factory=list)
+    beside: dict[str, ComparisonCoverage] = field(default_factory=dict)
     moves: dict[str, tuple[str, ...]] = field(default_factory=dict)
     dns_losses: list[DnsLoss] = field(default_factory=list)
 
@@ -154,11 +154,13 @@ class HostObserver:
     is_planned: bool = False
 
     @cached_property
-    def boot(self) -> Boot:
+    def boot(self) -> CurrentBoot:
         """Return the host's present boot. Raises ``DriverError``."""
         return read_boot(self.reader.runner, self.reader.host)
 
-    def observe(self, memory: HostMemory, state: HostState | None = None) -> HostObservation | None:
+    def observe(
+        self, memory: StoredHostRecord, state: HostState | None = None
+    ) -> HostObservation | None:
         """Judge what ``memory`` leaves open, and read the state unless the caller has it.
 
         Returns ``None`` for a login without root, whose partial view would look like a loss.
@@ -167,7 +169,7 @@ class HostObserver:
         if not self.boot.is_root:
             return None
         memory = memory.in_boot(self.boot.id)
-        judged = _Judged(memory.boot, memory.drill)
+        judged = _ComparisonResults(memory.boot, memory.drill)
         open_states = [good for good in memory.good if good.missing != ()]
         for index, good in enumerate(open_states):
             self._judge(good, judged, older=open_states[:index])
@@ -183,7 +185,7 @@ class HostObserver:
             kept, plan = state, memory.valid_plan(began)
             if latest and plan and plan.boot_id == self.boot.id and not self.is_planned:
                 kept = with_departed_guests(state, latest.state, self.reader)
-            latest = Snapshot(at=self.run_began or began, boot_id=self.boot.id, state=kept)
+            latest = HostStateSnapshot(at=self.run_began or began, boot_id=self.boot.id, state=kept)
         if latest is not None:
             services = {name: services.get(name, began) for name in service_names(latest.state)}
         update = {"latest": latest, "good": tuple(judged.kept), "boot": judged.boot, "at": began}
@@ -197,7 +199,7 @@ class HostObserver:
             dns_losses=tuple(judged.dns_losses),
         )
 
-    def _read_state(self, latest: Snapshot | None) -> HostState:
+    def _read_state(self, latest: HostStateSnapshot | None) -> HostState:
         """Read the state, and a second time only if something may vary by itself."""
         if latest is not None:
             self.reader.hold_refusals(latest.state)
@@ -209,12 +211,12 @@ class HostObserver:
 
     def _judge(
         self,
-        good: GoodState,
-        judged: _Judged,
+        good: PreRebootBaseline,
+        judged: _ComparisonResults,
         state: HostState | None = None,
-        older: Collection[GoodState] = (),
+        older: Collection[PreRebootBaseline] = (),
     ) -> None:
-        host, comparer = self.reader.host, _Comparer(self, good, older)
+        host, comparer = self.reader.host, _BaselineComparer(self, good, older)
         result, accepted = losses.split_accepted(self._compare(comparer, state), self.accepted)
         good, now = comparer.good, datetime.now(UTC)
         if good.missing is None:
@@ -239,14 +241,18 @@ class HostObserver:
         if kept := losses.state_to_keep(good, result, now):
             judged.kept.append(kept)
 
-    def _settles_boot(self, result: Assessment, good: GoodState, boot: ObservedBoot | None) -> bool:
+    def _settles_boot(
+        self, result: RecoveryAssessment, good: PreRebootBaseline, boot: ObservedBoot | None
+    ) -> bool:
         """Return whether all that was unreadable after an unproven boot has been read in it now."""
         if boot is None or boot.verdict is not Verdict.UNPROVEN or boot.accepted:
             return False
         is_same = (boot.boot_id, boot.state_at) == (self.boot.id, good.snapshot.at)
         return is_same and bool(good.missing) and not result.changes.unread
 
-    def _summarise(self, result: Assessment, comparer: _Comparer, judged: _Judged) -> None:
+    def _summarise(
+        self, result: RecoveryAssessment, comparer: _BaselineComparer, judged: _ComparisonResults
+    ) -> None:
         """Record the verdict on a reboot, or correct it for a service that has given up since."""
         good = comparer.good
         if good.beside is not None:
@@ -273,13 +279,13 @@ class HostObserver:
             boot = judged.boot.model_copy(update=corrected)
         judged.boot = boot
 
-    def _compare(self, comparer: _Comparer, state: HostState | None) -> Assessment:
+    def _compare(self, comparer: _BaselineComparer, state: HostState | None) -> RecoveryAssessment:
         """Wait for the result of a reboot. Once that is judged, only a new loss is awaited."""
         good, before, result = comparer.good, comparer.good.snapshot.state, None
         if good.missing is not None:
             result = comparer(state or self.reader.read(before, last=True))
         if result is None or losses.new_losses(result, good):
-            wait = HostWait(
+            wait = HostRecoveryWaiter(
                 self.reader,
                 before,
                 comparer,
@@ -298,31 +304,31 @@ class HostObserver:
                 f"{NOTICE}  {labelled(for_login_of(self.reader.host, self.inventory, fix))}"
             )
 
-    def _budget_left_s(self, good: GoodState) -> float:
+    def _budget_left_s(self, good: PreRebootBaseline) -> float:
         host = good.beside.host if good.beside else self.reader.host
         is_declared = host in self.inventory.nodes or host in self.inventory.guests
         budget_s = boot_budget_s(self.inventory, host if is_declared else self.reader.host)
         return budget_s - _age_s((good.beside or self.boot).at)
 
-    def _policy(self, good: GoodState) -> Policy:
+    def _policy(self, good: PreRebootBaseline) -> RecoveryWaitPolicy:
         """Return the limits of a wait. Only ``--after`` gives a missing item the whole budget."""
         inventory, now = self.inventory, time.monotonic()
         if good.missing is not None:  # the owner may be restarting the service just now
-            return Policy(now + STARTUP_S, 0.0, inventory.settle, warm_up_s=0.0)
+            return RecoveryWaitPolicy(now + STARTUP_S, 0.0, inventory.settle, warm_up_s=0.0)
         left_s, warm_up_s = self._budget_left_s(good), inf
         if not self.is_awaited:
             booted_at = (good.beside or self.boot).at
             warm_up_s = startup_s(is_unattended=self.is_unattended) - _age_s(booted_at)
         if not self.is_unattended:
             left_s = min(left_s, warm_up_s)
-        return Policy(now + left_s, inventory.hold, inventory.settle, warm_up_s)
+        return RecoveryWaitPolicy(now + left_s, inventory.hold, inventory.settle, warm_up_s)
 
 
 def _age_s(moment: datetime) -> float:
     return (datetime.now(UTC) - moment).total_seconds()
 
 
-def _names_of(problems: Iterable[Problem], memory: HostMemory) -> Iterable[str]:
+def _names_of(problems: Iterable[StateRegression], memory: StoredHostRecord) -> Iterable[str]:
     """Yield the names by which the checks know these items; a container's key is not its name."""
     names = {
         key: container.name
@@ -332,7 +338,7 @@ def _names_of(problems: Iterable[Problem], memory: HostMemory) -> Iterable[str]:
     return (names.get(problem.subject, problem.subject) for problem in problems)
 
 
-def _is_usable_baseline(state: HostState, latest: Snapshot | None) -> bool:
+def _is_usable_baseline(state: HostState, latest: HostStateSnapshot | None) -> bool:
     """Reject a state from a boot or shutdown in progress, or with gaps that a recent one lacks."""
     units = state.units.value
     if units and (units.state == "stopping" or (units.booting and units.age_s < LONGEST_BOOT_S)):

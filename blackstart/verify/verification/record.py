@@ -1,6 +1,6 @@
 """Add observations to the record of a site, or of hosts without an inventory.
 
-``verify``, the watch, twins and drills all add theirs to a ``SiteRecord``, as ``Evidence``.
+``verify``, the watch, twins and drills all add theirs to a ``SiteRecord``, as ``VerifyEvidence``.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from functools import partial
 from itertools import product
 from pathlib import Path
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import BlackstartError, UsageError
 from blackstart.loader.stored import UnusableFile
 from blackstart.model.outages.subjects import hosts_with_login
@@ -24,7 +24,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.diagnosis import failed_checks_of
 from blackstart.reports.findings.drill_runs import read_summary, time_span
 from blackstart.reports.findings.store import (
-    Book,
+    FindingStore,
     findings_file,
     migrated,
     read,
@@ -32,15 +32,15 @@ from blackstart.reports.findings.store import (
     with_new_runs,
 )
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
-from blackstart.reports.findings.tracked_finding import ON_TWINS, OWNER, VERIFY, Deficiency
+from blackstart.reports.findings.tracked_finding import ON_TWINS, OWNER, VERIFY, TrackedFinding
 from blackstart.verify.verification import open_failures
 from blackstart.verify.verification.drilled_hosts import drilled_hosts
-from blackstart.verify.verification.evidence import Evidence, apply_evidence
+from blackstart.verify.verification.evidence import VerifyEvidence, apply_evidence
 from blackstart.verify.verification.losses import path_of_key
-from blackstart.verify.verification.observation import ItemReading
+from blackstart.verify.verification.observation import LostItemStatus
 from blackstart.verify.verification.rereading import of_real_drills, read_items
 from blackstart.verify.verification.stored_states import (
-    HostMemory,
+    StoredHostRecord,
     memory_file,
     named_hosts_directory,
     read_memory,
@@ -92,7 +92,7 @@ class SiteRecord:
         except (BlackstartError, OSError) as error:
             self.warnings.append(f"the drills could not be added to the record: {error}")
 
-    def _with_drilled_hosts(self, book: Book) -> Book:
+    def _with_drilled_hosts(self, book: FindingStore) -> FindingStore:
         book = self._with_drills(book)
         real = (name for name in book.drills if not name.endswith(ON_TWINS))
         for name in [name for name in real if name > book.states_until][-MAX_NEW_DRILLS:]:
@@ -103,12 +103,12 @@ class SiteRecord:
                         update_memory(self._memory_file(host.name), host.update)
                 states = {host.name: host.after.state for host in hosts if host.after}
                 boots = {host.name: host.boot for host in hosts if host.boot}
-                evidence = Evidence(time_span(summary)[1], (), states, boots, of_verify=False)
+                evidence = VerifyEvidence(time_span(summary)[1], (), states, boots, of_verify=False)
                 book = apply_evidence(book, evidence, self.inventory, self.drills)
             book = book.model_copy(update={"states_until": name})
         return book
 
-    def expected_items(self) -> tuple[Deficiency, ...]:
+    def expected_items(self) -> tuple[TrackedFinding, ...]:
         """Return the open findings of real drills, whose items a run should read again."""
         with suppress(BlackstartError, OSError):  # ``add`` and the status report it
             if not self.hosts:
@@ -126,15 +126,15 @@ class SiteRecord:
                 results += (result for finding in own for result in finding.results)
         return tuple(results)
 
-    def reread(self, site: Site) -> Mapping[str, ItemReading]:
+    def reread(self, site: SiteDrivers) -> Mapping[str, LostItemStatus]:
         """Read the expected items again, add their states to the record, and return them."""
         began = datetime.now(UTC)
         if items := read_items(site, self.drills, self.expected_items()):
-            evidence = Evidence(began, (), items=items, of_verify=False)
+            evidence = VerifyEvidence(began, (), items=items, of_verify=False)
             self._update(self._findings_file(""), evidence, {})
         return items
 
-    def read_memories(self) -> dict[str, HostMemory]:
+    def read_memories(self) -> dict[str, StoredHostRecord]:
         """Return what is remembered of each host, without the losses that the owner has closed."""
         self.add_drills()
         memories = {}
@@ -149,7 +149,7 @@ class SiteRecord:
             memories[host] = memory
         return memories
 
-    def closed_paths(self, memories: Mapping[str, HostMemory]) -> list[str]:
+    def closed_paths(self, memories: Mapping[str, StoredHostRecord]) -> list[str]:
         """Return the single losses that the owner has closed, and that are still remembered."""
         return [
             loss.item
@@ -167,13 +167,15 @@ class SiteRecord:
         last = max(losses, key=lambda loss: (loss.closed is None, loss.seen), default=None)
         return last.closed if last and last.closed_by == OWNER else None
 
-    def _losses(self, host: str) -> list[Deficiency]:
+    def _losses(self, host: str) -> list[TrackedFinding]:
         with suppress(UsageError, OSError):  # ``add`` reports it
             findings = read(self._findings_file(host)).findings
             return [own for own in findings if own.key == (VERIFY, CAME_BACK, host)]
         return []
 
-    def add(self, evidence: Evidence, memories: Mapping[str, HostMemory]) -> list[Finding]:
+    def add(
+        self, evidence: VerifyEvidence, memories: Mapping[str, StoredHostRecord]
+    ) -> list[Finding]:
         """Save a run, and return its findings together with everything that is still open.
 
         A host's state is replaced only after the findings are on disk, so that an interrupted run
@@ -212,7 +214,7 @@ class SiteRecord:
             ),
         ]
 
-    def _split(self, evidence: Evidence) -> Iterator[tuple[Path, Evidence]]:
+    def _split(self, evidence: VerifyEvidence) -> Iterator[tuple[Path, VerifyEvidence]]:
         """Yield each file with its part of a run. Without an inventory, only boots are tracked."""
         if not self.hosts:
             yield self._findings_file(""), evidence
@@ -224,7 +226,7 @@ class SiteRecord:
             ]
             yield self._findings_file(host), replace(evidence, findings=of_boots)
 
-    def _share_twin_failures(self, book: Book, host: str, file: Path) -> None:
+    def _share_twin_failures(self, book: FindingStore, host: str, file: Path) -> None:
         """Copy a host's twin findings to the record that ``verify HOST`` reads."""
         if findings := _twin_findings(book, host):
             try:
@@ -232,13 +234,15 @@ class SiteRecord:
             except (BlackstartError, OSError) as error:
                 self.warnings.append(f"the findings could not be saved: {error}")
 
-    def _with_drills(self, book: Book) -> Book:
+    def _with_drills(self, book: FindingStore) -> FindingStore:
         if self.hosts:
             return migrated(book, self.drills)
         return with_new_runs(book, self.drills, inventory=self.inventory)
 
-    def _update(self, file: Path, evidence: Evidence, shared: Mapping[str, Path]) -> Book | None:
-        def with_run(book: Book) -> Book:
+    def _update(
+        self, file: Path, evidence: VerifyEvidence, shared: Mapping[str, Path]
+    ) -> FindingStore | None:
+        def with_run(book: FindingStore) -> FindingStore:
             book = self._with_drills(book)
             for host, other in shared.items():
                 with suppress(UsageError, OSError):  # ``verify HOST`` reports it
@@ -268,7 +272,7 @@ def findings_file_of_host(host: str, finding_id: str) -> Path:
     raise UsageError(f"{host} has no open finding '{finding_id}'; verify the host to see its ids")
 
 
-def _without_losses(memory: HostMemory, closed: datetime) -> HostMemory:
+def _without_losses(memory: StoredHostRecord, closed: datetime) -> StoredHostRecord:
     """Accept the losses that had been reported when the owner closed them."""
     kept, boot = [], memory.boot
     for good in memory.good:
@@ -282,12 +286,12 @@ def _without_losses(memory: HostMemory, closed: datetime) -> HostMemory:
     return memory.model_copy(update={"good": tuple(kept), "boot": boot})
 
 
-def _twin_findings(book: Book, host: str) -> list[Deficiency]:
+def _twin_findings(book: FindingStore, host: str) -> list[TrackedFinding]:
     own = (it for it in book.findings if (it.source, it.target) == (VERIFY, host))
     return [it for it in own if it.results[0].is_of_twin]
 
 
-def _merged(book: Book, findings: Iterable[Deficiency]) -> Book:
+def _merged(book: FindingStore, findings: Iterable[TrackedFinding]) -> FindingStore:
     """Return a record with these findings, where they are newer than its own."""
     held = {(own.key, own.item): own for own in book.findings}
     for finding in findings:
@@ -297,7 +301,9 @@ def _merged(book: Book, findings: Iterable[Deficiency]) -> Book:
     return book.model_copy(update={"findings": tuple(held.values())})
 
 
-def _with_failed_checks(host: str, memory: HostMemory, evidence: Evidence) -> HostMemory:
+def _with_failed_checks(
+    host: str, memory: StoredHostRecord, evidence: VerifyEvidence
+) -> StoredHostRecord:
     """Store a run's failed checks with the host's state, to explain the losses of the next boot."""
     if memory.latest is None:
         return memory
@@ -306,7 +312,7 @@ def _with_failed_checks(host: str, memory: HostMemory, evidence: Evidence) -> Ho
     return memory.model_copy(update={"latest": memory.latest.model_copy(update={"state": state})})
 
 
-def _newer(ours: HostMemory, stored: HostMemory) -> HostMemory:
+def _newer(ours: StoredHostRecord, stored: StoredHostRecord) -> StoredHostRecord:
     """Return the memory of whichever of two concurrent runs read the host later."""
     newer = stored if stored.at and ours.at and stored.at > ours.at else ours
     plans = filter(None, (ours.planned, stored.planned))

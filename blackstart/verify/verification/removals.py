@@ -13,8 +13,8 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 
 from blackstart.drivers import sections
-from blackstart.observe.hoststate.assessment import Assessment, Loss
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.assessment import RecoveryAssessment, RootCauseProblems
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.model import HostState
 
 _REMOVING = {"remove", "purge", "autoremove", "autopurge"}
@@ -22,14 +22,14 @@ _SH = sections.ShellFile(__file__)
 
 
 @dataclass(frozen=True, slots=True)
-class Removal:
+class PackageRemoval:
     """A package that has been removed; it ``is_named`` if the owner's command named it."""
 
     package: str
     is_named: bool
 
 
-def removal_scripts(before: HostState, lost: Collection[Problem]) -> dict[str, str]:
+def removal_scripts(before: HostState, lost: Collection[StateRegression]) -> dict[str, str]:
     """Return the scripts whose output ``find_removals`` needs, by name."""
     ports = [problem.subject for problem in lost if problem.part == "ports"]
     units = sorted({*map(_unit_of, lost)} - {""})
@@ -43,8 +43,8 @@ def removal_scripts(before: HostState, lost: Collection[Problem]) -> dict[str, s
 
 
 def find_removals(
-    output: Mapping[str, Sequence[str]], before: HostState, lost: Iterable[Problem]
-) -> dict[str, Removal]:
+    output: Mapping[str, Sequence[str]], before: HostState, lost: Iterable[StateRegression]
+) -> dict[str, PackageRemoval]:
     """Return the removal with which each lost unit or port went, by its key."""
     removals, found = _parse_logs(output.get("dpkg", ()), output.get("apt", ())), {}
     rows = map(str.split, output.get("protocols", ()))  # the lines of services(5)
@@ -60,11 +60,11 @@ def find_removals(
     return found
 
 
-def _unit_of(problem: Problem) -> str:
+def _unit_of(problem: StateRegression) -> str:
     return {"units": problem.subject, "ports": problem.owner}.get(problem.part, "")
 
 
-def _parse_logs(dpkg: Iterable[str], apt: Iterable[str]) -> dict[str, Removal]:
+def _parse_logs(dpkg: Iterable[str], apt: Iterable[str]) -> dict[str, PackageRemoval]:
     """Return the packages that were removed, and not installed again."""
     named_in_apt: dict[str, bool] = {}
     command: list[str] = []
@@ -75,14 +75,14 @@ def _parse_logs(dpkg: Iterable[str], apt: Iterable[str]) -> dict[str, Removal]:
                 named_in_apt[package] = _names(command, package)
         else:
             command = value.split() if field == "Commandline" else []
-    removals: dict[str, Removal] = {}
+    removals: dict[str, PackageRemoval] = {}
     is_direct = False
     for action, argument, *_ in (line.split() for line in dpkg if " " in line.strip()):
         package = argument.partition(":")[0]
         if action == "startup":  # `dpkg --install` also removes the packages that conflict
             is_direct = argument == "packages"
         elif action == "remove":
-            removals[package] = Removal(package, named_in_apt.get(package, is_direct))
+            removals[package] = PackageRemoval(package, named_in_apt.get(package, is_direct))
         else:
             removals.pop(package, None)
     return removals
@@ -99,8 +99,8 @@ def _names(command: Sequence[str], package: str) -> bool:
 
 
 def _removal_of_unit(
-    removals: Mapping[str, Removal], before: HostState, unit: str
-) -> Removal | None:
+    removals: Mapping[str, PackageRemoval], before: HostState, unit: str
+) -> PackageRemoval | None:
     stem = unit.rpartition(".")[0].partition("@")[0]
     package = before.units.value.packages.get(unit) if before.units.value else None
     if package is None:  # such as the instance of a template, with one package for each version
@@ -114,8 +114,8 @@ def _removal_of_unit(
 
 
 def _removal_of_plugin(
-    removals: Mapping[str, Removal], unit: str, protocols: Sequence[str]
-) -> Removal | None:
+    removals: Mapping[str, PackageRemoval], unit: str, protocols: Sequence[str]
+) -> PackageRemoval | None:
     """Return the removal of a package that is named after a service and a protocol of its port."""
     prefix = f"{unit.removesuffix('.service')}-"
     plain = [name.removesuffix("s") for name in protocols]  # as in pop3s
@@ -125,10 +125,12 @@ def _removal_of_plugin(
     return None
 
 
-def with_side_effects(result: Assessment, removals: Mapping[str, Removal]) -> Assessment:
+def with_side_effects(
+    result: RecoveryAssessment, removals: Mapping[str, PackageRemoval]
+) -> RecoveryAssessment:
     """Name the package of each loss that the package manager has caused, and end its wait."""
 
-    def explained(loss: Loss) -> Loss:
+    def explained(loss: RootCauseProblems) -> RootCauseProblems:
         removal = removals.get(loss.problem.key) or removals.get(f"units/{loss.problem.owner}")
         if removal is None or removal.is_named or loss.is_pending:
             return loss

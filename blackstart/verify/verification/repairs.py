@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.comparison import Comparison
-from blackstart.observe.hoststate.model import HostState, Units
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.model import HostState, SystemdState
 
 _RESTARTED_AT_BOOT = ("always", "unless-stopped")
 _BOOT_TARGETS = frozenset(
@@ -12,7 +12,9 @@ _BOOT_TARGETS = frozenset(
 )
 
 
-def is_cause_gone(loss: Problem, before: HostState, after: HostState, now: HostState) -> bool:
+def is_cause_gone(
+    loss: StateRegression, before: HostState, after: HostState, now: HostState
+) -> bool:
     """Return whether an item was not set to start in a drill's boot, and is now.
 
     It is false for every cause that the states do not show, because only the owner can know then.
@@ -20,7 +22,7 @@ def is_cause_gone(loss: Problem, before: HostState, after: HostState, now: HostS
     states = (before, after, now)
     if loss.guest_names:
         return _is_guest_repaired(loss, states)
-    if not Comparison(before, after).rebooted:
+    if not StateChangesBuilder(before, after).rebooted:
         return False
     if loss.part == "units":
         return _is_unit_repaired(loss.subject, *(state.units.value for state in states))
@@ -46,7 +48,7 @@ def has_gained_restart_policy(name: str, before: HostState, now: HostState) -> b
 
 
 def _is_unit_repaired(
-    name: str, before: Units | None, after: Units | None, now: Units | None
+    name: str, before: SystemdState | None, after: SystemdState | None, now: SystemdState | None
 ) -> bool:
     if before is None or after is None or now is None:
         return False
@@ -61,7 +63,7 @@ def _is_unit_repaired(
     return after.is_installed(name) and (was.file != "enabled" or is_wanted)
 
 
-def _is_guest_repaired(loss: Problem, states: tuple[HostState, ...]) -> bool:
+def _is_guest_repaired(loss: StateRegression, states: tuple[HostState, ...]) -> bool:
     before, after, now = (
         state.hypervisor.value.guests if state.hypervisor.value else {} for state in states
     )
@@ -69,6 +71,6 @@ def _is_guest_repaired(loss: Problem, states: tuple[HostState, ...]) -> bool:
     if loss.inner is not None:
         inside = [state.guest_states[key] for state in states if key in state.guest_states]
         return len(inside) == len(states) and is_cause_gone(loss.inner, *inside)
-    if key not in after or key not in now or not Comparison(states[0], states[1]).rebooted:
+    if key not in after or key not in now or not StateChangesBuilder(states[0], states[1]).rebooted:
         return False
     return (after[key].status, after[key].autostart, now[key].autostart) == ("stopped", False, True)

@@ -7,16 +7,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from blackstart.model.hosts.races import RaceTest
-from blackstart.model.outages.operation import Act
+from blackstart.model.hosts.races import RaceTestResult
+from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.results.finding import Finding
 from blackstart.model.site.inventory import Inventory
-from blackstart.verify.verification.checks import Target
+from blackstart.verify.verification.checks import VerifyTarget
 from blackstart.verify.verification.maintenance import nodes_that_boot
 
 
 @dataclass(frozen=True, slots=True)
-class Twins:
+class TwinResults:
     """The result of ``--twin``: findings, a line for each host, and the same for JSON."""
 
     findings: tuple[Finding, ...] = ()
@@ -24,7 +24,7 @@ class Twins:
     document: dict[str, Any] = field(default_factory=dict)
     booted: bool = False
     screenshots: dict[str, Path] = field(default_factory=dict)
-    races: tuple[RaceTest, ...] = ()
+    races: tuple[RaceTestResult, ...] = ()
 
     @property
     def booted_hosts(self) -> frozenset[str]:
@@ -33,7 +33,9 @@ class Twins:
         return frozenset(host for host, twin in twins.items() if twin.get("boots"))
 
 
-BootTwins = Callable[[Inventory, Act | None, Collection[str], str, Callable[[], Inventory]], Twins]
+BootTwins = Callable[
+    [Inventory, PlannedOperation | None, Collection[str], str, Callable[[], Inventory]], TwinResults
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,10 +53,10 @@ class VerifyRequest:
         accepted: The values of ``--accept``.
     """
 
-    target: Target
+    target: VerifyTarget
     checks: Path
     drills: Path
-    act: Act | None = None
+    act: PlannedOperation | None = None
     before: str | None = None
     after: str | None = None
     upgrade_stage: str = ""
@@ -63,7 +65,7 @@ class VerifyRequest:
     everything: bool = False
     keeps_state: bool = True
     is_unattended: bool = False
-    boot_twins: BootTwins = lambda *_: Twins()
+    boot_twins: BootTwins = lambda *_: TwinResults()
     twin_arguments: tuple[str, ...] = ()
     tries_change: bool = False
     waited: tuple[Finding, ...] = ()
@@ -81,7 +83,7 @@ class VerifyRequest:
         return tuple(node for node in self.rebooted_nodes if node not in missing)
 
     @property
-    def planned_act(self) -> Act | None:
+    def planned_act(self) -> PlannedOperation | None:
         """The operation that the owner is about to begin, so that its preconditions matter."""
         is_real = self.before and not (self.is_unattended or self.tries_change)
         return self.act if is_real else None

@@ -7,15 +7,19 @@ from functools import partial
 from pathlib import Path
 
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import UsageError
 from blackstart.model.outages.subjects import AT_ONCE, subjects_of
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.comparison import Comparison, Rules, rules_for
+from blackstart.observe.hoststate.comparison import (
+    ComparisonOptions,
+    StateChangesBuilder,
+    rules_for,
+)
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import READ_S, StateReader
 from blackstart.observe.hoststate.tolerances import path_of
@@ -23,9 +27,9 @@ from blackstart.observe.monitors.compare import works_now
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.reports.findings.drill_losses import concerns_any, lost_paths, stored_states
-from blackstart.reports.findings.tracked_finding import VERIFY, Deficiency
+from blackstart.reports.findings.tracked_finding import VERIFY, TrackedFinding
 from blackstart.verify.verification.evidence import running_items
-from blackstart.verify.verification.observation import ItemReading
+from blackstart.verify.verification.observation import LostItemStatus
 from blackstart.verify.verification.repairs import has_gained_restart_policy, is_cause_gone
 
 _PROBED = {
@@ -39,17 +43,19 @@ _PROBED = {
 """The kind of subject that is probed for the targets of each invariant."""
 
 
-def of_real_drills(findings: Iterable[Deficiency]) -> tuple[Deficiency, ...]:
+def of_real_drills(findings: Iterable[TrackedFinding]) -> tuple[TrackedFinding, ...]:
     """Return the findings whose items were lost on the real site in a drill."""
     return tuple(own for own in findings if own.source != VERIFY and not own.is_of_twins)
 
 
-def read_items(site: Site, drills: Path, findings: Sequence[Deficiency]) -> dict[str, ItemReading]:
+def read_items(
+    site: SiteDrivers, drills: Path, findings: Sequence[TrackedFinding]
+) -> dict[str, LostItemStatus]:
     """Return the present state of each finding's item by ID, without those that cannot be read."""
     if not findings or not site.state_readers:
         return {}
     readers = {**site.state_readers, **(site.guest_readers or {})}
-    by_host: dict[str, list[Deficiency]] = {}
+    by_host: dict[str, list[TrackedFinding]] = {}
     of_monitors = [finding for finding in findings if finding.claim == MONITORS_AGREE]
     for finding in (finding for finding in findings if finding not in of_monitors):
         if (finding.item or finding.claim == CAME_BACK) and finding.target in readers:
@@ -65,16 +71,18 @@ def read_items(site: Site, drills: Path, findings: Sequence[Deficiency]) -> dict
     return readings
 
 
-def _read_monitors(site: Site, findings: Sequence[Deficiency]) -> dict[str, ItemReading]:
+def _read_monitors(
+    site: SiteDrivers, findings: Sequence[TrackedFinding]
+) -> dict[str, LostItemStatus]:
     reader = site.monitors if findings else None
     snapshots = reader.read(reader.servers()) if reader else ()
     results = {finding.id: works_now(finding.item, snapshots) for finding in findings}
-    return {key: ItemReading(works=works) for key, works in results.items() if works is not None}
+    return {key: LostItemStatus(works=works) for key, works in results.items() if works is not None}
 
 
 def _read_host(
-    reader: StateReader, rules: Rules, drills: Path, findings: Sequence[Deficiency]
-) -> dict[str, ItemReading]:
+    reader: StateReader, rules: ComparisonOptions, drills: Path, findings: Sequence[TrackedFinding]
+) -> dict[str, LostItemStatus]:
     """Repeat each drill's own requests, because a plain read would not ask for what is gone."""
     readings = {}
     for drill in dict.fromkeys(finding.details.drill for finding in findings):
@@ -89,14 +97,18 @@ def _read_host(
 
 
 def judge_item(
-    finding: Deficiency, before: HostState, after: HostState | None, now: HostState, rules: Rules
-) -> ItemReading | None:
+    finding: TrackedFinding,
+    before: HostState,
+    after: HostState | None,
+    now: HostState,
+    rules: ComparisonOptions,
+) -> LostItemStatus | None:
     """Return what a host's present state shows about a loss, or ``None`` if it shows nothing."""
-    if finding.claim == Reason.NOT_HEALED:
+    if finding.claim == EngineVerdictReason.NOT_HEALED:
         return _judge_side_effect(finding.item, before, now)
     host, paths = finding.target, lost_paths(finding, before, after)
     changes = compare(before, now, rules)
-    if Comparison(before, now).booting:
+    if StateChangesBuilder(before, now).booting:
         return None
     works = not concerns_any((*changes.lost, *changes.pending), host, paths)
     parts = (getattr(now, path.split("/")[2], None) for path in paths)
@@ -107,21 +119,23 @@ def judge_item(
         path_of(host, loss) == finding.item and is_cause_gone(loss, before, after, now)
         for loss in compare(before, after, rules).lost
     )
-    return ItemReading(works=works, is_cause_gone=is_repaired)
+    return LostItemStatus(works=works, is_cause_gone=is_repaired)
 
 
-def _judge_side_effect(path: str, before: HostState, now: HostState) -> ItemReading | None:
+def _judge_side_effect(path: str, before: HostState, now: HostState) -> LostItemStatus | None:
     """Judge a service that went down with a fault's target, and did not return with it."""
     *_, part, name = path.split("/", 3)
     if not getattr(now, part).known:
         return None
-    return ItemReading(
+    return LostItemStatus(
         works=name in {*running_items(now), *(now.podman.value or ())},
         is_cause_gone=part == "containers" and has_gained_restart_policy(name, before, now),
     )
 
 
-def _probe_items(site: Site, findings: Sequence[Deficiency]) -> dict[str, ItemReading]:
+def _probe_items(
+    site: SiteDrivers, findings: Sequence[TrackedFinding]
+) -> dict[str, LostItemStatus]:
     declared = {subject.name for subject in subjects_of(site.inventory)}
     subjects = {
         finding.id: name
@@ -134,7 +148,7 @@ def _probe_items(site: Site, findings: Sequence[Deficiency]) -> dict[str, ItemRe
         return {}
     answers = probes.ask_once({*subjects.values()}) if isinstance(probes, ProbeRunner) else {}
     return {
-        finding_id: ItemReading(works=answer.ok)
+        finding_id: LostItemStatus(works=answer.ok)
         for finding_id, name in subjects.items()
         if isinstance(answer := answers.get(name), ProbeResult)
     }

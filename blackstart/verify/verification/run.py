@@ -10,16 +10,23 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
-from blackstart.model.hosts.races import RaceTest
+from blackstart.model.hosts.races import RaceTestResult
 from blackstart.model.outages.impact import impact
-from blackstart.model.outages.operation import CHANGE, COLD_START, REBOOT, UPGRADE, Act, parse_act
+from blackstart.model.outages.operation import (
+    CHANGE,
+    COLD_START,
+    REBOOT,
+    UPGRADE,
+    PlannedOperation,
+    parse_act,
+)
 from blackstart.model.results.applicability import apply_not_applicable
-from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.finding import (
     CAME_BACK,
-    Decision,
     Finding,
-    Origin,
+    FindingOrigin,
+    GoNoGoDecision,
     decide,
     deduplicate_findings,
     downgrade_partial_decision,
@@ -36,10 +43,10 @@ from blackstart.observe.hoststate.machines import site_map
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.clients import clients_of
 from blackstart.predict.forecast.collect import hosts_that_boot
-from blackstart.predict.forecast.expectation import Expectation
-from blackstart.predict.forecast.model import Occasion
+from blackstart.predict.forecast.expectation import ExplainedForecast
+from blackstart.predict.forecast.model import ForecastOperation
 from blackstart.predict.forecast.services import with_observed_services
-from blackstart.predict.upgrades.report import Upgrading
+from blackstart.predict.upgrades.report import UpgradeVerifier
 from blackstart.reports import verify
 from blackstart.reports.history.verifications import read_result
 from blackstart.runtime.shipped import short_path
@@ -59,7 +66,7 @@ from blackstart.verify.verification.clusters import (
     is_peer,
     without_repeated_findings,
 )
-from blackstart.verify.verification.evidence import Evidence
+from blackstart.verify.verification.evidence import VerifyEvidence
 from blackstart.verify.verification.fixes import for_login
 from blackstart.verify.verification.losses import without_joined_checks
 from blackstart.verify.verification.maintenance import (
@@ -69,13 +76,13 @@ from blackstart.verify.verification.maintenance import (
     with_planned_reboot,
 )
 from blackstart.verify.verification.moved_guests import with_former_guests
-from blackstart.verify.verification.named_hosts import Named
-from blackstart.verify.verification.observation import ObservationRequest, Observations
+from blackstart.verify.verification.named_hosts import AdHocInventory
+from blackstart.verify.verification.observation import HostObservations, ObservationRequest
 from blackstart.verify.verification.outage import find_outages, unresolved_name_findings
 from blackstart.verify.verification.preconditions import precondition_findings
 from blackstart.verify.verification.races import as_stored, race_findings, with_blocking_races
 from blackstart.verify.verification.record import SiteRecord
-from blackstart.verify.verification.request import Twins, VerifyRequest
+from blackstart.verify.verification.request import TwinResults, VerifyRequest
 from blackstart.verify.verification.results import (
     log_verification,
     new_finding_keys,
@@ -96,7 +103,7 @@ class VerifyRun:
 
     inventory: Inventory
     at: datetime
-    report: verify.Report
+    report: verify.VerifyReport
     result: VerifyResult
     details: Mapping[str, Any]
     screenshots: Mapping[str, Path]
@@ -129,7 +136,10 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     check = cache(partial(_check, request, observe))
     if request.after is not None:  # the checks wait for the services that a twin is compared with
         check()
-    command, here = Upgrading(site.inventory, named, began).command(""), named.here if named else ()
+    command, here = (
+        UpgradeVerifier(site.inventory, named, began).command(""),
+        named.here if named else (),
+    )
     twins = request.boot_twins(site.inventory, act, here, command, lambda: check()[1].inventory)
     if twins.booted and request.after is None and any(map(has_timed_out, check()[0].findings)):
         check.cache_clear()  # the twins' reads may have overloaded a host
@@ -157,7 +167,7 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     clusters = read.clusters
     clients = _describe_clients(request, inventory, read, clusters)
     down = impact(act, inventory).hosts if act else ()
-    report = verify.Report(
+    report = verify.VerifyReport(
         decision,
         findings,
         inventory.site,
@@ -216,14 +226,14 @@ def _decide(
     inventory: Inventory,
     observe: ObservationRequest | None,
     today: date,
-) -> tuple[list[Finding], Decision]:
+) -> tuple[list[Finding], GoNoGoDecision]:
     """Return the findings without those that repeat a reboot's loss, and the decision."""
     act = request.act
     # Like an upgrade, a change is followed by reboots, not by a cold start.
-    operation = Act(kind=UPGRADE) if request.tries_change and act is None else act
+    operation = PlannedOperation(kind=UPGRADE) if request.tries_change and act is None else act
     if act and request.rebooted_nodes:
         # What endangers only the next cold start does not fail one that has succeeded.
-        operation = Act(kind=REBOOT, node=act.node)
+        operation = PlannedOperation(kind=REBOOT, node=act.node)
         if act.node:
             inventory = with_former_guests(inventory, act.node, observe)
         found = _with_each_cause_once(found, decide(found, operation, inventory, today))
@@ -245,7 +255,7 @@ def save_result(request: VerifyRequest, run: VerifyRun, output: Path | None = No
 
 def _check(
     request: VerifyRequest, observe: ObservationRequest | None
-) -> tuple[CheckResults, Upgrading]:
+) -> tuple[CheckResults, UpgradeVerifier]:
     """Run the checks, and save or compare the hosts' states for an upgrade."""
     site, when = request.target, request.upgrade_stage
     read = run_checks(
@@ -261,7 +271,7 @@ def _check(
         planned=None if request.only_own else request.planned_act,
     )
     inventory = with_census_additions(site.inventory, read.census)
-    upgrade = Upgrading(inventory, site.named, datetime.now(UTC), request.everything)
+    upgrade = UpgradeVerifier(inventory, site.named, datetime.now(UTC), request.everything)
     if when == BEFORE:
         upgrade.before(read.hosts, read.due)
     elif when == AFTER:
@@ -269,14 +279,16 @@ def _check(
     return read, upgrade
 
 
-def _twin_gaps(twins: Twins, *, everything: bool) -> Iterator[str]:
+def _twin_gaps(twins: TwinResults, *, everything: bool) -> Iterator[str]:
     """Yield what was not compared in each host's twin, before or after an upgrade or a change."""
     for host, twin in twins.document.get("twins", {}).items():
         stages = (
             stage.get("coverage") for stage in (twin, twin.get(UPGRADE, {}), twin.get(CHANGE, {}))
         )
         gaps = dict.fromkeys(gap for stage in stages if stage for gap in stage["not_compared"])
-        for line in Coverage(not_compared=tuple(gaps)).describe_gaps(everything=everything):
+        for line in ComparisonCoverage(not_compared=tuple(gaps)).describe_gaps(
+            everything=everything
+        ):
             yield f"{host}: {line}"
 
 
@@ -311,7 +323,7 @@ def _what_to_observe(
     )
 
 
-def _observed_findings(request: VerifyRequest, seen: Observations) -> list[Finding]:
+def _observed_findings(request: VerifyRequest, seen: HostObservations) -> list[Finding]:
     findings = [*request.waited, *seen.findings]
     findings += (it for host in seen.hosts.values() for it in host.findings)
     for node in request.returned_nodes:
@@ -347,11 +359,11 @@ def _add_to_record(  # noqa: PLR0913
     read: CheckResults,
     began: datetime,
     *,
-    races: Iterable[RaceTest],
+    races: Iterable[RaceTestResult],
 ) -> list[Finding]:
     """Record a run, except the findings of that run alone, which no later run would close."""
     hosts = read.observations.hosts
-    evidence = Evidence(
+    evidence = VerifyEvidence(
         began,
         [it for it in found if not _is_of_one_run(it)],
         _states(read),
@@ -371,7 +383,7 @@ def _add_to_record(  # noqa: PLR0913
     return [*record.add(evidence, memories), *filter(_is_of_one_run, found)]
 
 
-def _boots_to_record(seen: Observations) -> Iterator[ObservedBoot]:
+def _boots_to_record(seen: HostObservations) -> Iterator[ObservedBoot]:
     """Yield each host's latest boot, but that of a drill only if its verdict has changed."""
     for observed in seen.hosts.values():
         boot, drill = observed.memory.boot, observed.memory.drill
@@ -382,11 +394,13 @@ def _boots_to_record(seen: Observations) -> Iterator[ObservedBoot]:
             yield boot
 
 
-def _with_each_cause_once(found: list[Finding], decision: Decision) -> list[Finding]:
+def _with_each_cause_once(found: list[Finding], decision: GoNoGoDecision) -> list[Finding]:
     return without_joined_checks(without_repeated_findings(found, decision), decision)
 
 
-def _with_remedies(found: list[Finding], request: VerifyRequest, run: Upgrading) -> list[Finding]:
+def _with_remedies(
+    found: list[Finding], request: VerifyRequest, run: UpgradeVerifier
+) -> list[Finding]:
     again = run.command(shlex.join(_operation_options(request.before, request.after)))
     again = again.replace("verify  ", "verify ", 1).strip()
     here = run.named.here if run.named else ()
@@ -410,11 +424,15 @@ def _operation_options(before: str | None, after: str | None) -> list[str]:
 
 
 def _is_of_one_run(finding: Finding) -> bool:
-    return finding.origin in (Origin.UPGRADE, Origin.MODIFIED_TWIN, Origin.PRECONDITION)
+    return finding.origin in (
+        FindingOrigin.UPGRADE,
+        FindingOrigin.MODIFIED_TWIN,
+        FindingOrigin.PRECONDITION,
+    )
 
 
 def _boots_to_show(
-    request: VerifyRequest, observe: ObservationRequest | None, seen: Observations
+    request: VerifyRequest, observe: ObservationRequest | None, seen: HostObservations
 ) -> tuple[ObservedBoot, ...]:
     """Return the reboots that this run has judged, and those that it was asked about."""
     return tuple(
@@ -426,12 +444,15 @@ def _boots_to_show(
 
 
 def _with_observed_boots(
-    expected: Expectation | None, seen: Observations, act: Act | None, inventory: Inventory
-) -> Expectation | None:
+    expected: ExplainedForecast | None,
+    seen: HostObservations,
+    act: PlannedOperation | None,
+    inventory: Inventory,
+) -> ExplainedForecast | None:
     """Add to a forecast the latest observed reboot of each host that the operation takes down."""
     if expected is None or act is None:
         return expected
-    hosts = hosts_that_boot(inventory, Occasion.from_operation(act))
+    hosts = hosts_that_boot(inventory, ForecastOperation.from_operation(act))
     boots = (it.memory.boot for host, it in seen.hosts.items() if host in hosts)
     observed = tuple(boot for boot in boots if boot and not boot.drill)
     forecast = expected.forecast
@@ -441,7 +462,7 @@ def _with_observed_boots(
     return expected.model_copy(update={"observed": observed, "forecast": forecast})
 
 
-def _next_step(request: VerifyRequest, upgrade: Upgrading, seen: Observations) -> str:
+def _next_step(request: VerifyRequest, upgrade: UpgradeVerifier, seen: HostObservations) -> str:
     if request.upgrade_stage == BEFORE:
         return f"after each upgrade: {upgrade.command('--after upgrade')}"
     if request.tries_change:
@@ -455,7 +476,7 @@ def _next_step(request: VerifyRequest, upgrade: Upgrading, seen: Observations) -
 def _with_declarations(
     findings: Iterable[Finding],
     inventory: Inventory,
-    named: Named | None,
+    named: AdHocInventory | None,
     today: date,
     *,
     whole: bool,
@@ -474,20 +495,27 @@ def _without_idle_exceptions(inventory: Inventory, findings: Iterable[Finding]) 
 
     Most runs leave these checks out, so their entries must not be reported as unnecessary.
     """
-    occasional = (Origin.UPGRADE, Origin.TWIN, Origin.MODIFIED_TWIN, Origin.PRECONDITION)
+    occasional = (
+        FindingOrigin.UPGRADE,
+        FindingOrigin.TWIN,
+        FindingOrigin.MODIFIED_TWIN,
+        FindingOrigin.PRECONDITION,
+    )
     wrong = {item.key for item in findings if item.verdict is not Verdict.PASS}
     entries = tuple(
         entry.model_copy(
             update={"targets": tuple(it for it in entry.targets if (entry.check, it) in wrong)}
         )
-        if entry.check == CAME_BACK or Origin.from_check_name(entry.check) in occasional
+        if entry.check == CAME_BACK or FindingOrigin.from_check_name(entry.check) in occasional
         else entry
         for entry in inventory.not_applicable
     )
     return inventory.model_copy(update={"not_applicable": entries})
 
 
-def _twin_command(run: Upgrading, act: Act | None, before: str | None, after: str | None) -> str:
+def _twin_command(
+    run: UpgradeVerifier, act: PlannedOperation | None, before: str | None, after: str | None
+) -> str:
     """Return this command with ``--twin``, or nothing if no affected host can have a twin."""
     inventory, here = run.inventory, run.named.here if run.named else ()
     nodes = [act.node] if act is not None and act.node else inventory.nodes
@@ -499,7 +527,7 @@ def _twin_command(run: Upgrading, act: Act | None, before: str | None, after: st
 
 
 def _find_safe_reboot(
-    found: Iterable[Finding], decision: Decision, inventory: Inventory, today: date
+    found: Iterable[Finding], decision: GoNoGoDecision, inventory: Inventory, today: date
 ) -> str | None:
     """Return a single reboot that is a GO, if the site is unproven or fails only a cold start."""
     if decision.verdict is not Verdict.UNPROVEN and not decision.forbids_only_a_cold_start:

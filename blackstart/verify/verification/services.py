@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 
 from blackstart.model.outages.subjects import subject
-from blackstart.model.results.finding import SERVICE_ANSWERS, Breaks, Finding, Severity
+from blackstart.model.results.finding import SERVICE_ANSWERS, Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.model import HostState
@@ -58,7 +58,7 @@ def service_findings(
             target=name,
             verdict=verdict,
             severity=Severity.CRITICAL,
-            breaks=Breaks.BOOT,
+            breaks=FindingImpact.BOOT,
             claim="Every service under `services:` answers now.",
             problem=mask(problem),
             evidence=(f"inventory: services.{name}",),

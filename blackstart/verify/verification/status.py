@@ -7,12 +7,18 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 
 from blackstart.errors import BlackstartError
-from blackstart.model.outages.operation import Act
-from blackstart.model.results.finding import OPEN_FAULT, Decision, Finding, Origin, decide
+from blackstart.model.outages.operation import PlannedOperation
+from blackstart.model.results.finding import (
+    OPEN_FAULT,
+    Finding,
+    FindingOrigin,
+    GoNoGoDecision,
+    decide,
+)
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import VerifyResult
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.store import Book, load_current_findings
+from blackstart.reports.findings.store import FindingStore, load_current_findings
 from blackstart.reports.history.verifications import read_result
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.verify.verification import open_failures
@@ -33,14 +39,14 @@ class SiteStatus:
     """
 
     inventory: Inventory
-    book: Book
+    book: FindingStore
     last: VerifyResult | None
     findings: tuple[Finding, ...]
     errors: tuple[str, ...]
     now: datetime
     today: date | None = None
 
-    def decide(self, act: Act | None = None) -> Decision:
+    def decide(self, act: PlannedOperation | None = None) -> GoNoGoDecision:
         """Return today's decision for an operation, or for any."""
         return decide(self.findings, act, self.inventory, self.today or self.now.date())
 
@@ -54,7 +60,7 @@ def result_file(site: str, *, only_own: bool = False, of_change: bool = False) -
 def read_site_status(inventory: Inventory, drills: Path) -> SiteStatus:
     """Read a site's record. A damaged file is reported in the status, not raised."""
     site, now, file = inventory.site, datetime.now(UTC), result_file(inventory.site)
-    book, last, errors = Book(site=site), None, []
+    book, last, errors = FindingStore(site=site), None, []
     try:
         last = read_result(file)
     except BlackstartError as error:
@@ -71,7 +77,7 @@ def read_site_status(inventory: Inventory, drills: Path) -> SiteStatus:
     return SiteStatus(inventory, book, last, tuple(findings), tuple(errors), now)
 
 
-def _not_superseded(last: VerifyResult, book: Book) -> list[Finding]:
+def _not_superseded(last: VerifyResult, book: FindingStore) -> list[Finding]:
     """Return a run's findings, without its preconditions and the failures that the record has."""
     began = last.began_at or last.taken_at
     closed = {it.results[0].key for it in book.findings if it.closed and it.closed >= began}
@@ -80,5 +86,7 @@ def _not_superseded(last: VerifyResult, book: Book) -> list[Finding]:
     def is_superseded(it: Finding) -> bool:
         return it.key in closed or it.check == OPEN_FAULT or bool(it.notes and it.key in still_open)
 
-    lasting = (finding for finding in last.findings if finding.origin is not Origin.PRECONDITION)
+    lasting = (
+        finding for finding in last.findings if finding.origin is not FindingOrigin.PRECONDITION
+    )
     return [it for it in lasting if it.verdict is not Verdict.FAIL or not is_superseded(it)]

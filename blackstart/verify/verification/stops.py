@@ -10,24 +10,27 @@ from datetime import date
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
-from blackstart.model.results.finding import LEFT_STOPPED, Breaks, Finding, Severity
+from blackstart.model.results.finding import LEFT_STOPPED, Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Tolerance
-from blackstart.observe.hoststate.assessment import Assessment
-from blackstart.observe.hoststate.changes import STOPPED, Problem, join_first_names
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
+from blackstart.observe.hoststate.changes import STOPPED, StateRegression, join_first_names
 from blackstart.observe.hoststate.guests.commands import on_its_node, run_inside
 from blackstart.observe.hoststate.guests.compare import guests_of
-from blackstart.observe.hoststate.guests.model import Guest
+from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.observe.hoststate.guests.reader import guest_runner
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subject import as_user
 from blackstart.verify.verification.losses import path_of_key
 from blackstart.verify.verification.previous_boot import read_previous_boot
-from blackstart.verify.verification.stored_states import GoodState
+from blackstart.verify.verification.stored_states import PreRebootBaseline
 
 
 def read_stops_in_guests(
-    runner: CommandRunner, result: Assessment, lost: Collection[Problem], settled_at: float
+    runner: CommandRunner,
+    result: RecoveryAssessment,
+    lost: Collection[StateRegression],
+    settled_at: float,
 ) -> Iterator[str]:
     """Yield the keys of the losses inside guests that the guests' journals show to be stops."""
     present = guests_of(result.after)
@@ -47,7 +50,7 @@ def excuse(host: str, keys: Iterable[str]) -> Iterator[Tolerance]:
         yield Tolerance(path=path, reason="stopped on purpose", until=date.max)
 
 
-def deliberate_stops(result: Assessment, good: GoodState) -> list[Problem]:
+def deliberate_stops(result: RecoveryAssessment, good: PreRebootBaseline) -> list[StateRegression]:
     """Return what the owner has stopped, with the command that starts it, or has removed."""
     stops = [problem for problem in result.warnings if problem.kind == STOPPED]
     for problem, _ in result.tolerated:
@@ -68,7 +71,7 @@ def deliberate_stops(result: Assessment, good: GoodState) -> list[Problem]:
     return [*stops, *_removed_packages(good)]
 
 
-def _removed_packages(good: GoodState) -> Iterator[Problem]:
+def _removed_packages(good: PreRebootBaseline) -> Iterator[StateRegression]:
     """Yield each package that the owner has removed, with the units and ports that went with it."""
     items: dict[str, list[str]] = {}
     for key, package in sorted(good.packages.items()):
@@ -78,15 +81,15 @@ def _removed_packages(good: GoodState) -> Iterator[Problem]:
             )
     for package, names in items.items():
         text = f"the package {package} was removed on purpose, with {join_first_names(names)}"
-        yield Problem(part="packages", text=text, subject=f"the package {package}")
+        yield StateRegression(part="packages", text=text, subject=f"the package {package}")
 
 
-def _guest_of(problem: Problem, state: HostState) -> Guest | None:
+def _guest_of(problem: StateRegression, state: HostState) -> GuestState | None:
     entered = (guest for key, guest in guests_of(state).items() if key in state.guest_states)
     return next((guest for guest in entered if guest.id in problem.guest_names[:1]), None)
 
 
-def _start_command(problem: Problem, state: HostState) -> str:
+def _start_command(problem: StateRegression, state: HostState) -> str:
     """Return the command that starts a unit or container; nothing if it no longer exists."""
     units = state.units.value
     if problem.part == "containers":
@@ -103,7 +106,7 @@ def _start_command(problem: Problem, state: HostState) -> str:
     return start
 
 
-def stop_findings(result: Assessment, good: GoodState) -> Iterator[Finding]:
+def stop_findings(result: RecoveryAssessment, good: PreRebootBaseline) -> Iterator[Finding]:
     """Yield a warning for everything that the owner has stopped and may want to start again."""
     for problem in deliberate_stops(result, good):
         if problem.fix:
@@ -112,7 +115,7 @@ def stop_findings(result: Assessment, good: GoodState) -> Iterator[Finding]:
                 target=result.host,
                 verdict=Verdict.FAIL,
                 severity=Severity.WARNING,
-                breaks=Breaks.BOOT,
+                breaks=FindingImpact.BOOT,
                 claim="What was stopped for the maintenance of a host runs again.",
                 problem=problem.text,
                 fix=problem.fix,

@@ -18,7 +18,7 @@ from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.monitors.baseline import Baseline
+from blackstart.observe.monitors.baseline import MonitoringBaseline
 from blackstart.reports.findings.store import exclusive_lock
 from blackstart.runtime.directories import VERIFIED, site_path, user_state_directory
 from blackstart.runtime.permissions import private_directory, write_private
@@ -32,7 +32,7 @@ All these fields have defaults.
 PLAN_LASTS = timedelta(days=1)
 
 
-class Snapshot(Record):
+class HostStateSnapshot(Record):
     """A host's state during one boot."""
 
     at: AwareDatetime
@@ -48,7 +48,7 @@ class NeighbourReboot(Record):
     is_planned: bool = False
 
 
-class GoodState(Record):
+class PreRebootBaseline(Record):
     """A state before a reboot, to which the host is not yet known to have returned for good.
 
     Attributes:
@@ -62,7 +62,7 @@ class GoodState(Record):
         is_of_drill: Whether a drill has judged the reboot, and has the findings about its losses.
     """
 
-    snapshot: Snapshot
+    snapshot: HostStateSnapshot
     judged_at: AwareDatetime | None = None
     missing: tuple[str, ...] | None = None
     returned: tuple[str, ...] = ()
@@ -73,7 +73,7 @@ class GoodState(Record):
     suspects: tuple[str, ...] | None = None
     is_of_drill: bool = False
 
-    def without_confirmation(self) -> GoodState:
+    def without_confirmation(self) -> PreRebootBaseline:
         """Return this state as it is kept only for what is missing."""
         return self.model_copy(update={"confirm_at": None, "returned": ()})
 
@@ -110,10 +110,10 @@ class MonitorBaseline(Record):
     """What the owner's monitors showed during one boot of a host."""
 
     boot_id: str
-    baseline: Baseline
+    baseline: MonitoringBaseline
 
 
-class HostMemory(Record):
+class StoredHostRecord(Record):
     """Everything that the record has about one host.
 
     Attributes:
@@ -125,15 +125,15 @@ class HostMemory(Record):
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
     at: AwareDatetime | None = None
-    latest: Snapshot | None = None
-    good: tuple[GoodState, ...] = ()
+    latest: HostStateSnapshot | None = None
+    good: tuple[PreRebootBaseline, ...] = ()
     boot: ObservedBoot | None = None
     planned: PlannedReboot | None = None
     services: dict[str, AwareDatetime] = Field(default_factory=dict)
-    pinned: Snapshot | None = None
+    pinned: HostStateSnapshot | None = None
     drill: DrillVerdict | None = None
     monitors: MonitorBaseline | None = None
-    monitors_before_upgrade: Baseline | None = None
+    monitors_before_upgrade: MonitoringBaseline | None = None
 
     @property
     def is_starting(self) -> bool:
@@ -144,12 +144,12 @@ class HostMemory(Record):
         """Return the planned reboot, unless it has expired."""
         return self.planned if self.planned and now - self.planned.at < PLAN_LASTS else None
 
-    def in_boot(self, boot_id: str) -> HostMemory:
+    def in_boot(self, boot_id: str) -> StoredHostRecord:
         """Return this memory for a boot. In a new one, the latest state becomes a good state."""
         if self.latest is None or self.latest.boot_id == boot_id:
             return self
         older = (good.without_confirmation() for good in self.good if good.missing != ())
-        good = (*older, GoodState(snapshot=self.latest))
+        good = (*older, PreRebootBaseline(snapshot=self.latest))
         return self.model_copy(update={"latest": None, "pinned": None, "good": good})
 
 
@@ -167,9 +167,12 @@ def memory_file(inventory: Inventory, host: str, *, named: bool = False) -> Path
     return named_hosts_directory() / f"{host}@{address}:{login.port if login else 22}/state.json"
 
 
-def read_memory(file: Path) -> HostMemory:
+def read_memory(file: Path) -> StoredHostRecord:
     """Read a host's file; a missing one is empty. Raises ``UsageError``."""
-    return load_record(file, HostMemory, "delete it to record the host anew") or HostMemory()
+    return (
+        load_record(file, StoredHostRecord, "delete it to record the host anew")
+        or StoredHostRecord()
+    )
 
 
 def read_running_services(inventory: Inventory) -> dict[str, dict[str, datetime]]:
@@ -181,7 +184,7 @@ def read_running_services(inventory: Inventory) -> dict[str, dict[str, datetime]
     return services
 
 
-def update_memory(file: Path, change: Callable[[HostMemory], HostMemory]) -> None:
+def update_memory(file: Path, change: Callable[[StoredHostRecord], StoredHostRecord]) -> None:
     """Change a host's file under its lock. Raises ``OSError`` or ``UsageError``."""
     private_directory(file.parent)
     with exclusive_lock(file.with_suffix(".lock")):

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.sections import Section, SectionOutput, ShellFile, run
+from blackstart.drivers.sections import ScriptSection, SectionOutput, ShellFile, run
 from blackstart.observe.collect.host import boot
 from blackstart.predict.upgrades import collect as due
 from tests import programs
@@ -32,7 +32,7 @@ class Kind:
     parts: tuple[str, ...]
     programs: tuple[str, ...] = ()
     logins: tuple[str, ...] = ("root", "user")
-    sections: tuple[Section, ...] = boot.SECTIONS
+    sections: tuple[ScriptSection, ...] = boot.SECTIONS
 
 
 KINDS = {
@@ -79,7 +79,7 @@ class Host:
         assert done.ok, f"{text[:200]}\n{done.stdout}{done.stderr}"
         return done.stdout
 
-    def collect(self, user: str, sections: Iterable[Section]) -> Mapping[str, SectionOutput]:
+    def collect(self, user: str, sections: Iterable[ScriptSection]) -> Mapping[str, SectionOutput]:
         """Run sections of the product's scripts as this user, with tenfold timeouts.
 
         Nothing hangs on these hosts, and the verdicts must not depend on the computer's load.

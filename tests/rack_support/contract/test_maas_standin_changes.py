@@ -12,9 +12,9 @@ from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.practice.rack.standins.maas.client import Refusal
 from blackstart.practice.rack.standins.maas.dhcpd import SNIPPET
 from blackstart.practice.rack.standins.maas.monitor import ServiceMonitor
-from blackstart.practice.rack.standins.maas.oauth import Gatekeeper
-from blackstart.practice.rack.standins.maas.server import Api
-from blackstart.practice.rack.standins.maas.store import Store
+from blackstart.practice.rack.standins.maas.oauth import OAuthVerifier
+from blackstart.practice.rack.standins.maas.server import MaasApiDispatcher
+from blackstart.practice.rack.standins.maas.store import MaasDatabase
 from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, RACKD
 from blackstart.practice.rack.topology import PVE
 from tests.support.vendors.maas_rack import racks_state
@@ -99,7 +99,7 @@ def test_maas_stand_in_refuses_to_start_with_a_damaged_state_file(site: StandIn)
     text = site.layout.state.read_text()
     site.layout.state.write_text(text[: len(text) // 2])
     with pytest.raises(ValueError):
-        Store(site.layout.state)
+        MaasDatabase(site.layout.state)
 
 
 def test_internal_maas_error_returns_500_and_the_next_request_succeeds(
@@ -145,5 +145,5 @@ def test_dhcpd_configuration_includes_the_snippet_file(site: StandIn) -> None:
 
 
 def test_api_answers_502_without_its_database(site: StandIn) -> None:
-    api = Api(site.maas, Gatekeeper(), has_database=False)
+    api = MaasApiDispatcher(site.maas, OAuthVerifier(), has_database=False)
     assert api.answer("GET", "/MAAS/api/2.0/version/", None, "").status == 502

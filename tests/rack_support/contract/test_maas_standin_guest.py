@@ -232,11 +232,11 @@ def test_systemctl_wrapper_returns_unit_states_and_the_error_of_a_failed_restart
         return real([str(program), *words[1:]], **options)  # type: ignore[call-overload,no-any-return]
 
     monkeypatch.setattr(units.subprocess, "run", run)
-    assert units.Systemd().states(DHCPD) == {DHCPD: UnitState("active", "running", "")}
-    assert units.Systemd().restart(DHCPD) == f"Job for {DHCPD} failed."
+    assert units.SystemdUnitControl().states(DHCPD) == {DHCPD: UnitState("active", "running", "")}
+    assert units.SystemdUnitControl().restart(DHCPD) == f"Job for {DHCPD} failed."
     program.unlink()
-    assert units.Systemd().states(DHCPD) == {}
-    assert "No such file" in units.Systemd().restart(DHCPD)
+    assert units.SystemdUnitControl().states(DHCPD) == {}
+    assert "No such file" in units.SystemdUnitControl().restart(DHCPD)
 
 
 def omshell(directory: Path, said: str) -> tuple[str, ...]:
@@ -277,11 +277,11 @@ def test_reservation_command_converts_a_reserved_ip_to_a_dynamic_entry_and_back(
 ) -> None:
     made: list[tuple[str, str]] = []
     with standing_in(tmp_path, racks_state()) as site:
-        monkeypatch.setattr(reservation, "Layout", lambda: site.layout)
+        monkeypatch.setattr(reservation, "MaasPaths", lambda: site.layout)
         monkeypatch.setattr(
-            reservation.Client, "of_administrator", lambda _layout, _state: site.client()
+            reservation.MaasClient, "of_administrator", lambda _layout, _state: site.client()
         )
-        monkeypatch.setattr(reservation, "Systemd", lambda: site.units)
+        monkeypatch.setattr(reservation, "SystemdUnitControl", lambda: site.units)
         monkeypatch.setattr(omapi, "add_host", lambda mac, at, **_: made.append((mac, at)))
         assert reservation.main(["dynamic", MAC.upper()]) == 0
         assert made == [(MAC, ADDRESS)]

@@ -15,20 +15,27 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.practice.rack.standins.maas.imagesync import MIB, Job, Parameters, load_parameters
-from blackstart.practice.rack.standins.maas.importer import Ballast, GuestMemory, run
+from blackstart.practice.rack.standins.maas.imagesync import (
+    MIB,
+    ImageImportJob,
+    ImageImportSettings,
+    load_parameters,
+)
+from blackstart.practice.rack.standins.maas.importer import GuestMemory, MemoryBallast, run
 from blackstart.practice.rack.topology import PVE
 from tests.support.vendors.maas_rack import racks_state
 from tests.support.vendors.maas_standin import QUICK, StandIn, image_sets, standing_in, write_images
 
-SLOW = Parameters(resources=3, concurrency=3, mib_each=1, memory_share=0.0, sync_s=60, hold_s=0)
+SLOW = ImageImportSettings(
+    resources=3, concurrency=3, mib_each=1, memory_share=0.0, sync_s=60, hold_s=0
+)
 RUN = """
 import sys
 from pathlib import Path
-from blackstart.practice.rack.standins.maas.importer import Ballast, GuestMemory
-from blackstart.practice.rack.standins.maas.imagesync import Job
+from blackstart.practice.rack.standins.maas.importer import MemoryBallast, GuestMemory
+from blackstart.practice.rack.standins.maas.imagesync import ImageImportJob
 from blackstart.practice.rack.standins.maas.importer import run
-run(Job.parse(sys.stdin.readline()), GuestMemory(Path(sys.argv[1])), Ballast())
+run(ImageImportJob.parse(sys.stdin.readline()), GuestMemory(Path(sys.argv[1])), MemoryBallast())
 """
 
 
@@ -55,7 +62,7 @@ def importing(site: StandIn) -> bool:
     return answer
 
 
-def start(site: StandIn, wanted: Parameters = QUICK) -> None:
+def start(site: StandIn, wanted: ImageImportSettings = QUICK) -> None:
     site.layout.image_sync_parameters_file.write_text(wanted.to_json())
     site.maas.images.start()
 
@@ -162,7 +169,7 @@ def test_image_import_with_invalid_parameters_is_rejected(
 
 
 def test_image_import_parameters_come_from_a_file_or_the_defaults(tmp_path: Path) -> None:
-    assert load_parameters(tmp_path / "none.json") == Parameters()
+    assert load_parameters(tmp_path / "none.json") == ImageImportSettings()
     (tmp_path / "some.json").write_text(SLOW.to_json())
     assert load_parameters(tmp_path / "some.json") == SLOW
 
@@ -184,14 +191,14 @@ def test_guest_memory_is_read_as_the_cgroup_limit_and_unreclaimable_usage(tmp_pa
 
 def test_image_import_allocates_no_memory_without_a_cgroup_limit(tmp_path: Path) -> None:
     """A share of a whole host would be an outage of its own."""
-    wanted = Parameters(
+    wanted = ImageImportSettings(
         resources=1, concurrency=1, mib_each=1, memory_share=0.9, sync_s=0.1, hold_s=0
     )
     for directory in (cgroup(tmp_path / "open", "max", 0, 0), tmp_path / "none"):
         memory = GuestMemory(directory)
         assert memory.limit_bytes() == 0
-        grown = Ballast()
-        run(Job(str(tmp_path), ("a",), MIB, wanted), memory, grown)
+        grown = MemoryBallast()
+        run(ImageImportJob(str(tmp_path), ("a",), MIB, wanted), memory, grown)
         assert grown.size == 0
 
 
@@ -204,11 +211,11 @@ def resident(process: subprocess.Popen[str]) -> int:
 
 def test_image_import_allocates_holds_and_releases_its_share_of_memory(tmp_path: Path) -> None:
     """In small: a limit of 200 MiB of which 40 are taken, and a share of 0.6."""
-    wanted = Parameters(
+    wanted = ImageImportSettings(
         resources=2, concurrency=2, mib_each=1, memory_share=0.6, sync_s=3, hold_s=2
     )
     group = cgroup(tmp_path / "cgroup", str(200 * MIB), 40 * MIB, 60 * MIB)
-    job = Job(str(tmp_path), ("a", "b"), MIB, wanted)
+    job = ImageImportJob(str(tmp_path), ("a", "b"), MIB, wanted)
     began = time.monotonic()
     with subprocess.Popen(
         [sys.executable, "-c", RUN, str(group)],
@@ -237,7 +244,7 @@ def test_image_import_allocates_holds_and_releases_its_share_of_memory(tmp_path:
 
 
 def test_simulated_memory_load_reports_allocated_bytes_and_ignores_a_negative_allocation() -> None:
-    ballast = Ballast()
+    ballast = MemoryBallast()
     ballast.allocate_more(10 * MIB)
     ballast.allocate_more(-5)
     assert ballast.size == 10 * MIB
@@ -247,7 +254,7 @@ def test_image_import_exhausts_node_memory_only_if_the_maas_guest_is_oversized()
     """As ``imagesync`` explains it: harmless as it is, too much with ``memory: 2304``."""
     pve1 = PVE.machine("pve1")
     maas = next(guest for guest in PVE.guests if guest.role == "maas")
-    wanted = Parameters()
+    wanted = ImageImportSettings()
     assert sum(guest.memory_mib for guest in PVE.guests_of("pve1")) <= pve1.memory_mib / 2
     assert 2 * wanted.resources * wanted.mib_each <= 512 / 5
     assert wanted.sync_s + wanted.hold_s <= 60

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack.standins.maas import API_ROOT
-from blackstart.practice.rack.standins.maas.client import Client, Refusal
+from blackstart.practice.rack.standins.maas.client import MaasClient, Refusal
 from blackstart.practice.rack.standins.maas.endpoints import make_router
-from blackstart.practice.rack.standins.maas.routing import Endpoint
+from blackstart.practice.rack.standins.maas.routing import MaasRoute
 from tests.support.vendors.maas_rack import racks_state
 from tests.support.vendors.maas_standin import LOOPBACK, StandIn, standing_in
 
@@ -30,7 +30,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StandIn]:
         yield site
 
 
-def path(endpoint: Endpoint) -> str:
+def path(endpoint: MaasRoute) -> str:
     """A path of an endpoint, with ids that are there."""
     return endpoint.path.format(id=1) + (f"?op={endpoint.operation}" if endpoint.operation else "")
 
@@ -53,7 +53,7 @@ def whoami(site: StandIn, login: str) -> tuple[int, str]:
 
 
 @pytest.mark.parametrize("endpoint", CLOSED, ids=lambda each: f"{each.method} {path(each)}")
-def test_maas_stand_in_rejects_unauthenticated_requests(site: StandIn, endpoint: Endpoint) -> None:
+def test_maas_stand_in_rejects_unauthenticated_requests(site: StandIn, endpoint: MaasRoute) -> None:
     status, text = ask(site, endpoint.method, path(endpoint), None)
     assert (status, text) in (
         (401, "Forbidden"),
@@ -63,7 +63,7 @@ def test_maas_stand_in_rejects_unauthenticated_requests(site: StandIn, endpoint:
 
 
 @pytest.mark.parametrize("endpoint", ADMINISTRATORS, ids=lambda e: f"{e.method} {path(e)}")
-def test_maas_admin_endpoints_reject_other_users(site: StandIn, endpoint: Endpoint) -> None:
+def test_maas_admin_endpoints_reject_other_users(site: StandIn, endpoint: MaasRoute) -> None:
     before = site.state
     status, text = ask(site, endpoint.method, path(endpoint), site.client(1)._oauth_header())
     assert (status, text) == (403, "This method is reserved for admin users.")
@@ -127,5 +127,5 @@ def test_maas_login_tolerates_300_seconds_of_clock_skew(
 
 
 def test_maas_command_line_client_does_not_reveal_its_secret(site: StandIn) -> None:
-    client: Client = site.client()
+    client: MaasClient = site.client()
     assert client.secret not in repr(client)

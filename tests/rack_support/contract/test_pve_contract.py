@@ -11,7 +11,7 @@ from proxmoxer import ProxmoxAPI
 
 from blackstart.practice.rack.standins.pve.configkeys import KEYS, GuestKind
 from blackstart.practice.rack.standins.pve.endpoints import make_router
-from blackstart.practice.rack.standins.pve.routing import Endpoint
+from blackstart.practice.rack.standins.pve.routing import PveRoute
 from blackstart.practice.rack.standins.pve.shipping import (
     BLIND_TOKEN,
     FULL_TOKEN,
@@ -149,7 +149,7 @@ OF_THE_CALL = {"node", "vmid", "delete", "digest", "revert", "force", "skiplock"
 
 @pytest.mark.parametrize("endpoint", ENDPOINTS, ids=lambda e: f"{e.method} {e.path}")
 def test_stand_in_accepts_only_parameters_in_the_proxmox_schema(
-    endpoint: Endpoint, vendor: dict[tuple[str, str], Schema]
+    endpoint: PveRoute, vendor: dict[tuple[str, str], Schema]
 ) -> None:
     theirs = vendor[endpoint.method, endpoint.path]["parameters"].get("properties", {})
 
@@ -158,7 +158,7 @@ def test_stand_in_accepts_only_parameters_in_the_proxmox_schema(
 
 @pytest.mark.parametrize("endpoint", ENDPOINTS, ids=lambda e: f"{e.method} {e.path}")
 def test_stand_in_requires_the_permissions_in_the_proxmox_schema(
-    endpoint: Endpoint, vendor: dict[tuple[str, str], Schema]
+    endpoint: PveRoute, vendor: dict[tuple[str, str], Schema]
 ) -> None:
     check = vendor[endpoint.method, endpoint.path].get("permissions", {}).get("check")
 

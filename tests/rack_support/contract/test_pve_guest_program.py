@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.practice.rack.standins.pve import runtime
 from blackstart.practice.rack.standins.pve.errors import Died
-from blackstart.practice.rack.standins.pve.runtime import ProgramRuntime, Vitals
+from blackstart.practice.rack.standins.pve.runtime import GuestStatus, HelperProgramRuntime
 
 PROGRAM = """\
 #!/bin/sh
@@ -27,16 +27,16 @@ RUNNING = '{"100": {"status": "running", "pid": 7, "uptime": 3, "mem": 4096}}'
 STOPPED = '{"100": {"status": "stopped", "pid": null, "uptime": 0, "mem": 0}}'
 
 
-def _program(home: Path, start: str = "true", status: str = STOPPED) -> ProgramRuntime:
+def _program(home: Path, start: str = "true", status: str = STOPPED) -> HelperProgramRuntime:
     (home / "status").write_text(status)
     path = home / "guest"
     path.write_text(PROGRAM.format(home=home, start=start))
     path.chmod(0o755)
-    return ProgramRuntime(path)
+    return HelperProgramRuntime(path)
 
 
 def test_status_of_all_guests_is_read_in_one_call(tmp_path: Path) -> None:
-    assert _program(tmp_path, status=RUNNING).vitals() == {100: Vitals(True, 7, 3, 4096)}
+    assert _program(tmp_path, status=RUNNING).vitals() == {100: GuestStatus(True, 7, 3, 4096)}
     assert (tmp_path / "calls").read_text() == "status\n"
 
 
@@ -85,4 +85,4 @@ def test_hung_or_missing_guest_runtime_program_raises_an_error(
     with pytest.raises(Died, match="got timeout"):
         program.vitals()
     with pytest.raises(Died, match="No such file or directory"):
-        ProgramRuntime(tmp_path / "none").vitals()
+        HelperProgramRuntime(tmp_path / "none").vitals()

@@ -10,7 +10,11 @@ from blackstart.practice.rack.standins.pve.guestconfig import (
     format_config,
     parse_config,
 )
-from blackstart.practice.rack.standins.pve.propertystring import Startup, parse_startup, size_bytes
+from blackstart.practice.rack.standins.pve.propertystring import (
+    GuestStartupOrder,
+    parse_startup,
+    size_bytes,
+)
 
 FILE = b"""\
 #what it is for%3A
@@ -82,6 +86,6 @@ def test_any_guest_description_survives_a_write_and_read_round_trip(lines: list[
 
 
 def test_startup_options_and_disk_sizes_are_parsed() -> None:
-    assert parse_startup("order=1,up=5,down=30") == Startup(1, 5, 30)
-    assert parse_startup("7") == Startup(7)
+    assert parse_startup("order=1,up=5,down=30") == GuestStartupOrder(1, 5, 30)
+    assert parse_startup("7") == GuestStartupOrder(7)
     assert (size_bytes("528K"), size_bytes("1.5G"), size_bytes("?")) == (540672, 1610612736, 0)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.practice.rack.standins.pve.accounts import Identity, authenticate_token
+from blackstart.practice.rack.standins.pve.accounts import AuthenticatedToken, authenticate_token
 from blackstart.practice.rack.standins.pve.errors import Unauthorized
 from blackstart.practice.rack.standins.pve.shipping import (
     BLIND_TOKEN,
@@ -83,7 +83,7 @@ def test_seeded_proxmox_tokens_have_the_intended_permissions(
     full = (pve_secrets / "pve-token").read_text()
     blind = blind_token_value(pve_secrets)
 
-    def owner(token: str, value: str) -> Identity:
+    def owner(token: str, value: str) -> AuthenticatedToken:
         return authenticate_token(tmp_path, f"PVEAPIToken={token}={value}")
 
     assert owner(FULL_TOKEN, full).has_any_privilege("/vms/100", "VM.PowerMgmt")

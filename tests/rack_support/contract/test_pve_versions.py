@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from blackstart.practice.rack.standins.pve.replication.replica import Replica
-from blackstart.practice.rack.standins.pve.replication.tree import Tree
+from blackstart.practice.rack.standins.pve.replication.tree import ReplicaDirectory
 
 FILES = ("a.cfg", "priv/b.cfg")
 NODES = ("pve1", "pve2")
@@ -29,7 +29,7 @@ class Machine:
 
     def boot(self) -> None:
         """Come up after a power cut (or for the first time)."""
-        tree = Tree(self.directory / "config", NODES[self.number], NODES)
+        tree = ReplicaDirectory(self.directory / "config", NODES[self.number], NODES)
         self.replica = Replica(tree, self.directory / "versions.json", self.number + 1)
         self.replica.load_saved_state()
 

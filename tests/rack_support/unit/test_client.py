@@ -12,7 +12,7 @@ from aiohttp import web
 
 from blackstart.practice.rack import client, record, status
 from blackstart.practice.rack.errors import RackError
-from blackstart.practice.rack.record import Record
+from blackstart.practice.rack.record import RunningRackRecord
 
 
 @pytest.fixture
@@ -30,7 +30,7 @@ def test_rack_client_closes_its_socket_when_the_controller_does_not_respond(
     """Python tells of one that is left open at the end of a drill, as a warning of ours."""
     with socket.socket(socket.AF_UNIX) as ended:
         ended.bind(str(at))
-    entry = Record("pve", "/clone", "/home", "ready", kvm=True)
+    entry = RunningRackRecord("pve", "/clone", "/home", "ready", kvm=True)
     monkeypatch.setattr(record, "read", lambda: entry)
     now = status.read_status()
     gc.collect()

@@ -8,18 +8,18 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack import enter, image, record, ssh
-from blackstart.practice.rack.directories import Home
-from blackstart.practice.rack.image import Image
-from blackstart.practice.rack.qemu_command import TRANSLATION_CACHE_MIB, Boot, command_line
-from blackstart.practice.rack.record import Record
-from blackstart.practice.rack.topology import PVE, TOPOLOGIES, Topology
+from blackstart.practice.rack.directories import RackDirectory
+from blackstart.practice.rack.image import RackImage
+from blackstart.practice.rack.qemu_command import TRANSLATION_CACHE_MIB, QemuBootFiles, command_line
+from blackstart.practice.rack.record import RunningRackRecord
+from blackstart.practice.rack.topology import PVE, TOPOLOGIES, RackTopology
 
 EMULATOR_MIB = 64  # measured: what QEMU itself takes besides memory and translated code
 BUDGET_MIB = 6 * 1024
 
 
 def words(*, kvm: bool = False) -> list[str]:
-    boot = Boot(Image(Path("/image")), Home(Path("/home")), "1234", kvm)
+    boot = QemuBootFiles(RackImage(Path("/image")), RackDirectory(Path("/home")), "1234", kvm)
     return command_line(PVE.machine("nas1"), boot)
 
 
@@ -57,7 +57,7 @@ def test_disks_come_in_the_order_that_the_initramfs_expects() -> None:
 
 
 @pytest.mark.parametrize("topology", TOPOLOGIES.values(), ids=lambda topology: topology.name)
-def test_each_rack_topology_needs_at_most_six_gib_of_memory(topology: Topology) -> None:
+def test_each_rack_topology_needs_at_most_six_gib_of_memory(topology: RackTopology) -> None:
     needed = sum(
         machine.memory_mib + TRANSLATION_CACHE_MIB[machine.role] + EMULATOR_MIB
         for machine in topology.machines
@@ -74,9 +74,11 @@ def test_ssh_timeouts_are_multiplied_by_the_slowness_factor_of_the_rack_host(
     outside: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     found = []
-    for running in (None, Record("pve", "/clone", "/home", "starting", slowness=6.5)):
+    for running in (None, RunningRackRecord("pve", "/clone", "/home", "starting", slowness=6.5)):
         monkeypatch.setattr(record, "read", lambda running=running: running)
-        line = ssh.ssh_command_line(Home(Path("/home")), IPv4Address("192.0.2.1"), ["true"])
+        line = ssh.ssh_command_line(
+            RackDirectory(Path("/home")), IPv4Address("192.0.2.1"), ["true"]
+        )
         found += [word for word in line if word.startswith(("ConnectTimeout", "ServerAliveCount"))]
     assert found == [
         *("ConnectTimeout=10", "ServerAliveCountMax=4"),
@@ -85,7 +87,9 @@ def test_ssh_timeouts_are_multiplied_by_the_slowness_factor_of_the_rack_host(
 
 
 def test_rack_ssh_never_prompts_and_never_accepts_an_unknown_host_key(outside: None) -> None:
-    line = " ".join(ssh.ssh_command_line(Home(Path("/home")), IPv4Address("192.0.2.1"), ["true"]))
+    line = " ".join(
+        ssh.ssh_command_line(RackDirectory(Path("/home")), IPv4Address("192.0.2.1"), ["true"])
+    )
     for needed in (
         "-F none",
         "StrictHostKeyChecking=yes",
@@ -105,7 +109,7 @@ def test_command_for_a_guest_reaches_its_shell_unchanged() -> None:
 
 
 def test_qemu_gets_one_cpu_instead_of_two_when_the_single_cpu_marker_file_exists(tmp_path):
-    boot = Boot(Image(Path("/image")), Home(tmp_path), "1234", kvm=False)
+    boot = QemuBootFiles(RackImage(Path("/image")), RackDirectory(tmp_path), "1234", kvm=False)
     assert "-smp 2 " in " ".join(command_line(PVE.machine("pve1"), boot))
     boot.home.single_cpu_marker.touch()
     assert "-smp 1 " in " ".join(command_line(PVE.machine("pve1"), boot))

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from blackstart.practice.rack.controller import Controller, command_app
+from blackstart.practice.rack.controller import RackSupervisor, command_app
 from blackstart.practice.rack.errors import MachineError
 from tests.support.rack.small_topology import SMALL
 
@@ -55,25 +55,27 @@ def log() -> list[str]:
 
 
 @pytest.fixture
-def controller(log: list[str]) -> Controller:
-    return Controller({name: RecordedMachine(name, log) for name in ("a", "b")}, "b1", kvm=False)
+def controller(log: list[str]) -> RackSupervisor:
+    return RackSupervisor(
+        {name: RecordedMachine(name, log) for name in ("a", "b")}, "b1", kvm=False
+    )
 
 
 @pytest.fixture
-async def commands(controller: Controller) -> AsyncIterator[TestClient]:
+async def commands(controller: RackSupervisor) -> AsyncIterator[TestClient]:
     async with TestClient(TestServer(command_app(controller, SMALL))) as client:
         yield client
 
 
 async def test_all_rack_machines_are_paused_before_any_is_saved(
-    controller: Controller, log: list[str]
+    controller: RackSupervisor, log: list[str]
 ) -> None:
     await controller.save()
     assert log == ["a stop", "b stop", "a save", "b save", "a resume", "b resume"]
 
 
 async def test_rack_machines_resume_when_one_cannot_be_saved(
-    controller: Controller, log: list[str]
+    controller: RackSupervisor, log: list[str]
 ) -> None:
     controller.machines["a"].fails_to = "save"
     with pytest.raises(MachineError, match="a cannot save"):
@@ -82,7 +84,7 @@ async def test_rack_machines_resume_when_one_cannot_be_saved(
 
 
 async def test_restored_machines_resume_only_after_all_are_loaded(
-    controller: Controller, log: list[str]
+    controller: RackSupervisor, log: list[str]
 ) -> None:
     await controller.restore()
     assert log == ["a off", "b off", "a load", "b load", "a resume", "b resume"]
@@ -91,7 +93,7 @@ async def test_restored_machines_resume_only_after_all_are_loaded(
 
 
 async def test_cold_start_of_the_rack_does_not_load_saved_state(
-    controller: Controller, log: list[str]
+    controller: RackSupervisor, log: list[str]
 ) -> None:
     await controller.start(load=False)
     assert log == ["a on", "b on"]
@@ -107,7 +109,7 @@ async def test_controller_socket_reports_and_switches_machine_power(
 
 
 async def test_controller_returns_the_error_of_a_failed_machine_operation(
-    controller: Controller, commands: TestClient
+    controller: RackSupervisor, commands: TestClient
 ) -> None:
     controller.machines["a"].fails_to = "off"
     answer = await commands.post("/machines/a/off")

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 import pytest
 
 from blackstart.practice.rack import reachability
-from blackstart.practice.rack.topology import TOPOLOGIES, Topology
+from blackstart.practice.rack.topology import TOPOLOGIES, RackTopology
 from tests.support.rack.small_topology import SMALL
 
 
@@ -21,7 +21,7 @@ async def test_readiness_scan_returns_only_requested_hosts_that_accept_a_connect
             free = closed.getsockname()[1]
         there = ("127.0.0.1", listening.getsockname()[1])
 
-        def made_up(_: Topology) -> Mapping[str, tuple[str, int]]:
+        def made_up(_: RackTopology) -> Mapping[str, tuple[str, int]]:
             return {"one": there, "two": ("127.0.0.1", free), "inner": there}
 
         monkeypatch.setattr(reachability, "readiness_ports", made_up)
@@ -29,7 +29,9 @@ async def test_readiness_scan_returns_only_requested_hosts_that_accept_a_connect
 
 
 @pytest.mark.parametrize("topology", TOPOLOGIES.values(), ids=lambda topology: topology.name)
-def test_every_machine_and_guest_has_a_readiness_port_other_than_ssh(topology: Topology) -> None:
+def test_every_machine_and_guest_has_a_readiness_port_other_than_ssh(
+    topology: RackTopology,
+) -> None:
     found = reachability.readiness_ports(topology)
     assert {*found} == {it.name for it in (*topology.machines, *topology.guests)}
     assert 22 not in {port for _, port in found.values()}

@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.practice.rack import enter, record
 from blackstart.practice.rack.errors import HostError
-from blackstart.practice.rack.record import Process, Record
+from blackstart.practice.rack.record import ProcessIdentity, RunningRackRecord
 
 
 @pytest.fixture(autouse=True)
@@ -20,9 +20,13 @@ def runtime(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_machine_creation_time_is_known_only_for_a_running_rack() -> None:
     assert enter.machines_creation_time() == math.inf
-    Record("pve", "/clone", "/home", "ready", Process(os.getpid(), 1), made_at=5.0).write()
+    RunningRackRecord(
+        "pve", "/clone", "/home", "ready", ProcessIdentity(os.getpid(), 1), made_at=5.0
+    ).write()
     assert enter.machines_creation_time() == math.inf
-    Record("pve", "/clone", "/home", "ready", Process.from_pid(os.getpid()), made_at=5.0).write()
+    RunningRackRecord(
+        "pve", "/clone", "/home", "ready", ProcessIdentity.from_pid(os.getpid()), made_at=5.0
+    ).write()
     assert enter.machines_creation_time() == 5.0
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack import kvm, speed
-from blackstart.practice.rack.image import Image
+from blackstart.practice.rack.image import RackImage
 from blackstart.practice.rack.topology import DEMO, PVE
 from tests.rack_support.unit.programs import program
 
@@ -23,7 +23,7 @@ def virtual(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def proven(tmp_path: Path) -> bool:
-    return kvm.works(Image(tmp_path), tmp_path / "cache")
+    return kvm.works(RackImage(tmp_path), tmp_path / "cache")
 
 
 def test_kvm_is_used_if_the_test_boot_reaches_user_space(virtual: Path, tmp_path: Path) -> None:
@@ -65,7 +65,7 @@ SPINS = "i=0; while [ $i -lt {} ]; do i=$((i+1)); done; echo Run /init as init p
 
 
 def slowness(tmp_path: Path, *, accelerated: bool = False) -> float:
-    return speed.slowness(Image(tmp_path), tmp_path / "cache", accelerated=accelerated)
+    return speed.slowness(RackImage(tmp_path), tmp_path / "cache", accelerated=accelerated)
 
 
 def test_slowness_factor_is_measured_from_the_cpu_time_of_an_emulated_boot(
@@ -74,7 +74,7 @@ def test_slowness_factor_is_measured_from_the_cpu_time_of_an_emulated_boot(
     monkeypatch.delenv("BLACKSTART_SLOWNESS", raising=False)
     monkeypatch.setattr(speed, "measure_contention", lambda: 1.0)
     program(virtual, "qemu-system-x86_64", SPINS.format(200_000))
-    used = kvm.time_test_boot(Image(tmp_path), speed.EMULATED, 60)
+    used = kvm.time_test_boot(RackImage(tmp_path), speed.EMULATED, 60)
     assert used is not None
     monkeypatch.setattr(speed, "USUAL_S", used / 3)
     assert 1.5 < slowness(tmp_path) < 6

@@ -14,8 +14,8 @@ from blackstart.practice.rack import disks, host, image, lifecycle, network, rec
 from blackstart.practice.rack.cli import rack
 from blackstart.practice.rack.directories import CLONE
 from blackstart.practice.rack.errors import HostError, RackError
-from blackstart.practice.rack.phases import Phases
-from blackstart.practice.rack.record import Process, Record
+from blackstart.practice.rack.phases import PhaseProgress
+from blackstart.practice.rack.record import ProcessIdentity, RunningRackRecord
 from blackstart.practice.rack.topology import TOPOLOGIES
 from tests.support.rack.small_topology import SMALL
 
@@ -46,10 +46,10 @@ def isolated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def controller() -> Iterator[Process]:
+def controller() -> Iterator[ProcessIdentity]:
     """A process that stands for a running rack's controller."""
     with subprocess.Popen(["sleep", "60"]) as child:
-        process = Process.from_pid(child.pid)
+        process = ProcessIdentity.from_pid(child.pid)
         assert process is not None
         yield process
         child.kill()
@@ -57,7 +57,7 @@ def controller() -> Iterator[Process]:
 
 @pytest.fixture
 def up() -> Up:
-    phases = Phases(Console(quiet=True))
+    phases = PhaseProgress(Console(quiet=True))
 
     def bring_up(*, take_over: bool = False, fresh: bool = False) -> str:
         return lifecycle.up(SMALL, phases, take_over=take_over, fresh=fresh)
@@ -65,8 +65,10 @@ def up() -> Up:
     return bring_up
 
 
-def running(controller: Process | None, *, clone: str = "/other", topology: str = "small") -> None:
-    Record(topology, clone, "/home", "ready", controller).write()
+def running(
+    controller: ProcessIdentity | None, *, clone: str = "/other", topology: str = "small"
+) -> None:
+    RunningRackRecord(topology, clone, "/home", "ready", controller).write()
 
 
 @pytest.mark.parametrize(
@@ -74,7 +76,7 @@ def running(controller: Process | None, *, clone: str = "/other", topology: str 
     [({"clone": "/other"}, "/other"), ({"clone": str(CLONE), "topology": "big"}, "'big'")],
 )
 def test_rack_of_another_checkout_is_not_stopped_by_default(
-    controller: Process, up: Up, whose: dict[str, str], named: str
+    controller: ProcessIdentity, up: Up, whose: dict[str, str], named: str
 ) -> None:
     running(controller, **whose)
     with pytest.raises(HostError, match=named) as refused:
@@ -84,7 +86,9 @@ def test_rack_of_another_checkout_is_not_stopped_by_default(
     assert controller.is_running
 
 
-def test_rack_of_another_checkout_is_replaced_on_request(controller: Process, up: Up) -> None:
+def test_rack_of_another_checkout_is_replaced_on_request(
+    controller: ProcessIdentity, up: Up
+) -> None:
     running(controller)
     with pytest.raises(ReachedTheImageError):
         up(take_over=True)
@@ -99,7 +103,7 @@ def test_another_rack_whose_controller_died_is_cleaned_up(up: Up) -> None:
     assert record.read() is None
 
 
-def test_rack_up_restarts_an_unhealthy_rack(controller: Process, up: Up) -> None:
+def test_rack_up_restarts_an_unhealthy_rack(controller: ProcessIdentity, up: Up) -> None:
     running(controller, clone=str(CLONE))
     with pytest.raises(ReachedTheImageError):
         up()
@@ -107,29 +111,29 @@ def test_rack_up_restarts_an_unhealthy_rack(controller: Process, up: Up) -> None
 
 
 def test_rack_up_leaves_a_healthy_rack_running(
-    controller: Process, up: Up, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    controller: ProcessIdentity, up: Up, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     home = tmp_path / "cache/blackstart/rack" / lifecycle.disks.topology_directory_name(SMALL)
-    entry = Record("small", str(CLONE), str(home), "ready", controller)
+    entry = RunningRackRecord("small", str(CLONE), str(home), "ready", controller)
     entry.write()
     on = {"one": {"power": "On"}}
     monkeypatch.setattr(
-        status, "read_status", lambda: status.Status(entry, on, kvm=False, problem="")
+        status, "read_status", lambda: status.RackStatus(entry, on, kvm=False, problem="")
     )
     assert up() == "the rack is up already"
     assert controller.is_running
 
 
 def test_rack_up_resumes_waiting_for_a_rack_whose_start_timed_out(
-    controller: Process, up: Up, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    controller: ProcessIdentity, up: Up, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     home = tmp_path / "cache/blackstart/rack" / lifecycle.disks.topology_directory_name(SMALL)
     home.mkdir(parents=True)
-    entry = Record("small", str(CLONE), str(home), "not ready", controller)
+    entry = RunningRackRecord("small", str(CLONE), str(home), "not ready", controller)
     entry.write()
     on = {"one": {"power": "On"}}
     monkeypatch.setattr(
-        status, "read_status", lambda: status.Status(entry, on, kvm=False, problem="")
+        status, "read_status", lambda: status.RackStatus(entry, on, kvm=False, problem="")
     )
     monkeypatch.setattr(lifecycle.readiness, "wait_until_ready", lambda *_: None)
     monkeypatch.setattr(lifecycle.client, "call", lambda *_, **__: {"build": "b1"})
@@ -141,15 +145,15 @@ def test_rack_up_resumes_waiting_for_a_rack_whose_start_timed_out(
 
 
 def test_reset_is_refused_when_the_rack_was_started_from_another_git_checkout(
-    controller: Process,
+    controller: ProcessIdentity,
 ) -> None:
     running(controller)
     with pytest.raises(HostError, match="/other"):
-        lifecycle.reset(SMALL, Phases(Console(quiet=True)))
+        lifecycle.reset(SMALL, PhaseProgress(Console(quiet=True)))
 
 
-def test_reset_without_a_rack_or_saved_state_says_so(controller: Process) -> None:
-    phases = Phases(Console(quiet=True))
+def test_reset_without_a_rack_or_saved_state_says_so(controller: ProcessIdentity) -> None:
+    phases = PhaseProgress(Console(quiet=True))
     with pytest.raises(HostError, match="no rack is up"):
         lifecycle.reset(SMALL, phases)
     running(controller, clone=str(CLONE))
@@ -158,7 +162,7 @@ def test_reset_without_a_rack_or_saved_state_says_so(controller: Process) -> Non
 
 
 def test_rack_down_stops_the_controller_and_its_recorded_machines(
-    controller: Process, tmp_path: Path
+    controller: ProcessIdentity, tmp_path: Path
 ) -> None:
     running(controller)
     with subprocess.Popen(["sleep", "60"]) as machine:
@@ -171,7 +175,7 @@ def test_rack_down_stops_the_controller_and_its_recorded_machines(
 
 
 def test_rack_build_creates_the_image_without_affecting_a_running_rack(
-    controller: Process, monkeypatch: pytest.MonkeyPatch
+    controller: ProcessIdentity, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     built: list[object] = []
     monkeypatch.setattr(image, "ensure", lambda _cache, _say, more: built.append(more))
@@ -195,7 +199,7 @@ def test_image_cleanup_removes_old_images_and_keeps_those_of_each_topology(
         (images / build / "base.raw").touch()
     topology = TOPOLOGIES[name]
     lifecycle._delete_stale_caches(
-        lifecycle.Home(tmp_path / disks.topology_directory_name(topology)), topology
+        lifecycle.RackDirectory(tmp_path / disks.topology_directory_name(topology)), topology
     )
     assert {path.name for path in images.iterdir()} == kept
 
@@ -210,7 +214,7 @@ def test_rack_lock_is_exclusive_and_waiting_for_it_times_out() -> None:
 
 
 def test_ctrl_c_stops_a_partly_started_rack(
-    controller: Process, up: Up, monkeypatch: pytest.MonkeyPatch
+    controller: ProcessIdentity, up: Up, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def begin(*_: object, **__: object) -> str:
         running(controller, clone=str(CLONE))

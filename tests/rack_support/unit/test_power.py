@@ -9,11 +9,11 @@ from typing import ClassVar
 import pytest
 
 from blackstart.practice.rack import power
-from blackstart.practice.rack.directories import Home
+from blackstart.practice.rack.directories import RackDirectory
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.image import Image
+from blackstart.practice.rack.image import RackImage
 from blackstart.practice.rack.power import MachinePower
-from blackstart.practice.rack.qemu_command import Boot
+from blackstart.practice.rack.qemu_command import QemuBootFiles
 from tests.support.rack.small_topology import SMALL
 
 
@@ -55,7 +55,7 @@ class MadeUpQemu:
 @pytest.fixture
 def started(monkeypatch: pytest.MonkeyPatch) -> list[MadeUpQemu]:
     MadeUpQemu.started = []
-    monkeypatch.setattr(power, "Qemu", MadeUpQemu)
+    monkeypatch.setattr(power, "QemuProcess", MadeUpQemu)
     monkeypatch.setattr(power, "record_machine_process", lambda *_: None)
     monkeypatch.setattr(power, "POWER_CYCLE_OFF_S", 0.01)
     return MadeUpQemu.started
@@ -64,7 +64,10 @@ def started(monkeypatch: pytest.MonkeyPatch) -> list[MadeUpQemu]:
 @pytest.fixture
 def machine(started: list[MadeUpQemu]) -> MachinePower:
     nowhere = Path("/nonexistent")
-    return MachinePower(SMALL.machines[0], Boot(Image(nowhere), Home(nowhere), "hash", kvm=False))
+    return MachinePower(
+        SMALL.machines[0],
+        QemuBootFiles(RackImage(nowhere), RackDirectory(nowhere), "hash", kvm=False),
+    )
 
 
 async def test_concurrent_power_on_calls_start_only_one_qemu_process(

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack import enter, readiness, record
-from blackstart.practice.rack.directories import Home
+from blackstart.practice.rack.directories import RackDirectory
 from blackstart.practice.rack.errors import MachineError
 from tests.rack_support.unit.programs import program
 from tests.support.rack.fake_rack import NAMES, Rack, home, rack
@@ -22,7 +22,7 @@ WORDS = "printf '%s %s %s\\n%s\\n'"
 
 
 def test_rack_startup_logs_in_to_machines_only_after_all_hosts_respond(
-    programs: Path, home: Home, rack: Rack, tmp_path: Path
+    programs: Path, home: RackDirectory, rack: Rack, tmp_path: Path
 ) -> None:
     program(programs, "ssh", f"echo >>{tmp_path}/asked")
     rack.opens = iter([[], ["two"], ["one"], ["inner"]])
@@ -35,7 +35,7 @@ def test_rack_startup_logs_in_to_machines_only_after_all_hosts_respond(
 
 
 def test_rack_startup_keeps_waiting_for_a_busy_machine(
-    programs: Path, home: Home, rack: Rack
+    programs: Path, home: RackDirectory, rack: Rack
 ) -> None:
     program(programs, "ssh", "exit 0")
     rack.wants = 1.0
@@ -44,7 +44,7 @@ def test_rack_startup_keeps_waiting_for_a_busy_machine(
 
 
 def test_stalled_rack_startup_aborts_with_the_diagnostics_of_the_machine(
-    programs: Path, home: Home, rack: Rack
+    programs: Path, home: RackDirectory, rack: Rack
 ) -> None:
     program(programs, "ssh", f"{WORDS} = 100 off 'No such device'")
     rack.opens = iter([["one", "two"]])
@@ -55,7 +55,7 @@ def test_stalled_rack_startup_aborts_with_the_diagnostics_of_the_machine(
 
 
 def test_rack_startup_shows_why_a_guest_is_off_and_aborts_if_it_stays_off(
-    programs: Path, home: Home, rack: Rack, monkeypatch: pytest.MonkeyPatch
+    programs: Path, home: RackDirectory, rack: Rack, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(readiness, "WHY_S", 0.1)
     program(programs, "ssh", f"{WORDS} = 100 off 'No such device'")
@@ -69,7 +69,7 @@ def test_rack_startup_shows_why_a_guest_is_off_and_aborts_if_it_stays_off(
 
 
 def test_rack_startup_does_not_abort_on_a_stopped_guest_while_another_machine_is_still_down(
-    programs: Path, home: Home, rack: Rack, monkeypatch: pytest.MonkeyPatch
+    programs: Path, home: RackDirectory, rack: Rack, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its disk may be on the NAS, which comes later."""
     monkeypatch.setattr(readiness, "WHY_S", 0.01)
@@ -82,7 +82,7 @@ def test_rack_startup_does_not_abort_on_a_stopped_guest_while_another_machine_is
 
 
 def test_repeatedly_failing_service_does_not_count_as_startup_progress(
-    programs: Path, home: Home, rack: Rack, monkeypatch: pytest.MonkeyPatch
+    programs: Path, home: RackDirectory, rack: Rack, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     program(programs, "ssh", "echo 'web: failed'; exit 1")
     monkeypatch.setattr(readiness, "NOTHING_NEW_S", 0.5)
@@ -91,7 +91,9 @@ def test_repeatedly_failing_service_does_not_count_as_startup_progress(
         readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)
 
 
-def test_slow_computer_gets_a_longer_stall_timeout(programs: Path, home: Home, rack: Rack) -> None:
+def test_slow_computer_gets_a_longer_stall_timeout(
+    programs: Path, home: RackDirectory, rack: Rack
+) -> None:
     program(programs, "ssh", "exit 1")
     spans = []
     for slowness in (1.0, 5.0):
@@ -104,7 +106,9 @@ def test_slow_computer_gets_a_longer_stall_timeout(programs: Path, home: Home, r
     assert spans[1] >= 5 * 0.3
 
 
-def test_rack_startup_aborts_on_a_kernel_panic(programs: Path, home: Home, rack: Rack) -> None:
+def test_rack_startup_aborts_on_a_kernel_panic(
+    programs: Path, home: RackDirectory, rack: Rack
+) -> None:
     program(programs, "ssh", "exit 255")
     home.machine_files("two").serial_log.write_text("Kernel panic - not syncing")
     rack.wants, rack.opens = 1.0, iter([])
@@ -113,10 +117,10 @@ def test_rack_startup_aborts_on_a_kernel_panic(programs: Path, home: Home, rack:
 
 
 def test_cpu_demand_of_a_machine_includes_time_spent_waiting_for_a_cpu(
-    home: Home, monkeypatch: pytest.MonkeyPatch
+    home: RackDirectory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     wanted = iter([10.0, 12.0])
-    process = record.Process(1, 1)
+    process = record.ProcessIdentity(1, 1)
     monkeypatch.setattr(record, "recorded_machine_processes", lambda: [process])
     monkeypatch.setattr(readiness, "_demanded_cpu_seconds", lambda _: next(wanted))
     moments = iter([100.0, 104.0])
@@ -127,7 +131,7 @@ def test_cpu_demand_of_a_machine_includes_time_spent_waiting_for_a_cpu(
 
 
 def test_clocks_of_rack_machines_are_set_and_verified(
-    programs: Path, home: Home, monkeypatch: pytest.MonkeyPatch
+    programs: Path, home: RackDirectory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(enter, "nsenter_prefix", list)
     program(programs, "ssh", "cat >/dev/null; date +%s.%N")

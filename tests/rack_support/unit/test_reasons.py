@@ -11,19 +11,19 @@ from click.testing import CliRunner
 
 from blackstart.practice.rack import enter, status
 from blackstart.practice.rack.cli import rack
-from blackstart.practice.rack.directories import Home
+from blackstart.practice.rack.directories import RackDirectory
 from blackstart.practice.rack.readiness import diagnose_silent_hosts
-from blackstart.practice.rack.record import Record
+from blackstart.practice.rack.record import RunningRackRecord
 from tests.rack_support.unit.programs import program
 from tests.support.rack.small_topology import SMALL
 
 
 @pytest.fixture
-def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
+def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RackDirectory:
     monkeypatch.setattr(enter, "nsenter_prefix", list)
     for machine in SMALL.machines:
         (tmp_path / machine.name).mkdir()
-    return Home(tmp_path)
+    return RackDirectory(tmp_path)
 
 
 @pytest.mark.parametrize(
@@ -44,7 +44,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
     ],
 )
 def test_unresponsive_guest_is_reported_as_off_booting_or_running_by_querying_its_hypervisor(
-    programs: Path, home: Home, answer: str, told: str, look: str
+    programs: Path, home: RackDirectory, answer: str, told: str, look: str
 ) -> None:
     program(programs, "ssh", f"printf '{answer}'")
     (reason,) = diagnose_silent_hosts(home, SMALL, ["inner"], 5.0)
@@ -53,7 +53,7 @@ def test_unresponsive_guest_is_reported_as_off_booting_or_running_by_querying_it
 
 
 def test_unresponsive_machine_is_diagnosed_from_its_last_console_line(
-    programs: Path, home: Home
+    programs: Path, home: RackDirectory
 ) -> None:
     program(programs, "ssh", "exit 255")
     log = home.machine_files("one").serial_log
@@ -64,13 +64,13 @@ def test_unresponsive_machine_is_diagnosed_from_its_last_console_line(
 
 
 def test_command_suggested_for_an_unreachable_guest_runs_journalctl_on_its_hypervisor(
-    programs: Path, home: Home, monkeypatch: pytest.MonkeyPatch
+    programs: Path, home: RackDirectory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Typed again, it reaches the machine with every word, options too."""
     program(programs, "ssh", "printf '= 100 off\\nno device'")
     (reason,) = diagnose_silent_hosts(home, SMALL, ["inner"], 5.0)
     ran: list[list[str]] = []
-    entry = Record("small", "/clone", str(home.directory), "not ready")
+    entry = RunningRackRecord("small", "/clone", str(home.directory), "not ready")
     monkeypatch.setattr(status, "running_host", lambda _: (entry, SMALL.machine("one"), None))
     monkeypatch.setattr("blackstart.practice.rack.host.require_root", lambda: None)
     monkeypatch.setattr(enter, "is_inside_rack", lambda: True)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack import record
-from blackstart.practice.rack.record import Process, Record
+from blackstart.practice.rack.record import ProcessIdentity, RunningRackRecord
 
 
 @pytest.fixture
@@ -28,17 +28,17 @@ def runtime(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def test_recorded_process_is_reported_alive_until_it_exits(child: subprocess.Popen[bytes]) -> None:
-    process = Process.from_pid(child.pid)
+    process = ProcessIdentity.from_pid(child.pid)
     assert process is not None
     assert process.is_running
     child.kill()
     child.wait()
     assert not process.is_running
-    assert Process.from_pid(child.pid) is None
+    assert ProcessIdentity.from_pid(child.pid) is None
 
 
 def test_process_that_reuses_a_recorded_pid_is_not_killed(child: subprocess.Popen[bytes]) -> None:
-    Process(child.pid, started=1).terminate(grace=0.1)
+    ProcessIdentity(child.pid, started=1).terminate(grace=0.1)
     assert child.poll() is None
 
 
@@ -50,24 +50,24 @@ def test_process_that_ignores_sigterm_is_killed(tmp_path: Path) -> None:
     with subprocess.Popen([sys.executable, "-c", stubborn], stdout=subprocess.PIPE) as child:
         assert child.stdout is not None
         child.stdout.readline()
-        process = Process.from_pid(child.pid)
+        process = ProcessIdentity.from_pid(child.pid)
         assert process is not None
         process.terminate(grace=0.2)
         assert child.wait(5) == -9
 
 
 def test_rack_state_file_survives_a_write_and_read_round_trip() -> None:
-    own = Process.from_pid(os.getpid())
-    written = Record("pve", "/clone", "/home", "ready", own)
+    own = ProcessIdentity.from_pid(os.getpid())
+    written = RunningRackRecord("pve", "/clone", "/home", "ready", own)
     written.write()
     assert record.read() == written
     assert written.is_controller_running
 
 
 def test_rack_is_reported_as_not_running_when_the_controller_has_exited() -> None:
-    assert not Record("pve", "/clone", "/home", "starting").is_controller_running
-    assert not Record(
-        "pve", "/clone", "/home", "ready", Process(os.getpid(), 1)
+    assert not RunningRackRecord("pve", "/clone", "/home", "starting").is_controller_running
+    assert not RunningRackRecord(
+        "pve", "/clone", "/home", "ready", ProcessIdentity(os.getpid(), 1)
     ).is_controller_running
 
 
@@ -84,4 +84,4 @@ def test_machine_processes_are_read_from_pid_files_and_corrupt_files_are_skipped
     runtime.mkdir()
     record.record_machine_process("one", child.pid)
     (runtime / "damaged.pid").write_text("{")
-    assert record.recorded_machine_processes() == [Process.from_pid(child.pid)]
+    assert record.recorded_machine_processes() == [ProcessIdentity.from_pid(child.pid)]

@@ -21,12 +21,12 @@ from blackstart.practice.rack.seed import base, corosync, datacenter, files, maa
 from blackstart.practice.rack.seed import dns as zones
 from blackstart.practice.rack.seed import maas as dhcp
 from blackstart.practice.rack.standins import k3s
-from blackstart.practice.rack.standins.k3s.cluster import Configuration
-from blackstart.practice.rack.standins.k3s.server import Accounts
+from blackstart.practice.rack.standins.k3s.cluster import K3sServerConfig
+from blackstart.practice.rack.standins.k3s.server import TokenAccounts
 from blackstart.practice.rack.standins.maas.dhcpd import render_dhcpd_conf as configuration_of
 from blackstart.practice.rack.standins.maas.first_state import first_state
 from blackstart.practice.rack.standins.pve import shipping
-from blackstart.practice.rack.topology import PVE, Guest
+from blackstart.practice.rack.topology import PVE, RackGuest
 from tests import programs
 from tests.support.common.privileges import may_mount
 
@@ -42,14 +42,14 @@ def composed(secrets: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory
 
 
-def configuration(composed: Path, guest: Guest) -> dict[str, str]:
+def configuration(composed: Path, guest: RackGuest) -> dict[str, str]:
     kind = "qemu-server" if guest.kind == "qemu" else "lxc"
     nodes = composed / guest.node / "root" / datacenter.CONFIG / "nodes"
     text = (nodes / guest.node / kind / f"{guest.vmid}.conf").read_text("utf-8")
     return dict(line.split(": ", 1) for line in text.splitlines())
 
 
-def on_disk(composed: Path, guest: Guest, path: str) -> str:
+def on_disk(composed: Path, guest: RackGuest, path: str) -> str:
     """A file of the guest's own, read out of its disk image."""
     disk = volumes.volume_path(composed / guest.node / "data/vz/images", volumes.disk_volume(guest))
     done = subprocess.run(
@@ -64,7 +64,7 @@ def on_disk(composed: Path, guest: Guest, path: str) -> str:
     return done.stdout
 
 
-def modes(composed: Path, guest: Guest, *paths: str) -> set[str]:
+def modes(composed: Path, guest: RackGuest, *paths: str) -> set[str]:
     """The permissions of files of the guest's own, in octal digits."""
     disk = volumes.volume_path(composed / guest.node / "data/vz/images", volumes.disk_volume(guest))
     found = set()
@@ -82,12 +82,12 @@ def modes(composed: Path, guest: Guest, *paths: str) -> set[str]:
     return found
 
 
-def by_name(name: str) -> Guest:
+def by_name(name: str) -> RackGuest:
     return next(guest for guest in PVE.guests if guest.name == name)
 
 
 @pytest.mark.parametrize("guest", PVE.guests, ids=lambda guest: guest.name)
-def test_a_guest_references_only_volumes_that_exist(composed: Path, guest: Guest) -> None:
+def test_a_guest_references_only_volumes_that_exist(composed: Path, guest: RackGuest) -> None:
     images = composed / guest.node / "data/vz/images"
     keys = configuration(composed, guest)
     referenced = [value.split(",")[0] for value in keys.values() if value.startswith("local:")]
@@ -224,7 +224,7 @@ def test_k3s_guest_is_seeded_with_the_member_list_and_tokens(
     server = "var/lib/rancher/k3s/server"
     path = tmp_path / "cluster.json"
     path.write_text(on_disk(composed, guest, "etc/rancher/k3s/cluster.json"))
-    told = Configuration.read(path)
+    told = K3sServerConfig.read(path)
     assert (told.name, told.address, told.port, told.bind) == (
         "k3s2",
         "10.77.0.72",
@@ -234,7 +234,7 @@ def test_k3s_guest_is_seeded_with_the_member_list_and_tokens(
     assert set(told.peers) == {"k3s1", "k3s3"}
     assert str(told.tokens) == f"/{server}/cred/tokens.csv"
     (tmp_path / "tokens.csv").write_text(on_disk(composed, guest, str(told.tokens)[1:]))
-    accounts = Accounts.read(told._replace(tokens=tmp_path / "tokens.csv"))
+    accounts = TokenAccounts.read(told._replace(tokens=tmp_path / "tokens.csv"))
     for name, may in (("k3s-token", True), ("k3s-blind-token", False)):
         user = accounts.user_for_token(f"Bearer {(secrets / name).read_text()}")
         assert user is not None
@@ -255,7 +255,7 @@ def test_k3s_guest_is_seeded_with_all_files_of_the_stand_in(composed: Path) -> N
 
 @pytest.mark.parametrize("guest", PVE.guests, ids=lambda guest: guest.name)
 def test_guest_is_seeded_with_ssh_access_and_its_own_host_key(
-    composed: Path, secrets: Path, guest: Guest
+    composed: Path, secrets: Path, guest: RackGuest
 ) -> None:
     public = on_disk(composed, guest, "etc/ssh/ssh_host_ed25519_key.pub").split()[:2]
     known = (secrets / "known_hosts").read_text()

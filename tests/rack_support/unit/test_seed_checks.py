@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.hosts.boot import EmergencyShell, HostBootFacts
-from blackstart.model.hosts.network import Nic, OwnName
+from blackstart.model.hosts.network import Nic, ResolvedHostname
 from blackstart.practice.rack import seed
 from blackstart.practice.rack.seed.base import NIC
-from blackstart.practice.rack.topology import PVE, Machine
+from blackstart.practice.rack.topology import PVE, RackMachine
 from tests import programs
 from tests.support.checks.host_boots import ask, but
 from tests.support.common.privileges import may_mount
@@ -62,14 +62,14 @@ def composed(secrets: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[st
         forced = (directory / name / "root/etc/systemd/system/emergency.service.d").is_dir()
         found[name] = but(
             nics=nics(machine),
-            hostname_resolution=OwnName(name=name, addresses=(str(machine.address),)),
+            hostname_resolution=ResolvedHostname(name=name, addresses=(str(machine.address),)),
             # The image's root has no password.
             emergency_shell=EmergencyShell(root_locked=True, forced=forced),
         ).model_copy(update=written)
     return found
 
 
-def nics(machine: Machine) -> tuple[Nic, ...]:
+def nics(machine: RackMachine) -> tuple[Nic, ...]:
     """The machine's card, and a hypervisor's bridge, which has the address."""
     address = (str(machine.address),)
     bridged = machine.role == "hypervisor"

@@ -14,23 +14,23 @@ from blackstart.model.faults.drift_mark import MARK
 from blackstart.practice.rack import client, host, ssh, status
 from blackstart.practice.rack.cli import rack
 from blackstart.practice.rack.reachability import readiness_ports
-from blackstart.practice.rack.record import Record
-from blackstart.practice.rack.status import Status, add_applied_drift
+from blackstart.practice.rack.record import RunningRackRecord
+from blackstart.practice.rack.status import RackStatus, add_applied_drift
 from blackstart.practice.rack.topology import PVE
 from tests.support.sites.rack_inventory import RACK
 
-ENTRY = Record("pve", "/clone", "/home", "ready")
+ENTRY = RunningRackRecord("pve", "/clone", "/home", "ready")
 REPEATED = {PVE.machine("pve1").address: "maas\nk3s1\nmaas\n"}
 """What the machines have noted of guests' starts."""
 Answer = Callable[..., subprocess.CompletedProcess[str]]
 
 
-def ready(**power: str) -> Status:
+def ready(**power: str) -> RackStatus:
     machines = {
         name: {"power": power.get(name, "On"), "address": "10.77.0.1", "bmc": "https://bmc"}
         for name in ("pve1", "pve2", "nas1")
     }
-    return Status(ENTRY, machines, kvm=False, problem="")
+    return RackStatus(ENTRY, machines, kvm=False, problem="")
 
 
 def answering(code: int, stdout: str = "", stderr: str = "") -> Answer:
@@ -116,7 +116,7 @@ def test_rack_status_names_hosts_that_do_not_respond_yet(monkeypatch: pytest.Mon
 
 
 def test_stopped_rack_reports_no_applied_misconfiguration() -> None:
-    assert add_applied_drift(Status(None, {}, kvm=False, problem="")).drift_unread == ""
+    assert add_applied_drift(RackStatus(None, {}, kvm=False, problem="")).drift_unread == ""
 
 
 def test_rack_status_reports_a_machine_that_rebooted_after_a_qemu_crash() -> None:

@@ -13,7 +13,7 @@ from blackstart.loader.inventory import load
 from blackstart.practice.rack import pki, seed
 from blackstart.practice.rack.seed import base
 from blackstart.practice.rack.seed import dns as zones
-from blackstart.practice.rack.topology import LIBVIRT, Guest
+from blackstart.practice.rack.topology import LIBVIRT, RackGuest
 from tests import programs
 from tests.support.common.privileges import need_namespaces
 from tests.support.paths import ROOT
@@ -66,7 +66,7 @@ class TestInventory:
 
 
 @pytest.mark.parametrize("guest", LIBVIRT.guests, ids=lambda guest: guest.name)
-def test_each_libvirt_domain_refers_to_an_existing_disk(composed: Path, guest: Guest) -> None:
+def test_each_libvirt_domain_refers_to_an_existing_disk(composed: Path, guest: RackGuest) -> None:
     """On its host's data disk, or on the export that the host mounts there."""
     definition = ET.parse(composed / guest.node / f"root/etc/libvirt/lxc/{guest.name}.xml")
     sources = [it.attrib["dir"] for it in definition.iterfind(".//filesystem/source")]

@@ -19,10 +19,10 @@ from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
 from blackstart.model.network.dhcp_facts import AddressRange
 from blackstart.model.network.maas_facts import DnsRecord, MaasFacts
-from blackstart.model.snapshots.cluster import Health, View
+from blackstart.model.snapshots.cluster import MachineClusterReport, MemberHealth
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.plugin import fact_fixtures as pytest_facts
-from blackstart.predict.graph.builder import BootInputs
+from blackstart.predict.graph.builder import BootGraphInputs
 from tests.support.checks import backup_cases as backups
 from tests.support.checks import cluster_cases as clusters
 from tests.support.checks import dns_cases as names
@@ -88,7 +88,7 @@ def host(facts: HostBootFacts) -> Given:
     }
 
 
-def waiting(inputs: BootInputs, **target: str) -> Given:
+def waiting(inputs: BootGraphInputs, **target: str) -> Given:
     """A site of whose boot graph somebody asks."""
     return {"inputs": inputs, "inventory": inputs.inventory, **target}
 
@@ -174,7 +174,7 @@ def named(**answers: Any) -> Given:
     return {"name_server": "one", "facts": facts, "inventory": names.lab()}
 
 
-def before_its_store() -> BootInputs:
+def before_its_store() -> BootGraphInputs:
     """A guest whose store is found through a guest that starts after it."""
     well = graph_sites.inputs(3)
     store = StorageDefinition(name="nfs", kind="nfs", servers=("nas1.lab.test",))
@@ -184,7 +184,7 @@ def before_its_store() -> BootInputs:
     return replace(given, names={**given.names, "pve1": own}, stores=stores)
 
 
-def by_name() -> BootInputs:
+def by_name() -> BootGraphInputs:
     """A host whose boot waits for its own guest."""
     given = graph_sites.by_name(graph_sites.inputs(3), "pve1")
     own = replace(given.names["pve1"], resolvers=seen(("10.0.0.50",), "ssh pve1: resolv.conf"))
@@ -196,13 +196,13 @@ def clustered(*members: Any) -> Given:
     return {
         "machine": "a1",
         "clusters": (cluster(*members),),
-        "cluster_views": {"a1": seen(View(), "ssh a1")},
+        "cluster_views": {"a1": seen(MachineClusterReport(), "ssh a1")},
         "facts": SiteFacts(taken_at=0.0),
         "inventory": drilled(),
     }
 
 
-DEGRADED = clustered("a1", "a2", cluster_member("far", Health.UNHEALTHY))
+DEGRADED = clustered("a1", "a2", cluster_member("far", MemberHealth.UNHEALTHY))
 HERE: Mapping[str, Sequence[Given]] = {
     "clusters_can_lose_the_host": (DEGRADED,),
     "clusters_are_healthy": (DEGRADED,),

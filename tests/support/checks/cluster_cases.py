@@ -9,11 +9,11 @@ from blackstart.model.hypervisors.proxmox_facts import (
     NodeCertificate,
     NodeMemory,
     NodeService,
-    Pool,
     ProxmoxFacts,
     QuorumDevice,
-    Replication,
+    ReplicationJob,
     ThinPool,
+    ZfsPool,
 )
 from tests.support.checks.proxmox_cases import (
     Given,
@@ -71,7 +71,7 @@ def linked(*links: str) -> ProxmoxFacts:
 
 def replicated(**changes: Any) -> ProxmoxFacts:
     well: dict[str, Any] = {"id": "101-0", "last_sync": NOW, "failures": 0, "error": ""}
-    return node(replication=seen((Replication(**{**well, **changes}),), "api replication"))
+    return node(replication=seen((ReplicationJob(**{**well, **changes}),), "api replication"))
 
 
 def thin(used: float, metadata_used: float) -> ProxmoxFacts:
@@ -132,7 +132,7 @@ RED: list[tuple[str, Given, str]] = [
     ("thin_pools_have_room", site(thin(0.1, 0.95)), "95% of metadata"),
     (
         "zfs_pools_are_healthy",
-        site(node(zfs_pools=seen((Pool(name="tank", health="DEGRADED"),), "api zfs"))),
+        site(node(zfs_pools=seen((ZfsPool(name="tank", health="DEGRADED"),), "api zfs"))),
         "tank is DEGRADED",
     ),
     (

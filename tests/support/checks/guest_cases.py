@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from blackstart.model.hypervisors.proxmox_facts import GuestPlan, Mapping, PendingChange
+from blackstart.model.hypervisors.proxmox_facts import (
+    GuestNextStartConfig,
+    PendingChange,
+    ResourceMapping,
+)
 from blackstart.model.snapshots.readiness import HostFiles
 from blackstart.model.values.observed import Observed
 from tests.support.checks.proxmox_cases import (
@@ -19,7 +23,7 @@ from tests.support.checks.proxmox_cases import (
 from tests.support.invariants.drill_evidence import seen
 from tests.support.sites.proxmox_site import CONFIG, GIB, cluster, readiness, row, state
 
-WAITING = GuestPlan(
+WAITING = GuestNextStartConfig(
     config=seen(CONFIG, "api config"),
     pending=seen((PendingChange(key="memory", now="4096", then="8192"),), "api pending"),
 )
@@ -185,7 +189,9 @@ RED: list[tuple[str, Given, str]] = [
         "mapped_devices_are_there",
         site(
             node(
-                mapped_devices=seen({"pci": (Mapping(id="gpu", problems=("id changed",)),)}, "api")
+                mapped_devices=seen(
+                    {"pci": (ResourceMapping(id="gpu", problems=("id changed",)),)}, "api"
+                )
             )
         ),
         "hostpci0: gpu: id changed",

@@ -5,14 +5,14 @@ from __future__ import annotations
 CONFTEST = """
 import pytest
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.model.hosts.boot import HostBootFacts
 
 class Site:
     state_readers = None
     readiness = None
     greetings = {{}}
-    reachability = Reachability()
+    reachability = UnreachableEndpoints()
 
     def __init__(self, inventory):
         self.inventory = inventory

@@ -1,7 +1,12 @@
 """Cases for the checks of Kubernetes nodes."""
 
-from blackstart.observe.hoststate.behaviour.model import Behaviour, OpenFile, Program, Service
-from blackstart.observe.hoststate.kubernetes.model import Edit
+from blackstart.observe.hoststate.behaviour.model import (
+    HostBehaviour,
+    OpenFile,
+    RunningProgram,
+    ServiceBehaviour,
+)
+from blackstart.observe.hoststate.kubernetes.model import ManifestDrift
 from blackstart.observe.hoststate.model import DatabaseServer, HostState
 from tests.support.checks.check_runner import checks_in
 from tests.support.checks.host_boots import but, well
@@ -23,9 +28,9 @@ def node_state(
     cluster.objects["nodes"]["home"]["status"]["images"] = [{"names": [own]} for own in images]
     host = cluster.read(names=names)
     files = {writes: OpenFile(mode="append")} if writes else {}
-    service = Service(start=0, files=files, processes={program: Program(id=1)})
+    service = ServiceBehaviour(start=0, files=files, processes={program: RunningProgram(id=1)})
     parts = state(
-        behaviour=Behaviour(services={OWNER: service}, now=0),
+        behaviour=HostBehaviour(services={OWNER: service}, now=0),
         databases={"a": DatabaseServer(owner=OWNER, engine="Redis")} if is_database else {},
         kubernetes=host.kubernetes.value.model_copy(update={"edits": edits}),
     )
@@ -72,7 +77,11 @@ RED = [
     ("pods_keep_their_files", {"writes": "/app/wiki.sqlite"}, "keeps files in /app"),
     (
         "k3s_keeps_edits",
-        {"edits": (Edit(item="data of the ConfigMap coredns", manifest="/m/coredns.yaml"),)},
+        {
+            "edits": (
+                ManifestDrift(item="data of the ConfigMap coredns", manifest="/m/coredns.yaml"),
+            )
+        },
         "k3s reverts the edit of data of the ConfigMap coredns",
     ),
     ("kubernetes_node_keeps_its_name", {"names": ["home", "attic"]}, "the hostname is attic"),

@@ -10,13 +10,13 @@ from blackstart.model.hypervisors.domain_needs import DomainRequirement
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import Mount
 from blackstart.model.snapshots.readiness import (
-    Disk,
+    DomainDisk,
     DomainLogEvent,
     DomainLogEvents,
     DomainNic,
-    Hook,
     LibvirtDomain,
     LibvirtFacts,
+    LibvirtHook,
     LibvirtResource,
 )
 from blackstart.model.values.observed import unknown_record
@@ -35,8 +35,8 @@ def domain(name: str = "box", uuid: str = UUID, **changes: Any) -> LibvirtDomain
     return well.model_copy(update=changes)
 
 
-def disk(path: str = "/var/lib/libvirt/images/box.qcow2", **changes: Any) -> Disk:
-    well = Disk(domain=UUID, kind="file", device="disk", target="vda", path=path)
+def disk(path: str = "/var/lib/libvirt/images/box.qcow2", **changes: Any) -> DomainDisk:
+    well = DomainDisk(domain=UUID, kind="file", device="disk", target="vda", path=path)
     return well.model_copy(update=changes)
 
 
@@ -61,8 +61,8 @@ def need(name: str = "/boot/guest", **changes: Any) -> DomainRequirement:
     return well.model_copy(update=changes)
 
 
-def hook(state: str = "runs", path: str = "/etc/libvirt/hooks/qemu") -> Hook:
-    return Hook.model_validate({"path": path, "state": state, "interpreter": "/bin/sh"})
+def hook(state: str = "runs", path: str = "/etc/libvirt/hooks/qemu") -> LibvirtHook:
+    return LibvirtHook.model_validate({"path": path, "state": state, "interpreter": "/bin/sh"})
 
 
 TAP = "fe:54:00:aa:bb:cc"
@@ -121,9 +121,9 @@ RUNS_ON = ended("", BOOTED + 60)
 
 def given(
     *domains: LibvirtDomain,
-    disks: tuple[Disk, ...] = (disk(),),
+    disks: tuple[DomainDisk, ...] = (disk(),),
     needed: tuple[LibvirtResource, ...] = (network(),),
-    hooks: tuple[Hook, ...] = (hook(),),
+    hooks: tuple[LibvirtHook, ...] = (hook(),),
     cards: tuple[DomainNic, ...] = (guest_card(),),
     scripts: tuple[str, ...] = (),
     ends: DomainLogEvents = RUNS_ON,

@@ -21,7 +21,7 @@ libvirt.NAME       what a libvirt host says of its domains (``look_libvirt.py``)
 incus.NAME         what an Incus host says (``look_incus.py``)
 nut primary ...    a host with a UPS, and its site (``look_power.py``)
 due ...            packages that are due (``look_upgrades.py``)
-directories        the directories that services use, each a ``Directory`` in JSON
+directories        the directories that services use, each a ``ServiceDirectory`` in JSON
 dhcpd.conf         for the reader of ISC dhcpd's configuration
 dhcp server        a DHCP server and its files (``look_dhcp.py``)
 docker ps|inspect  what a stand-in for docker(1) answers; ``docker compose``: its script. ``@`` is
@@ -56,7 +56,7 @@ from blackstart.model.snapshots.readiness import BmcFacts, HostFiles, Hypervisor
 from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.observe.collect.host.capture import WHOLE
 from blackstart.observe.collect.host.subject import HIDDEN_FILE
-from blackstart.observe.hoststate.model import Directory, HostState
+from blackstart.observe.hoststate.model import HostState, ServiceDirectory
 from tests.support.checks import (
     look_dhcp,
     look_incus,
@@ -111,7 +111,9 @@ class Look:
         fixtures = inspect.signature(self._function()).parameters
         if "host_states" in fixtures:
             rows = self.parts.get("directories", "").splitlines()
-            found = {it: Directory(role="", kind="directory", **json.loads(it)) for it in rows}
+            found = {
+                it: ServiceDirectory(role="", kind="directory", **json.loads(it)) for it in rows
+            }
             states = {"a1": HostState(directories=seen(found, "python3"))}
             return {
                 "host": "a1",

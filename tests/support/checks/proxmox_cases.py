@@ -10,7 +10,7 @@ import pytest
 from blackstart.errors import Found, Unproven
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, unknown_proxmox_facts
 from blackstart.model.snapshots.facts import GuestFacts, HostFacts, Mount, SiteFacts, unknown_record
-from blackstart.model.snapshots.precondition_facts import Managed
+from blackstart.model.snapshots.precondition_facts import HaManagedGuest
 from blackstart.model.snapshots.readiness import BmcFacts, HypervisorAndBmcFacts
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.invariants.drill_evidence import lost, seen
@@ -104,7 +104,7 @@ def ha(**changes: Any) -> ProxmoxFacts:
 
 def managing(**changes: Any) -> ProxmoxFacts:
     """The cluster that manages the guest, in some state."""
-    service = Managed(sid="vm:101", node="a1", state="started").model_copy(update=changes)
+    service = HaManagedGuest(sid="vm:101", node="a1", state="started").model_copy(update=changes)
     return ha(managed=(MANAGED, service))
 
 

@@ -7,7 +7,7 @@ import selectors
 import time
 from collections.abc import Callable, Sequence
 
-from blackstart.model.outages.samples import Series
+from blackstart.model.outages.samples import ProbeSeries
 from blackstart.observe.probes.base import Probe
 from blackstart.observe.probes.runner import ProbeRunner
 
@@ -62,7 +62,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
 def watch(
     probes: Sequence[Probe], for_s: float, rate_hz: float = 20.0, clock: VirtualTime | None = None
-) -> dict[str, Series]:
+) -> dict[str, ProbeSeries]:
     """What a runner sees in so many seconds of virtual time."""
     clock = clock or VirtualTime()
     runner = ProbeRunner(probes, clock, rate_hz)

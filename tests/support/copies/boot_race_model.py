@@ -2,19 +2,25 @@
 
 from dataclasses import dataclass, field
 
-from blackstart.copies.twin.races.model import Failure, Kind, Observation, Provider, Topology
-from blackstart.copies.twin.races.search import Search
+from blackstart.copies.twin.races.model import (
+    ConsumerFailure,
+    DelayableProvider,
+    DelayedBootResult,
+    ProviderKind,
+    ServiceDependencyGraph,
+)
+from blackstart.copies.twin.races.search import RaceSearch
 from blackstart.model.hosts.races import NETWORK
 
 DNS, VPN, DISK = "unbound.service", "wg-quick@wg0.service", "mnt-data.mount"
 REDIS, POSTGRES, APP = "redis.service", "postgres.service", "app.service"
 KINDS = {
-    NETWORK: Kind.NETWORK,
-    DNS: Kind.DNS,
-    VPN: Kind.ADDRESS,
-    DISK: Kind.MOUNT,
-    REDIS: Kind.DATABASE,
-    POSTGRES: Kind.DATABASE,
+    NETWORK: ProviderKind.NETWORK,
+    DNS: ProviderKind.DNS,
+    VPN: ProviderKind.ADDRESS,
+    DISK: ProviderKind.MOUNT,
+    REDIS: ProviderKind.DATABASE,
+    POSTGRES: ProviderKind.DATABASE,
 }
 AFTER = {
     DNS: (NETWORK,),
@@ -30,17 +36,17 @@ AFTER = {
 def home(after=None, uses=(), **fields):
     """Return the topology of a home server, with further services and dependencies."""
     after = AFTER | (after or {})
-    kinds = {provider: Kind.SERVICE for _, provider in uses} | KINDS
-    providers = {name: Provider(kind) for name, kind in kinds.items()}
+    kinds = {provider: ProviderKind.SERVICE for _, provider in uses} | KINDS
+    providers = {name: DelayableProvider(kind) for name, kind in kinds.items()}
     consumers = tuple(name for name in after if not name.endswith(".target"))
-    return Topology(providers, consumers, frozenset(uses), after, **fields)
+    return ServiceDependencyGraph(providers, consumers, frozenset(uses), after, **fields)
 
 
 @dataclass
 class World:
     """``needs`` are the harmful pairs. With ``gave_up_s=None``, a loser keeps running."""
 
-    topology: Topology
+    topology: ServiceDependencyGraph
     needs: set = field(default_factory=set)
     gave_up_s: float | None = 1
 
@@ -50,14 +56,14 @@ class World:
         early = {name for name in topology.consumers if not topology.blockers(name) & plan.held}
         restarts = "".join(fix.command for fix in plan.fixes if not fix.orderings)
         failures = {
-            consumer: Failure(f"{consumer} has failed", gave_up_s=self.gave_up_s)
+            consumer: ConsumerFailure(f"{consumer} has failed", gave_up_s=self.gave_up_s)
             for consumer, provider in self.needs
             if consumer in early and provider in late and consumer not in restarts
         }
-        return Observation(late, frozenset(early), failures=failures)
+        return DelayedBootResult(late, frozenset(early), failures=failures)
 
     def search(self, alter=lambda _plan, boot: boot):
-        search = Search(self.topology)
+        search = RaceSearch(self.topology)
         while (plan := search.next_round()) is not None:
             search.record(alter(plan, self.boot(plan)))
         return search

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.copies.twin import boot, console, trial
-from blackstart.copies.twin.emulator import OLDEST, Emulator
+from blackstart.copies.twin.emulator import OLDEST, QemuBuild
 from blackstart.copies.twin.findings import findings
-from blackstart.copies.twin.resources import Resources
+from blackstart.copies.twin.resources import TwinResourceLimiter
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.model.site.inventory import Inventory
@@ -90,21 +90,21 @@ def run(monkeypatch, tmp_path):
             (trial, "describe", lambda *_: twin_host.host()),
             (trial, "boot_order", lambda _: [0]),
             (trial.stored, "save_order", lambda *_: None),
-            (trial.Trial, "_open_disks", lambda *_: cache),
+            (trial.TwinTrial, "_open_disks", lambda *_: cache),
             (StateReader, "read_baseline", lambda _: host() if callable(host) else host),
             (StateReader, "read", lambda it, base=None, last=False: twin.read(it, base, last=last)),
             (socket, "create_connection", lambda *_: pytest.fail("it connects to the real host")),
         ):
             monkeypatch.setattr(owner, name, value)
         inventory = Inventory.model_validate(twin_states.SITE | keys)
-        qemu = Emulator(("qemu",), OLDEST, kvm=kvm)
-        settings = trial.Settings(
-            inventory, lambda _: qemu, tmp_path, Resources(8192), boot_guests=boot_guests
+        qemu = QemuBuild(("qemu",), OLDEST, kvm=kvm)
+        settings = trial.TwinRunSettings(
+            inventory, lambda _: qemu, tmp_path, TwinResourceLimiter(8192), boot_guests=boot_guests
         )
         target = SshTarget(
             twin_host.ADDRESS, 22, "root", tmp_path / "key", tmp_path / "known_hosts"
         )
-        result = trial.Trial("nas", target, twin, settings)
+        result = trial.TwinTrial("nas", target, twin, settings)
         result.run()
         return result, list(findings(result, "verify"))
 

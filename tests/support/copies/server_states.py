@@ -1,28 +1,28 @@
 """States of a server and its site, for comparisons with a twin."""
 
 from blackstart.observe.hoststate.model import (
-    Database,
+    DatabaseContents,
     DatabaseServer,
-    Exchange,
-    Question,
+    RequestAndReply,
     ServiceReply,
+    ServiceRequest,
 )
 
 
 def site(status, upstreams=(), name="photos.lan"):
     key = f"80/tcp http {name} /"
     about = {"protocol": "http", "endpoint": "80/tcp", "owner": "nginx.service", "port": 80}
-    question = Question(id=key, name=name, path="/", upstreams=upstreams, **about)
+    question = ServiceRequest(id=key, name=name, path="/", upstreams=upstreams, **about)
     answer = (
         ServiceReply(error=status)
         if isinstance(status, str)
         else ServiceReply(status=status, final=status)
     )
-    return {key: Exchange(question=question, answer=answer)}
+    return {key: RequestAndReply(question=question, answer=answer)}
 
 
 def server(engine, path, **database):
     found = DatabaseServer(
-        owner="db.service", engine=engine, path=path, databases={"0": Database(**database)}
+        owner="db.service", engine=engine, path=path, databases={"0": DatabaseContents(**database)}
     )
     return {f"db.service {engine}": found}

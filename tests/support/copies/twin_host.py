@@ -11,10 +11,10 @@ from types import SimpleNamespace
 
 from blackstart.copies.twin import hardware
 from blackstart.copies.twin.blocks import BlockCache
-from blackstart.copies.twin.host import Disk, Host, Login, Nic
-from blackstart.copies.twin.machine import Plan
-from blackstart.copies.twin.reader import Reader
-from blackstart.copies.twin.segments import Segment, Wire
+from blackstart.copies.twin.host import HostDisk, HostNic, HostProfile, SshEndpoints
+from blackstart.copies.twin.machine import TwinVmSpec
+from blackstart.copies.twin.reader import RemoteDiskReader
+from blackstart.copies.twin.segments import NetworkSegment, NicVlan
 
 MAC = "52:54:00:12:34:56"
 ADDRESS, GATEWAY, CLIENT = "192.0.2.10", "192.0.2.1", "192.0.2.77"
@@ -22,7 +22,9 @@ ADDRESS, GATEWAY, CLIENT = "192.0.2.10", "192.0.2.1", "192.0.2.77"
 
 def segment(vlan=0, lease=None):
     addresses = (ip_interface(f"{ADDRESS}/24"), ip_interface("2001:db8::10/64"))
-    return Segment("eth0", MAC, (Wire("eth0", vlan),), addresses, (GATEWAY,), GATEWAY, lease)
+    return NetworkSegment(
+        "eth0", MAC, (NicVlan("eth0", vlan),), addresses, (GATEWAY,), GATEWAY, lease
+    )
 
 
 def host(size=1 << 20, **changes):
@@ -31,13 +33,13 @@ def host(size=1 << 20, **changes):
         "memory_mib": 64,
         "used_mib": 10,
         "cpus": 1,
-        "disks": (Disk("vda", size, "virtio_blk"),),
-        "nics": (Nic("eth0", MAC, "virtio_net"),),
+        "disks": (HostDisk("vda", size, "virtio_blk"),),
+        "nics": (HostNic("eth0", MAC, "virtio_net"),),
         "segments": (segment(),),
-        "login": Login(CLIENT, ADDRESS, 22),
+        "login": SshEndpoints(CLIENT, ADDRESS, 22),
         "name_servers": ("127.0.0.53", "192.0.2.53"),
     }
-    return Host(**fields | changes)
+    return HostProfile(**fields | changes)
 
 
 def link(*unanswered):
@@ -70,8 +72,8 @@ class LocalStreams:
 
 @contextmanager
 def cache_of(image, streams=None, limit=1 << 30, **disk):
-    disks = [Disk("vda", image.stat().st_size, "virtio_blk", **disk)]
-    reader = Reader(streams or LocalStreams(), [str(image)])
+    disks = [HostDisk("vda", image.stat().st_size, "virtio_blk", **disk)]
+    reader = RemoteDiskReader(streams or LocalStreams(), [str(image)])
     with closing(BlockCache(reader, disks, limit)) as cache:
         yield cache
 
@@ -83,7 +85,7 @@ def read(cache, offset, length):
 
 
 def plan(qemu, described):
-    return Plan(described, qemu, hardware.devices(described, range(len(described.disks))), 64)
+    return TwinVmSpec(described, qemu, hardware.devices(described, range(len(described.disks))), 64)
 
 
 def boot_sector(path, text):

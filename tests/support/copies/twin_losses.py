@@ -3,11 +3,11 @@
 import subprocess
 
 from blackstart.drivers.base import CommandResult
-from blackstart.observe.hoststate.model import Mount
+from blackstart.observe.hoststate.model import MountedFilesystemState
 from tests.support.copies import twin_states as host
 from tests.support.copies.twin_states import snapshot
 
-NFS = {**host.MOUNTS, "/mnt/media": Mount(source="nas:/media", type="nfs4")}
+NFS = {**host.MOUNTS, "/mnt/media": MountedFilesystemState(source="nas:/media", type="nfs4")}
 
 
 def losses(before=None, **twin):

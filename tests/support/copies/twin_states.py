@@ -1,39 +1,39 @@
 """States of a small server, and of twins that differ from it."""
 
-from blackstart.copies.twin.comparison import Baseline
+from blackstart.copies.twin.comparison import MachineBaseline
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.hoststate.model import (
+    AddressInterface,
     HostState,
-    Interface,
+    KernelModules,
     Listener,
-    Modules,
-    Mount,
-    Ports,
-    System,
-    Unit,
-    Units,
+    ListeningPorts,
+    MountedFilesystemState,
+    OsVersion,
+    SystemdState,
+    SystemdUnit,
 )
 from tests.support.copies import twin_host
 
-RUNNING = Unit(active="active", sub="running", file="enabled", age_s=500)
-FAILED = Unit(active="failed", sub="failed", file="enabled")
-DEAD = Unit(active="inactive", sub="dead", file="enabled")
+RUNNING = SystemdUnit(active="active", sub="running", file="enabled", age_s=500)
+FAILED = SystemdUnit(active="failed", sub="failed", file="enabled")
+DEAD = SystemdUnit(active="inactive", sub="dead", file="enabled")
 UNITS = {"nginx.service": RUNNING, "cron.service": RUNNING}
 LISTENERS = {"80/tcp": Listener(program="nginx", unit="nginx.service")}
-MOUNTS = {"/": Mount(source="/dev/vda1", type="ext4")}
+MOUNTS = {"/": MountedFilesystemState(source="/dev/vda1", type="ext4")}
 SITE = {"site": "home", "domain": "lan", "nodes": {"nas": {"address": twin_host.ADDRESS}}}
 
 
 def snapshot(units=UNITS, listeners=LISTENERS, state="running", boot_id="host", **changes):
     """Return a state with these parts. One that is ``None`` could not be read."""
     values = {
-        "system": System(kernel="6.1.0", boot_id=boot_id),
-        "modules": Modules(),
-        "units": None if units is None else Units(state=state, units=units, age_s=5000),
-        "ports": Ports(listeners=listeners),
+        "system": OsVersion(kernel="6.1.0", boot_id=boot_id),
+        "modules": KernelModules(),
+        "units": None if units is None else SystemdState(state=state, units=units, age_s=5000),
+        "ports": ListeningPorts(listeners=listeners),
         "containers": {},
-        "addresses": {"192.0.2.10/24": Interface(name="eth0")},
+        "addresses": {"192.0.2.10/24": AddressInterface(name="eth0")},
         "routes": {"default via 192.0.2.1": "eth0"},
         "mounts": MOUNTS,
         "podman": {},
@@ -49,6 +49,6 @@ def snapshot(units=UNITS, listeners=LISTENERS, state="running", boot_id="host", 
 
 
 def baseline(state=None, **inventory):
-    return Baseline(
+    return MachineBaseline(
         "nas", state or snapshot(), twin_host.host(), Inventory.model_validate(SITE | inventory)
     )

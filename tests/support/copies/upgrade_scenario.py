@@ -19,15 +19,15 @@ from blackstart.copies.rehearsal import upgrade_inspection, upgrade_session, upg
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
 from blackstart.copies.rehearsal.invariants import restored_guests_survive_upgrade
 from blackstart.copies.rehearsal.model import RestoreBatch
-from blackstart.copies.rehearsal.report import Outcome, upgrade_outcomes
+from blackstart.copies.rehearsal.report import GuestUpgradeOutcome, upgrade_outcomes
 from blackstart.drills.engine import DrillFailed, DrillUnproven
-from blackstart.drivers.base import CommandResult, Site
+from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.drivers.time import wait_for
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.observe.hoststate.model import HostState
 from blackstart.practice.simulation.world import World
 from blackstart.predict.upgrades.jobs import SHELL
-from blackstart.predict.upgrades.model import Package, Upgrade
+from blackstart.predict.upgrades.model import GuestUpgrade, Package
 from blackstart.reports.drill.directory import read_directory
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.drills.guest_copies import LiesOfCopies
@@ -136,7 +136,9 @@ class Told:
 
 
 @pytest.fixture
-def tried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., dict[str, Outcome]]:
+def tried(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Callable[..., dict[str, GuestUpgradeOutcome]]:
     """Upgrades ``box`` and, if it is told, ``dns1``; ``drilled``: in a whole drill."""
     monkeypatch.setattr(RestoredGuestMonitor, "_mark_check_prefix", lambda *_: "")
     monkeypatch.setattr(upgrade_inspection, "StateReader", lambda told, *_: told)
@@ -152,7 +154,7 @@ def tried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., dict
         needs: bool = False,
         drilled: bool = False,
         **due: Any,
-    ) -> dict[str, Outcome]:
+    ) -> dict[str, GuestUpgradeOutcome]:
         site = shared_site()
         budgets = {"boot_budget": BOOT_S, "upgrade_budget": UPGRADE_S}
         site = site.model_copy(update={"rehearse": site.rehearse.model_copy(update=budgets)})
@@ -160,9 +162,11 @@ def tried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., dict
         told = {"box": box} | ({"dns1": dns1} if dns1 else {})
         for inside in told.values():
             inside.world = harness.world
-        monkeypatch.setattr(upgrade_session, "InsideCopy", lambda *it: told[it[2].point.guest])
+        monkeypatch.setattr(
+            upgrade_session, "RestoredGuestShell", lambda *it: told[it[2].point.guest]
+        )
         given = {"packages": (APP,), "installed": HAD} | due
-        upgrades = {guest: Upgrade(guest=guest, **given) for guest in told}
+        upgrades = {guest: GuestUpgrade(guest=guest, **given) for guest in told}
         first, second = (
             it.model_copy(update={"upgrade": upgrades.get(it.point.guest)})
             for it in copies("box", "dns1")
@@ -182,14 +186,17 @@ def tried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., dict
     return run
 
 
-def without_a_drill(site: Site, turn: RestoreBatch) -> dict[str, Outcome]:
+def without_a_drill(site: SiteDrivers, turn: RestoreBatch) -> dict[str, GuestUpgradeOutcome]:
     """In a tenth of the time."""
     drill: Any = SimpleNamespace(site=site, runner=site.runner, note=lambda *_, **__: None)
     with copy_upgrade.RestoredGuestUpgrader(drill, turn) as whole:
-        guard = DeadMan("rehearsal", "a1", 3600)
+        guard = DeadManTimer("rehearsal", "a1", 3600)
         plan = replace(whole.rehearsal.plan(site), deadman=guard)
         site.deadmen.arm(guard, plan.undo)
         whole.rehearsal.inject(site, plan)
         assert wait_for(site.clock, lambda: whole.settled() or None, bound_s=whole.timeout_s)
     judged = restored_guests_survive_upgrade(turn, whole.trials).judge(drill)
-    return {it.target: Outcome(it.verdict, it.reason, whole.trials[it.target]) for it in judged}
+    return {
+        it.target: GuestUpgradeOutcome(it.verdict, it.reason, whole.trials[it.target])
+        for it in judged
+    }

@@ -21,7 +21,7 @@ from blackstart.drills.engine import Drill
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.results.finding import Breaks, Severity
+from blackstart.model.results.finding import FindingImpact, Severity
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.observed import Record
@@ -72,7 +72,7 @@ def sections() -> Mapping[str, str]:
         "check": _code(STARTER / "checks/test_last_boot.py"),
         "serving": _listed(targets.SERVING),
         "severity": _listed(Severity),
-        "breaks": _listed(Breaks),
+        "breaks": _listed(FindingImpact),
         "fixtures of scenarios": _fixtures(drills=True),
         "fixtures of checks": _fixtures(drills=False),
         "drill": _drill(),

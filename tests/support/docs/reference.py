@@ -11,7 +11,7 @@ from blackstart.cli.main import blackstart
 from blackstart.loader.file import MAX_BYTES
 from blackstart.loader.schema import json_schema
 from blackstart.model.values.durations import PATTERN
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 
 HEAD = """\
 <!-- Generated: BLACKSTART_WRITE_GOLDEN=1 pytest tests/unit/docs/test_docs.py -->
@@ -151,7 +151,7 @@ def _command_rows(command: click.Command, path: list[str]) -> Iterator[str]:
 
 
 def worlds_page() -> str:
-    parts = Lies.model_json_schema()["properties"]
+    parts = SimulatedFailures.model_json_schema()["properties"]
     rows = [
         f"| `{name}` | `{_example(part)}` | {' '.join(part['description'].split())} |\n"
         for name, part in parts.items()

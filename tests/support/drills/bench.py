@@ -14,9 +14,9 @@ from blackstart.drills.invariants import (
     names_resolve,
     services_answer,
 )
-from blackstart.drills.safety.journal import Reading, read
+from blackstart.drills.safety.journal import ParsedJournal, read
 from blackstart.drills.safety.open_faults import open_faults
-from blackstart.drills.safety.options import Terms
+from blackstart.drills.safety.options import DrillOptions
 from blackstart.practice.simulation.world import World
 from tests.support.drills.harness import Watcher
 from tests.support.sites.simulated import site_of
@@ -34,7 +34,7 @@ class Bench:
     watcher: Watcher = field(default_factory=Watcher)
 
     def drill(self) -> Drill:
-        terms = Terms(
+        terms = DrillOptions(
             scenario="test",
             budget_s=300.0,
             armed=self.armed,
@@ -57,7 +57,7 @@ class Bench:
             )
 
     @property
-    def journal(self) -> Reading:
+    def journal(self) -> ParsedJournal:
         return read(self.root / "drills" / "one" / "journal.jsonl")
 
     @property

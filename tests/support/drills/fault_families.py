@@ -6,9 +6,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import cache
 
-from blackstart.copies.rehearsal.faults import Rehearsal
+from blackstart.copies.rehearsal.faults import RestoreRehearsal
 from blackstart.copies.rehearsal.file_restore import restore_files
-from blackstart.copies.rehearsal.model import Copy, Point, RestoreBatch
+from blackstart.copies.rehearsal.model import Copy, RestoreBatch, RestorePoint
 from blackstart.drills.faults.base import Fault
 from blackstart.drills.faults.clock import step_clock
 from blackstart.drills.faults.cold_start import cold_start
@@ -50,7 +50,7 @@ from blackstart.drills.invariants import (
     services_answer,
 )
 from blackstart.drills.invariants.base import Invariant
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.loader.inventory import load
 from blackstart.model.outages.power_history import (
     battery_low_event,
@@ -93,7 +93,7 @@ def copies(*guests: str) -> tuple[Copy, ...]:
     """Copies of these guests, from their backups."""
     return tuple(
         Copy(
-            point=Point(
+            point=RestorePoint(
                 guest=guest,
                 kind="qemu",
                 vmid=101,
@@ -133,7 +133,9 @@ FAMILIES: Mapping[str, tuple[str, Callable[[str], Fault]]] = {
     "mark": ("box", mark),
     "rehearsal": (
         "a1",
-        lambda node: Rehearsal(node, RestoreBatch(host=node, copies=copies("box", "dns1")), "x1"),
+        lambda node: RestoreRehearsal(
+            node, RestoreBatch(host=node, copies=copies("box", "dns1")), "x1"
+        ),
     ),
     "restore": ("box", lambda _: replace(restore_files(shared_site(), "photos"), run="x1")),
     "service-restart": (
@@ -171,7 +173,7 @@ def fault_of(family: str, target: str | None = None) -> Fault:
     return make(target or fitting)
 
 
-def promises(site: Site, fault: Fault) -> tuple[Invariant, ...]:
+def promises(site: SiteDrivers, fault: Fault) -> tuple[Invariant, ...]:
     """All that is promised of the whole site after a fault; of an import, that it kills nobody."""
     return (
         *((no_oom_kills(),) if fault.name == "image-sync" else ()),

@@ -9,18 +9,18 @@ from typing import Any
 
 from blackstart.drills.faults.base import PLAN, Fault
 from blackstart.drills.faults.reboot import power_cut, reboot
-from blackstart.drills.safety.guard import GUARDS, GuardRecord, Request, run_guards
+from blackstart.drills.safety.guard import GUARDS, GuardContext, GuardRecord, run_guards
 from blackstart.drills.safety.journal import Journal
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drills.safety.options import Terms
-from blackstart.drivers.base import CommandResult, Site
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.model.faults.drift_mark import MARK
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import Observed
-from blackstart.model.snapshots.precondition_facts import HighAvailability, Managed
+from blackstart.model.snapshots.precondition_facts import HaManagedGuest, HaManagerState
 from blackstart.practice.simulation.drivers import SimulatedCluster, SimulatedRunner
-from blackstart.practice.simulation.snapshot import SimulatedCircumstances, observed
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.snapshot import SimulatedGuardFacts, observed
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 
@@ -28,30 +28,30 @@ from tests.support.sites.simulated import site_of
 def request_for(
     drills: Path,
     *,
-    lies: Lies | None = None,
+    lies: SimulatedFailures | None = None,
     inventory: Inventory | None = None,
     armed: str | None = "lab",
     spoil: Callable[[World], None] = lambda _: None,
     cut: bool = True,
     fault: Fault | None = None,
-) -> Request:
+) -> GuardContext:
     """What a healthy site would be asked, once a world has been spoiled."""
     world = World(inventory or small_site(), lies)
     site = site_of(world)
     plan = (fault or (power_cut("a1") if cut else reboot("a1"))).plan(site)
     spoil(world)
-    terms = Terms("test", 300.0, armed, drills / "one", drills, drills / "leases")
-    return Request(site, terms, plan, site.facts())
+    terms = DrillOptions("test", 300.0, armed, drills / "one", drills, drills / "leases")
+    return GuardContext(site, terms, plan, site.facts())
 
 
-def damaged(drills: Path) -> Request:
+def damaged(drills: Path) -> GuardContext:
     """Beside a journal that nobody can read."""
     (drills / "old").mkdir(parents=True)
     (drills / "old" / "journal.jsonl").write_text("x\ny\n")
     return request_for(drills)
 
 
-def unreverted(drills: Path) -> Request:
+def unreverted(drills: Path) -> GuardContext:
     """After a drill that planned a fault and told nothing of its end."""
     request = request_for(drills)
     journal = Journal(drills / "earlier", request.site.clock)
@@ -61,36 +61,36 @@ def unreverted(drills: Path) -> Request:
     return request
 
 
-def refusals(request: Request) -> dict[str, str]:
+def refusals(request: GuardContext) -> dict[str, str]:
     """Every guard that refuses, with its words."""
     return {item.guard: item.refusal for item in run_guards(request) if item.refusal is not None}
 
 
-def answer(name: str, request: Request) -> GuardRecord:
+def answer(name: str, request: GuardContext) -> GuardRecord:
     """What one guard says."""
     (given,) = run_guards(request, [guard for guard in GUARDS if guard.name == name])
     return given
 
 
-def refusal(name: str, request: Request) -> str:
+def refusal(name: str, request: GuardContext) -> str:
     """The words of a guard that must refuse."""
     said = answer(name, request).refusal
     assert said is not None, f"{name} has no objection"
     return said
 
 
-def at(request: Request, **changes: Any) -> Request:
-    """The same question of a site with other parts (fields of ``Site``)."""
-    site: Site = replace(request.site, **changes)
+def at(request: GuardContext, **changes: Any) -> GuardContext:
+    """The same question of a site with other parts (fields of ``SiteDrivers``)."""
+    site: SiteDrivers = replace(request.site, **changes)
     return replace(request, site=site)
 
 
-def under(request: Request, **given: Any) -> Request:
+def under(request: GuardContext, **given: Any) -> GuardContext:
     """The same question in other circumstances."""
-    return at(request, circumstances=SimulatedCircumstances(**given))
+    return at(request, circumstances=SimulatedGuardFacts(**given))
 
 
-def planned(request: Request, **changes: Any) -> Request:
+def planned(request: GuardContext, **changes: Any) -> GuardContext:
     """The same question about another plan."""
     return replace(request, plan=replace(request.plan, **changes))
 
@@ -104,13 +104,13 @@ class ToldCluster(SimulatedCluster):
             setattr(self, name, lambda value=value: value)
 
 
-def cluster(request: Request, **told: Observed[Any]) -> Request:
+def cluster(request: GuardContext, **told: Observed[Any]) -> GuardContext:
     """The same question of a site whose cluster answers so."""
     told.setdefault("votes", request.site.cluster.votes())
     return at(request, cluster=ToldCluster(World(request.site.inventory), **told))
 
 
-def drifted(request: Request, said: CommandResult) -> Request:
+def drifted(request: GuardContext, said: CommandResult) -> GuardContext:
     """The same question of a rack, whose last machine answers so when asked for a drift's mark."""
 
     class Told(SimulatedRunner):
@@ -125,8 +125,8 @@ def drifted(request: Request, said: CommandResult) -> Request:
     return at(request, inventory=rack, runner=Told(World(small_site())))
 
 
-def managing(*sids: str, node: str = "a1", **changes: Any) -> Observed[HighAvailability]:
+def managing(*sids: str, node: str = "a1", **changes: Any) -> Observed[HaManagerState]:
     """High availability that manages some guests of a node."""
-    managed = tuple(Managed(sid=sid, node=node, state="started") for sid in sids)
-    whole = HighAvailability(managed=managed, maintenance=(), disarmed=False)
+    managed = tuple(HaManagedGuest(sid=sid, node=node, state="started") for sid in sids)
+    whole = HaManagerState(managed=managed, maintenance=(), disarmed=False)
     return observed(whole.model_copy(update=changes))

@@ -37,8 +37,8 @@ from blackstart.practice.simulation.command_patterns import (
     match_first_pattern,
     patterns_of,
 )
-from blackstart.practice.simulation.failure_modes import Lies
-from blackstart.practice.simulation.shell import Shell
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
+from blackstart.practice.simulation.shell import SimulatedShell
 from blackstart.practice.simulation.world import World
 
 RESTORE_S, BOOTS_S, ENDS_S = 5.0, 10.0, 5.0
@@ -56,7 +56,7 @@ OK, NO = CommandResult(0, "", ""), CommandResult(1, "", "")
 CUT_OFF = "zstd: premature end"
 
 
-class LiesOfCopies(Lies):
+class LiesOfCopies(SimulatedFailures):
     """What is wrong with backups and with the network of their copies, too."""
 
     cut_off: frozenset[str] = frozenset()
@@ -113,7 +113,7 @@ def meaning(line: str) -> Meaning | None:
     return match_first_pattern(line, patterns())
 
 
-class ShellWithCopies(Shell):
+class ShellWithCopies(SimulatedShell):
     """One that knows rehearsals, too."""
 
     def recognise_command(self, line: str) -> Meaning | None:

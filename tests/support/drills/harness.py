@@ -10,12 +10,12 @@ from pathlib import Path
 
 from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
 from blackstart.drills.engine.forecasting import Forecaster
-from blackstart.drills.engine.recover import Recovered, Recovering
+from blackstart.drills.engine.recover import FaultRevertResult, OpenFaultReverter
 from blackstart.drills.faults.base import Fault
-from blackstart.drills.safety.journal import Reading, read
+from blackstart.drills.safety.journal import ParsedJournal, read
 from blackstart.drills.safety.open_faults import OpenFault, open_faults
-from blackstart.drills.safety.options import Terms
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.table import kind_of
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.previous_times import past_drills
@@ -49,12 +49,12 @@ class Harness:
 
     root: Path
     world: World
-    given: Site | None = None
+    given: SiteDrivers | None = None
     watcher: Watcher = field(default_factory=Watcher)
     forecaster: Forecaster | None = None
 
     @cached_property
-    def site(self) -> Site:
+    def site(self) -> SiteDrivers:
         """Its drivers: honest ones, unless others were given."""
         return self.given or site_of(self.world)
 
@@ -74,7 +74,7 @@ class Harness:
         budget_s: float = 600.0,
         attended: bool = False,
     ) -> Drill:
-        terms = Terms(
+        terms = DrillOptions(
             scenario=name,
             budget_s=budget_s,
             armed=self.world.inventory.site,
@@ -108,7 +108,7 @@ class Harness:
     def verdict(self, name: str = "one") -> str:
         return str(self.journal(name).of("drill.end")[-1].data["verdict"])
 
-    def journal(self, name: str = "one") -> Reading:
+    def journal(self, name: str = "one") -> ParsedJournal:
         return read(self.drills / name / "journal.jsonl")
 
     def steps(self, name: str = "one") -> list[str]:
@@ -117,8 +117,8 @@ class Harness:
     def open(self) -> tuple[OpenFault, ...]:
         return open_faults(self.drills, self.world.inventory.site, self.leases)
 
-    def recovering(self) -> Recovering:
-        return Recovering(self.site, self.drills, self.leases, self.watcher.note)
+    def recovering(self) -> OpenFaultReverter:
+        return OpenFaultReverter(self.site, self.drills, self.leases, self.watcher.note)
 
-    def recover(self) -> tuple[Recovered, ...]:
+    def recover(self) -> tuple[FaultRevertResult, ...]:
         return self.recovering().run()

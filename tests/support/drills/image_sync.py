@@ -7,11 +7,11 @@ from dataclasses import dataclass, field, replace
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.image_sync import MIB, sync_maas_images
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from blackstart.practice.simulation.world import World
 from tests.support.hosts.memory_output import kernel
 from tests.support.hosts.scripted_runner import Rule, Scripted
@@ -60,11 +60,13 @@ class Memory:
     mib: Iterator[int | DriverError | None]
     last: int | DriverError | None = 300
 
-    def uptime_and_memory(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> GuestRuntimeStatus:
         self.last = next(self.mib, self.last)
         if isinstance(self.last, DriverError):
             raise self.last
-        return Vitals(running=self.last is not None, uptime_s=9.0, memory=(self.last or 0) * MIB)
+        return GuestRuntimeStatus(
+            running=self.last is not None, uptime_s=9.0, memory=(self.last or 0) * MIB
+        )
 
 
 def inventory(guest: str = "dns1") -> Inventory:
@@ -88,14 +90,14 @@ def rules(**changes: Rule) -> dict[str, Rule]:
 class Bench:
     """A site with a scripted hypervisor, MAAS and memory."""
 
-    site: Site
+    site: SiteDrivers
     shell: Scripted
     images: Images
     memory: Memory
 
     def plan(self) -> FaultPlan:
         plan = sync_maas_images("dns1").plan(self.site)
-        return replace(plan, deadman=DeadMan("one", "a1", 90))
+        return replace(plan, deadman=DeadManTimer("one", "a1", 90))
 
 
 def bench(*mib: int | DriverError | None, **changes: Rule) -> Bench:

@@ -25,8 +25,8 @@ from typing import Any
 from unittest.mock import patch
 
 from blackstart.drills.safety import journal as journals
-from blackstart.drills.safety.journal import Entry, Journal
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.journal import Journal, JournalEntry
+from blackstart.drivers.base import SiteDrivers
 from blackstart.practice.simulation.world import World
 from tests.support.drills.harness import Watcher
 from tests.support.sites.simulated import site_of
@@ -99,7 +99,7 @@ def fork() -> int:
         return os.fork()
 
 
-Act = Callable[[Path, World, Site], None]
+Act = Callable[[Path, World, SiteDrivers], None]
 """What the harness does, in its directory."""
 Aftermath = Callable[[Kill], Swept | None]
 """Judges what became of the world. Raises ``AssertionError``; may sweep on."""
@@ -185,7 +185,7 @@ class Reaper:
 
         last = ""
 
-        def write(journal: Journal, step: str, **data: Any) -> Entry:
+        def write(journal: Journal, step: str, **data: Any) -> JournalEntry:
             nonlocal last
             if step == last:  # the nineteenth guard's answer leaves what the first one left
                 judged = self._left_as() == self._judged
@@ -223,7 +223,7 @@ class Reaper:
         ):
             yield
 
-    def _watched(self, site: Site) -> Site:
+    def _watched(self, site: SiteDrivers) -> SiteDrivers:
         drivers = {name: getattr(site, name) for name in MUTATING_DRIVERS}
         named = {name: Watched(it, self) for name, it in drivers.items() if it is not None}
         return replace(site, **named)  # type: ignore[arg-type]

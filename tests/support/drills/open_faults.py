@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from blackstart.drills.faults.base import PLAN
 from blackstart.drills.safety.journal import Journal
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from tests.support.drills.fault_families import fault_of
 from tests.support.drills.harness import Harness
 
@@ -16,7 +16,7 @@ def broken(harness: Harness, family: str, name: str, *, site: str = "lab") -> No
     fault = fault_of(family)
     plan = fault.plan(harness.site)
     if plan.undo:
-        plan = replace(plan, deadman=DeadMan(name, plan.undo_host or plan.target, 12))
+        plan = replace(plan, deadman=DeadManTimer(name, plan.undo_host or plan.target, 12))
         assert plan.deadman is not None
         harness.site.deadmen.arm(plan.deadman, plan.undo)
     journal = Journal(harness.drills / name, harness.world.clock)

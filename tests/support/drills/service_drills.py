@@ -7,7 +7,7 @@ from dataclasses import replace
 from blackstart import default_invariants
 from blackstart.drills.faults.base import PLAN, adapt_to_target
 from blackstart.loader.inventory import load
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.practice.simulation.world import World
 from tests.support.drills.harness import Harness
 from tests.support.drills.released_faults import leave_open
@@ -33,7 +33,7 @@ def run_to_open_fault(harness, fault):
     """Plan, journal, arm and inject as a drill does, and then stop without reverting."""
     site = harness.site
     fault = adapt_to_target(fault, site)
-    plan = replace(fault.plan(site), deadman=DeadMan("one", fault.target, 60))
+    plan = replace(fault.plan(site), deadman=DeadManTimer("one", fault.target, 60))
     leave_open(harness, PLAN.dump_python(plan, mode="json"))
     site.deadmen.arm(plan.deadman, plan.undo)
     fault.inject(site, plan)

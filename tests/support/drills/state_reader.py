@@ -3,7 +3,7 @@
 from itertools import chain, repeat
 
 from blackstart.errors import DriverError
-from blackstart.observe.hoststate.model import Unit, Units
+from blackstart.observe.hoststate.model import SystemdState, SystemdUnit
 from tests.support.states.host_states import page, state
 
 
@@ -16,8 +16,8 @@ class Host:
         self.statuses, self.now, self.runner = chain(statuses, repeat(statuses[-1])), 0.0, self
 
     def read(self, baseline=None, **_):
-        unit = Unit(active="active", sub="running", file="enabled", age_s=int(self.now))
-        units = Units(state="running", units={"nginx.service": unit})
+        unit = SystemdUnit(active="active", sub="running", file="enabled", age_s=int(self.now))
+        units = SystemdState(state="running", units={"nginx.service": unit})
         return state(units=units, **page(next(self.statuses) if baseline else 200))
 
     def read_baseline(self, first):

@@ -11,16 +11,16 @@ from typing import Any
 from blackstart.drills.faults.cold_start import cold_start
 from blackstart.drills.faults.guest_reboot import reboot_guest
 from blackstart.drills.safety import halt
-from blackstart.drills.safety.guard import Request
+from blackstart.drills.safety.guard import GuardContext
 from blackstart.drills.safety.journal import Journal
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.model.snapshots.cluster import Cluster, Health, View
+from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport, MemberHealth
 from blackstart.model.snapshots.precondition_facts import NewestFile, StorageHealth
-from blackstart.observe.monitors.model import Alert, Server, Snapshot
-from blackstart.practice.simulation.drivers import SimulatedDeadMen, SimulatedPower
+from blackstart.observe.monitors.model import Alert, MonitoringServer, MonitorSnapshot
+from blackstart.practice.simulation.drivers import SimulatedDeadManTimers, SimulatedPower
 from blackstart.practice.simulation.snapshot import DAY_S, observed
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.guard_inputs import (
     at,
     cluster,
@@ -40,12 +40,12 @@ from tests.support.sites.inventories import small_site
 from tests.support.sites.power_outage_site import Bench
 from tests.support.states import cluster_views
 
-Asked = Callable[[Path], Request]
+Asked = Callable[[Path], GuardContext]
 WITH_UPS = small_site(ups={"host": "a2", "name": "rack-ups"})
 PAIR = small_site(never_down={"names": {"any_of": ["dns/dns1"]}})
 
 
-class Left(SimulatedDeadMen):
+class Left(SimulatedDeadManTimers):
     """A dead-man of somebody else waits everywhere."""
 
     def traces(self, host: str) -> tuple[str, ...]:
@@ -59,7 +59,7 @@ class Dead(SimulatedPower):
         raise Unreachable("connection refused")
 
 
-def halted(drills: Path, text: str | None = None) -> Request:
+def halted(drills: Path, text: str | None = None) -> GuardContext:
     """A site whose drills somebody has stopped; ``text``: what is left of who that was."""
     halt.halt(drills / "leases", "lab", "guests are coming")
     if text is not None:
@@ -68,14 +68,14 @@ def halted(drills: Path, text: str | None = None) -> Request:
     return request_for(drills)
 
 
-def dark(drills: Path) -> Request:
+def dark(drills: Path) -> GuardContext:
     """A cold start of a site, one controller of which has no timer, and nobody attends."""
-    bench = Bench(drills, Lies(back_on_by={"a2": "command"}))
+    bench = Bench(drills, SimulatedFailures(back_on_by={"a2": "command"}))
     plan = cold_start("lab").plan(bench.site)
-    return Request(bench.site, bench.terms, plan, bench.site.facts())
+    return GuardContext(bench.site, bench.terms, plan, bench.site.facts())
 
 
-def of_a_guest(drills: Path, lies: Lies | None = None) -> Request:
+def of_a_guest(drills: Path, lies: SimulatedFailures | None = None) -> GuardContext:
     """A reboot of one guest."""
     return request_for(drills, lies=lies, fault=reboot_guest("box"))
 
@@ -91,7 +91,7 @@ def among(**circumstances: Any) -> Asked:
 MOVES = managing("vm:101")
 
 
-def alone(drills: Path, *, passed: int = 2, damaged: int = 0, **begun: object) -> Request:
+def alone(drills: Path, *, passed: int = 2, damaged: int = 0, **begun: object) -> GuardContext:
     """A drill that nobody watches, after some that passed."""
     request = request_for(drills)
     for number in range(passed + damaged):
@@ -104,7 +104,7 @@ def alone(drills: Path, *, passed: int = 2, damaged: int = 0, **begun: object) -
     return replace(request, terms=replace(request.terms, unattended=True))
 
 
-def with_blocker(drills: Path) -> Request:
+def with_blocker(drills: Path) -> GuardContext:
     request = request_for(drills)
     terms = replace(request.terms, blockers=lambda _: ["nginx is off"], refuse_blockers=True)
     return replace(request, terms=terms)
@@ -113,12 +113,12 @@ def with_blocker(drills: Path) -> Request:
 def clustered(reported: Cluster) -> Asked:
     """Return a request in which every machine reports this cluster."""
 
-    def ask(drills: Path) -> Request:
+    def ask(drills: Path) -> GuardContext:
         request = request_for(drills)
         reader = SimpleNamespace(
             inventory=request.site.inventory,
             machines=(),
-            read=lambda names: dict.fromkeys(names, View(clusters=(reported,))),
+            read=lambda names: dict.fromkeys(names, MachineClusterReport(clusters=(reported,))),
         )
         return at(request, cluster_views=reader)
 
@@ -126,7 +126,9 @@ def clustered(reported: Cluster) -> Asked:
 
 
 def monitored(**fields: Any) -> Asked:
-    snapshot = Snapshot(server=Server(kind="prometheus", entry="main"), at=0.0, **fields)
+    snapshot = MonitorSnapshot(
+        server=MonitoringServer(kind="prometheus", entry="main"), at=0.0, **fields
+    )
     reader = SimpleNamespace(inventory=small_site(), servers=list, read=lambda _: [snapshot])
     return lambda drills: at(request_for(drills), monitors=reader)
 
@@ -138,15 +140,15 @@ REFUSED: Mapping[str, Asked] = {
     "not-halted": halted,
     "practised": alone,
     "nothing-open": unreverted,
-    "guest-identity": lambda drills: of_a_guest(drills, Lies(replaced={"box": 0.0})),
+    "guest-identity": lambda drills: of_a_guest(drills, SimulatedFailures(replaced={"box": 0.0})),
     "healthy": lambda drills: request_for(
         drills, spoil=lambda world: setattr(world.guests["box"], "up_at", None)
     ),
     "blockers": with_blocker,
     "alerts": monitored(alerts=[DISK]),
-    "quorum": lambda drills: request_for(drills, lies=Lies(votes=2)),
+    "quorum": lambda drills: request_for(drills, lies=SimulatedFailures(votes=2)),
     "redundancy": clustered(
-        cluster_views.cluster("a1", "a2", cluster_views.member("far", Health.UNHEALTHY))
+        cluster_views.cluster("a1", "a2", cluster_views.member("far", MemberHealth.UNHEALTHY))
     ),
     "survivor-memory": told(high_availability=MOVES, memory=observed(memory(3, vm101=4))),
     "etc-pve-backup": among(backup=observed(NewestFile(path="./x.tar", age_s=9 * DAY_S))),
@@ -155,9 +157,13 @@ REFUSED: Mapping[str, Asked] = {
     "open-writes": lambda drills: outage(drills, a1=observed(writing(SOFT))),
     "ha-fencing": told(high_availability=MOVES),
     "ups": lambda drills: under(request_for(drills, inventory=WITH_UPS), supply=observed("OB")),
-    "guest-locks": lambda drills: request_for(drills, lies=Lies(config={"lock": "backup"})),
+    "guest-locks": lambda drills: request_for(
+        drills, lies=SimulatedFailures(config={"lock": "backup"})
+    ),
     "leftovers": lambda drills: at(request_for(drills), deadmen=Left(World(small_site()))),
-    "out-of-band": lambda drills: request_for(drills, lies=Lies(controller_state="off")),
+    "out-of-band": lambda drills: request_for(
+        drills, lies=SimulatedFailures(controller_state="off")
+    ),
     "witness": dark,
     "drift": lambda drills: drifted(request_for(drills), CommandResult(0, "gone@efi\n", "")),
     "window": lambda drills: asked_at(drills, "2026-11-20T03:00:00+01:00", MORNING),

@@ -6,7 +6,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from blackstart.drills.safety.guard import Request
+from blackstart.drills.safety.guard import GuardContext
 from blackstart.practice.simulation.world import World
 from tests.support.drills.guard_inputs import request_for
 from tests.support.sites.inventories import small_site
@@ -18,7 +18,7 @@ def wall(text: str) -> float:
     return datetime.fromisoformat(text).timestamp()
 
 
-def asked_at(tmp_path: Path, text: str, declared: dict[str, Any]) -> Request:
+def asked_at(tmp_path: Path, text: str, declared: dict[str, Any]) -> GuardContext:
     def then(world: World) -> None:
         world.clock.epoch = wall(text) - world.clock.now
 

@@ -9,8 +9,8 @@ from unittest.mock import patch
 from blackstart.observe.hoststate.agent import request_plan as asking
 from blackstart.observe.hoststate.agent import services
 from blackstart.observe.hoststate.agent.containers import _describe
-from blackstart.observe.hoststate.agent.processes import Process, Socket
-from blackstart.observe.hoststate.subject import Output
+from blackstart.observe.hoststate.agent.processes import HostProcess, ListeningSocket
+from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.answers import ANSWERS
 from tests.support.states.host_states import state
 
@@ -41,11 +41,13 @@ class Program:
     def sockets(self):
         for text in self.listens.split():
             address, port, transport = text.replace("/", ":").split(":")
-            yield Socket(transport, address or "0.0.0.0", int(port), f"socket:[{text}]")
+            yield ListeningSocket(transport, address or "0.0.0.0", int(port), f"socket:[{text}]")
 
     def process(self, pid):
         container = "" if self.network is None else f"{pid:x}" * 64
-        process = Process(pid, 0, self.name[:15], self.unit or f"{self.name}.service", container)
+        process = HostProcess(
+            pid, 0, self.name[:15], self.unit or f"{self.name}.service", container
+        )
         vars(process).update(
             in_pod=self.in_pod,
             arguments=self.command.split(),
@@ -107,6 +109,6 @@ def read_host(*programs, baseline=None, **options):
             os=SimpleNamespace(chdir=str, geteuid=int, readlink=os.readlink),
         ),
     ):
-        host = services.Services(request | options)
-        answers = ANSWERS.parse(Output({}, {"answers": asking.read_answers(host)}))
+        host = services.RunningServices(request | options)
+        answers = ANSWERS.parse(HostScriptOutput({}, {"answers": asking.read_answers(host)}))
     return state(answers=answers).model_copy(update={"gaps": host.gaps}), sent

@@ -2,15 +2,17 @@
 
 from types import SimpleNamespace
 
-from blackstart.observe.hoststate.agent.disks import Disks
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.processes import HostProcess
 
 
 def services_of(excluded=(), **pids):
     return SimpleNamespace(
-        owners={f"{name}.service": [Process(pid, 0, name, "", "")] for name, pid in pids.items()},
+        owners={
+            f"{name}.service": [HostProcess(pid, 0, name, "", "")] for name, pid in pids.items()
+        },
         containers={},
         container_of=lambda _: {},
-        disks=Disks({}, []),
+        disks=DiskIndex({}, []),
         request={"addresses": [], "exclude_paths": excluded, "paths": {}},
     )

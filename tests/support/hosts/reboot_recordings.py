@@ -11,7 +11,7 @@ from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.behaviour.history import with_history
 from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import Output
+from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.runtime.redaction import mask_log_line, without_secrets
 from tests.support.paths import ROOT
 
@@ -39,7 +39,7 @@ def load(name: str) -> tuple[HostState, list[HostState], Logs]:
     recording = json.loads(lzma.decompress((DIRECTORY / f"{name}{SUFFIX}").read_bytes()))
     states: list[HostState] = []
     for read in recording["reads"]:
-        behaviour = Observed(source="recording", value=parse_behaviour(Output({}, read)))
+        behaviour = Observed(source="recording", value=parse_behaviour(HostScriptOutput({}, read)))
         state = HostState(**read["state"], behaviour=behaviour)
         previous = states[-1] if states else None
         states.append(with_history(state, previous, is_second_read=len(states) == 1))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
-from blackstart.drivers.base import CommandResult, Site
+from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.practice.simulation.world import World
 from tests.support.sites.inventories import small_site
@@ -46,7 +46,7 @@ class Scripted:
         """There is no connection."""
 
 
-def scripted(rules: dict[str, Rule]) -> tuple[Site, Scripted]:
+def scripted(rules: dict[str, Rule]) -> tuple[SiteDrivers, Scripted]:
     """The small site with a scripted shell, and that shell."""
     runner = Scripted(rules)
     return replace(site_of(World(small_site())), runner=runner), runner

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.outages.boot_schedule import BootPrediction
-from blackstart.model.outages.samples import Series
+from blackstart.model.outages.boot_schedule import BootPredictionInputs
+from blackstart.model.outages.samples import ProbeSeries
 from blackstart.predict.graph.outlook import predict_cold_start
 from tests.support.invariants.drill_evidence import BEGAN, good, series
 from tests.support.sites import graph_sites
@@ -22,15 +22,15 @@ BACK_S = {
 
 
 def prediction(
-    given: graph_sites.BootInputs | None = None, *, measured: bool = True
-) -> BootPrediction:
+    given: graph_sites.BootGraphInputs | None = None, *, measured: bool = True
+) -> BootPredictionInputs:
     given = given or inputs(3)
     return predict_cold_start(
         graph_sites.graph(given), given.inventory, [("cold", BACK_S)] if measured else []
     )
 
 
-def came(part: str, after_s: float) -> Series:
+def came(part: str, after_s: float) -> ProbeSeries:
     """Dark from the cut on, back so many seconds after power was; 9999 for never."""
     return series(part, (BEGAN, BEGAN + OFF_S + after_s), ended=ENDED)
 

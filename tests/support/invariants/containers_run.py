@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.snapshots.facts import Container
+from blackstart.model.snapshots.facts import ComposeContainer
 from tests.support.invariants.drill_evidence import WEB, good, lost, put, seen
 
 CONTAINERS, SENTINEL = "compose.shop.containers", "compose.shop.sentinel_sha256"
 NO_POLICY = WEB.model_copy(update={"restart_policy": "no"})
 EXITED = WEB.model_copy(update={"state": "exited"})
-OTHER = Container(service="db", state="running", image="db:1", restart_policy="always")
+OTHER = ComposeContainer(service="db", state="running", image="db:1", restart_policy="always")
 
 
-def then(before: tuple[Container, ...], after: tuple[Container, ...]) -> DrillEvidence:
+def then(
+    before: tuple[ComposeContainer, ...], after: tuple[ComposeContainer, ...]
+) -> DrillEvidence:
     evidence = put(good(), "before", CONTAINERS, seen(before))
     return put(evidence, "after", CONTAINERS, seen(after))
 

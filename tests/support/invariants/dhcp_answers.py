@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.outages.samples import Series
+from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.snapshots.facts import Observed
 from tests.support.invariants.drill_evidence import good, seen, series, site
 
@@ -20,7 +20,10 @@ Offers = Observed[tuple[str, ...]] | None
 
 
 def drill(
-    before: Offers = ALONE, after: Offers = ALONE, answers: Series | None = None, **changes: Any
+    before: Offers = ALONE,
+    after: Offers = ALONE,
+    answers: ProbeSeries | None = None,
+    **changes: Any,
 ) -> DrillEvidence:
     evidence = good(inventory=INVENTORY, **changes)
     asked = answers or series(DHCP, (101.0, 131.0))

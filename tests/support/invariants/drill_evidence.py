@@ -7,12 +7,12 @@ from functools import cache
 from typing import Any, Literal
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.outages.samples import ProbeSample, ProbeSeries
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import (
     CertificateFacts,
+    ComposeContainer,
     ComposeFacts,
-    Container,
     GuestFacts,
     HostFacts,
     Mount,
@@ -25,7 +25,9 @@ BEGAN, ENDED, HOLD, PERIOD = 100.0, 200.0, 10.0, 1.0
 MACS = {"box": "bc:24:11:00:00:01", "far": "bc:24:11:00:00:02", "lab": "bc:24:11:00:00:03"}
 ADDRESSES = {"box": "192.0.2.61", "far": "192.0.2.62", "lab": "192.0.2.63"}
 NODES = {"box": "a1", "far": "a2", "lab": "a2"}
-WEB = Container(service="web", state="running", image="web:1", restart_policy="unless-stopped")
+WEB = ComposeContainer(
+    service="web", state="running", image="web:1", restart_policy="unless-stopped"
+)
 MEDIA = Mount(source="192.0.2.20:/export/media", target="/mnt/media", fstype="nfs4", answers=True)
 Path = tuple[str, ...]
 When = Literal["before", "after"]
@@ -164,12 +166,14 @@ def series(
     *,
     period: float = PERIOD,
     ended: float = ENDED,
-) -> Series:
+) -> ProbeSeries:
     """Answers from 20 s before the fault on; those within ``down`` failed."""
     count = int((ended - BEGAN + 20) / period) + 1
     times = [BEGAN - 20 + period * turn for turn in range(count)]
-    samples = tuple(Sample(at=at, ok=down is None or not down[0] <= at < down[1]) for at in times)
-    return Series(
+    samples = tuple(
+        ProbeSample(at=at, ok=down is None or not down[0] <= at < down[1]) for at in times
+    )
+    return ProbeSeries(
         probe=f"icmp {subject}",
         kind="icmp",
         subject=subject,
@@ -206,7 +210,7 @@ def _good() -> DrillEvidence:
     )
 
 
-def with_series(evidence: DrillEvidence, *others: Series) -> DrillEvidence:
+def with_series(evidence: DrillEvidence, *others: ProbeSeries) -> DrillEvidence:
     """The same with other answers for some subjects."""
     replaced = {item.subject for item in others}
     kept = tuple(item for item in evidence.probe_series if item.subject not in replaced)

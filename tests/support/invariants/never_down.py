@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.never_down import never_all_down
-from blackstart.model.outages.samples import Series
+from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.results.verdict import Judgement
 from tests.support.invariants.drill_evidence import good, site
 
@@ -12,7 +12,7 @@ MEMBERS = ("guest/box", "guest/far")
 GROUPS = {"pair": {"any_of": MEMBERS, "grace": "5s"}}
 
 
-def evidence(*members: Series) -> DrillEvidence:
+def evidence(*members: ProbeSeries) -> DrillEvidence:
     return good(inventory=site(never_down=GROUPS), probe_series=members)
 
 

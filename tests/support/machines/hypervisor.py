@@ -14,10 +14,10 @@ import pytest
 
 from blackstart.practice.rack import pki
 from blackstart.practice.rack.directories import cache
-from blackstart.practice.rack.image import Image, content_hash
+from blackstart.practice.rack.image import RackImage, content_hash
 from blackstart.practice.rack.seed import backups, base, datacenter, files
 from blackstart.practice.rack.standins.pve import shipping
-from blackstart.practice.rack.topology import PVE, Topology
+from blackstart.practice.rack.topology import PVE, RackTopology
 from tests.support.machines.machine import Machine, machine
 from tests.support.vendors.pve_site import members_file
 
@@ -44,13 +44,13 @@ def hypervisor(disk: Path, *guests: str) -> Iterator[Machine]:
 
 def image() -> Path:
     """The rack's; the test is skipped without it."""
-    found = Image(cache() / "images" / content_hash()).disk
+    found = RackImage(cache() / "images" / content_hash()).disk
     if not found.exists():
         pytest.skip("the rack's image is not built (blackstart rack build)")
     return found
 
 
-def seed(disk: Path, guests: tuple[str, ...], topology: Topology = PVE) -> None:
+def seed(disk: Path, guests: tuple[str, ...], topology: RackTopology = PVE) -> None:
     """Write the files of ``pve1``, and backups of these guests."""
     root, secrets = disk / "root", disk / "secrets"
     disk.mkdir(parents=True)

@@ -10,13 +10,13 @@ from types import MappingProxyType, SimpleNamespace
 from typing import Any
 
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
-from blackstart.copies.rehearsal.faults import Rehearsal
+from blackstart.copies.rehearsal.faults import RestoreRehearsal
 from blackstart.copies.rehearsal.invariants import restored_guests_healthy, restored_guests_isolated
-from blackstart.copies.rehearsal.model import Copy, Point, RestoreBatch
-from blackstart.drills.safety.deadman import DeadMen
-from blackstart.drivers.base import Site
+from blackstart.copies.rehearsal.model import Copy, RestoreBatch, RestorePoint
+from blackstart.drills.safety.deadman import DeadManTimers
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import SystemClock
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import ComposeFacts
 from blackstart.pace import paced
@@ -38,7 +38,7 @@ systemctl list-units --all --no-legend 'blackstart-copy-*'"""
 """Loop devices are the kernel's: those of other tests' hypervisors show with longer paths."""
 
 
-def site_on(host: Machine, inventory: Inventory) -> Site:
+def site_on(host: Machine, inventory: Inventory) -> SiteDrivers:
     """One with this hypervisor alone."""
     whole = site_of(World(small_site()))
     return replace(whole, runner=host, clock=SystemClock(), inventory=inventory)
@@ -56,7 +56,7 @@ def turn(host: Machine, *guests: str) -> RestoreBatch:
         text = said(host, f"tar -xOf /mnt/nas/backups/dump/{file} --occurrence=1 GUEST.conf")
         seen = archived_guest(re.sub(r"(?m)^((efidisk|scsi)0):", r"#qmdump#map:\1:x:\n\1:", text))
         kind = file.split("-")[1]
-        point = Point(
+        point = RestorePoint(
             guest=guest,
             kind=kind,
             vmid=GUESTS[guest],
@@ -74,8 +74,8 @@ def turn(host: Machine, *guests: str) -> RestoreBatch:
 
 
 def judged(
-    site: Site,
-    rehearsal: Rehearsal,
+    site: SiteDrivers,
+    rehearsal: RestoreRehearsal,
     during: str = "true",
     *,
     last: str = "",
@@ -88,9 +88,9 @@ def judged(
     ``last``: the address with which all is known, where not all will be well. ``compose`` are the
     projects of the running guests, ``cut_off`` the verdict on the network of the copies.
     """
-    men = DeadMen(site.runner)
+    men = DeadManTimers(site.runner)
     plan = rehearsal.plan(site)
-    guard = DeadMan("rehearsal", "pve1", 600)
+    guard = DeadManTimer("rehearsal", "pve1", 600)
     men.arm(guard, plan.undo)
     plan = replace(plan, deadman=guard)
     asked = RestoredGuestMonitor(site, rehearsal)

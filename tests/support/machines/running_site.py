@@ -21,7 +21,7 @@ from ruamel.yaml import YAML
 from blackstart.pace import paced
 from blackstart.practice.rack.seed import base, files, guests
 from blackstart.practice.rack.standins.pve import shipping
-from blackstart.practice.rack.topology import PVE, Topology
+from blackstart.practice.rack.topology import PVE, RackTopology
 from tests.support.machines.hypervisor import START, image, seed
 from tests.support.machines.machine import Machine, machine
 from tests.support.paths import ROOT
@@ -88,7 +88,7 @@ def running_site(directory: Path, *names: str) -> Iterator[RunningSite]:
         yield site
 
 
-def _seed(disk: Path, topology: Topology) -> None:
+def _seed(disk: Path, topology: RackTopology) -> None:
     root, secrets = disk / "root", disk / "secrets"
     seed(disk, (), topology)
     pve = root / "etc/pve"

@@ -9,7 +9,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from blackstart.practice.rack import client, enter, readiness
-from blackstart.practice.rack.directories import Home
+from blackstart.practice.rack.directories import RackDirectory
 from tests.support.rack.small_topology import SMALL
 
 NAMES = ["one", "two", "inner"]
@@ -40,8 +40,8 @@ def rack(monkeypatch: pytest.MonkeyPatch) -> Rack:
 
 
 @pytest.fixture
-def home(tmp_path: Path) -> Home:
+def home(tmp_path: Path) -> RackDirectory:
     for machine in SMALL.machines:
         (tmp_path / machine.name).mkdir()
         (tmp_path / machine.name / "serial.log").write_text("booting")
-    return Home(tmp_path)
+    return RackDirectory(tmp_path)

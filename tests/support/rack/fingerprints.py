@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from blackstart.practice.rack.topology import PVE, Machine
+from blackstart.practice.rack.topology import PVE, RackMachine
 from tests.support.rack.command import on
 
 TEXT = Path(__file__).with_name("fingerprint.sh").read_text("utf-8")
@@ -43,7 +43,7 @@ def fingerprints() -> Mapping[str, Lines]:
         return {name: lines for each in found for name, lines in each.items()}
 
 
-def _of_machine(machine: Machine) -> Mapping[str, Lines]:
+def _of_machine(machine: RackMachine) -> Mapping[str, Lines]:
     names = (machine.name, *(guest.name for guest in PVE.guests_of(machine.name)))
     return {name: fingerprint(name) for name in names}
 

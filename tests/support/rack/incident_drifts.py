@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Judgement, Verdict
-from blackstart.practice.replay.known_names import Known
-from blackstart.practice.replay.loading import Case
-from blackstart.practice.replay.model import Drift
-from blackstart.practice.replay.records import Drilled, Replayed, Verified
+from blackstart.practice.replay.known_names import ValidIncidentNames
+from blackstart.practice.replay.loading import ReplayCase
+from blackstart.practice.replay.model import ConfigDrift
+from blackstart.practice.replay.records import ReplayDrillResult, ReplayRecord, ReplayVerifyResult
 from tests.support.paths import ROOT
 from tests.support.sites.rack_inventory import RACK
 
-KNOWN = Known.collect_names(ROOT / "checks", ROOT / "scenarios", RACK)
+KNOWN = ValidIncidentNames.collect_names(ROOT / "checks", ROOT / "scenarios", RACK)
 EFI = ("uefi_guest_has_its_efi_disk", "k3s1")
 ONBOOT = ("guest_starts_with_its_node", "app1")
 BOOTS, ANSWERS = ("guests-boot", "k3s1"), ("services-answer", "k3s1-api")
@@ -45,8 +45,8 @@ def document(**changes: Any) -> dict[str, Any]:
     return {key: value for key, value in {**whole, **changes}.items() if value is not None}
 
 
-def case(**changes: Any) -> Case:
-    return Case("gone", "efi", Drift.model_validate(document(**changes)))
+def case(**changes: Any) -> ReplayCase:
+    return ReplayCase("gone", "efi", ConfigDrift.model_validate(document(**changes)))
 
 
 HARMLESS = {"red": None, "drill": None, "fix": None, "decision": "go"}
@@ -55,14 +55,14 @@ HARMLESS = {"red": None, "drill": None, "fix": None, "decision": "go"}
 def finding(key: tuple[str, str], verdict: Verdict = Verdict.FAIL, **changes: Any) -> Finding:
     found = {
         **{"check": key[0], "target": key[1], "verdict": verdict, "claim": "It is."},
-        **{"severity": Severity.CRITICAL, "breaks": Breaks.BOOT, "problem": "it is not"},
+        **{"severity": Severity.CRITICAL, "breaks": FindingImpact.BOOT, "problem": "it is not"},
     }
     return Finding(**{**found, **changes})
 
 
 def verified(
     *wrong: Finding, decision: str | None = None, good: Any = (EFI, ONBOOT), **changes: Any
-) -> Verified:
+) -> ReplayVerifyResult:
     """What verify said: all is good but for this."""
     keys = {item.key for item in wrong}
     critical = any(item.severity is Severity.CRITICAL for item in wrong)
@@ -71,10 +71,10 @@ def verified(
         "decision": decision or ("no-go" if critical else "go"),
         "good": tuple(key for key in good if key not in keys),
     }
-    return Verified(**{**whole, **changes})
+    return ReplayVerifyResult(**{**whole, **changes})
 
 
-def drilled(refused: tuple[str, ...] = (), **verdicts: str) -> Drilled:
+def drilled(refused: tuple[str, ...] = (), **verdicts: str) -> ReplayDrillResult:
     """Judgements by ``promise__target``, with hyphens as underscores in the promise."""
     judged = tuple(
         Judgement(
@@ -85,7 +85,7 @@ def drilled(refused: tuple[str, ...] = (), **verdicts: str) -> Drilled:
         )
         for key, verdict in verdicts.items()
     )
-    return Drilled(verdict=Verdict.FAIL, reason="", refused=refused, judged=judged)
+    return ReplayDrillResult(verdict=Verdict.FAIL, reason="", refused=refused, judged=judged)
 
 
 FELL = {
@@ -95,7 +95,7 @@ FELL = {
 }
 
 
-def record(**changes: Any) -> Replayed:
+def record(**changes: Any) -> ReplayRecord:
     """A replay in which all was as expected."""
     whole: dict[str, Any] = {
         **{"incident": "gone", "drift": "efi", "done": "x", "took_s": 300.0},
@@ -103,7 +103,7 @@ def record(**changes: Any) -> Replayed:
         "drill": drilled(**FELL),
         "after": verified(),
     }
-    return Replayed(**{**whole, **changes})
+    return ReplayRecord(**{**whole, **changes})
 
 
 WELL = verified()

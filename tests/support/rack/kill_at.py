@@ -14,7 +14,7 @@ import re
 import signal
 from typing import Any
 
-from blackstart.drills.safety.journal import Entry, Journal
+from blackstart.drills.safety.journal import Journal, JournalEntry
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.ssh.runner import SshRunner
 
@@ -24,7 +24,7 @@ _write, _run = Journal.write, SshRunner.run
 _awaited = os.environ.get(AFTER, "").splitlines()
 
 
-def _write_and_die(journal: Journal, step: str, **data: Any) -> Entry:
+def _write_and_die(journal: Journal, step: str, **data: Any) -> JournalEntry:
     entry = _write(journal, step, **data)
     if step == os.environ.get(VARIABLE):
         os.killpg(os.getpgrp(), signal.SIGKILL)

@@ -21,7 +21,7 @@ from blackstart.drills.faults.reboot import LOOK
 from blackstart.drills.safety.journal import journals, read
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.loader.inventory import load
-from blackstart.model.faults.undo import Redeploy, StartGuest, StartUnit
+from blackstart.model.faults.undo import RedeployComposeProject, StartGuest, StartUnit
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.rack import record
 from blackstart.practice.replay.records import digest
@@ -257,7 +257,7 @@ def allowed_s(plan: FaultPlan, inventory: Inventory) -> float:
     units = sum(isinstance(it, StartUnit | DestroyCopy) for it in plan.undo)
     allowed += slowness * UNIT_START_S * units
     for action in plan.undo:
-        if isinstance(action, Redeploy):
+        if isinstance(action, RedeployComposeProject):
             allowed += inventory.guests[action.guest].budget
     if plan.fault in WITHOUT_UNDO:
         allowed += inventory.guests[plan.target].budget

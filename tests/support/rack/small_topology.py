@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address, IPv4Network
 
-from blackstart.practice.rack.topology import Guest, Machine, Topology
+from blackstart.practice.rack.topology import RackGuest, RackMachine, RackTopology
 
 LOOPBACK = IPv4Address("127.0.0.1")
 
-SMALL = Topology(
+SMALL = RackTopology(
     name="small",
     site="test",
     domain="test.example",
@@ -16,11 +16,13 @@ SMALL = Topology(
     controller=IPv4Address("192.0.2.1"),
     bridge_mac="52:54:00:00:00:0f",
     machines=(
-        Machine("one", "hypervisor", IPv4Address("192.0.2.11"), "52:54:00:00:00:01", LOOPBACK, 512),
-        Machine("two", "nas", IPv4Address("192.0.2.12"), "52:54:00:00:00:02", LOOPBACK, 256),
+        RackMachine(
+            "one", "hypervisor", IPv4Address("192.0.2.11"), "52:54:00:00:00:01", LOOPBACK, 512
+        ),
+        RackMachine("two", "nas", IPv4Address("192.0.2.12"), "52:54:00:00:00:02", LOOPBACK, 256),
     ),
     guests=(
-        Guest(
+        RackGuest(
             100,
             "inner",
             "lxc",

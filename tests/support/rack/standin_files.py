@@ -7,10 +7,10 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from blackstart.practice.rack.standins.pve.shipping import INSTALL_ROOT, Shipped
+from blackstart.practice.rack.standins.pve.shipping import INSTALL_ROOT, FileToInstall
 
 
-def laid_out(root: Path, files: Iterable[Shipped]) -> Path:
+def laid_out(root: Path, files: Iterable[FileToInstall]) -> Path:
     """The files below ``root``, which is given back."""
     for shipped in files:
         path = root / str(shipped.path).lstrip("/")

@@ -14,12 +14,12 @@ from typing import Any
 from blackstart.drills.faults.base import Reversibility
 from blackstart.drills.safety.journal import Journal
 from blackstart.model.faults import strength
-from blackstart.model.faults.strength import Strength
-from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.faults.strength import FaultStrength
+from blackstart.model.outages.samples import ProbeSample, ProbeSeries
 from blackstart.model.outages.service_outages import STEP, HostOutages, ServiceOutage
-from blackstart.model.outages.subjects import Subject, subject
+from blackstart.model.outages.subjects import ProbeTargetNode, subject
 from blackstart.model.results.verdict import Judgement, Verdict
-from blackstart.model.snapshots.differences import Difference
+from blackstart.model.snapshots.differences import FactDifference
 
 BEGAN = 5000.0
 WALL = 1_767_225_600.0  # 2026-01-01 00:00:00 UTC
@@ -86,7 +86,7 @@ class Story:
     refused: tuple[str, ...] = ()
     plan_only: bool = False
     extra: tuple[Judgement, ...] = ()
-    differences: tuple[Difference, ...] = ()
+    differences: tuple[FactDifference, ...] = ()
     stops_after: str | None = None
     torn: bool = False
     silent: tuple[float, float] | None = None
@@ -99,7 +99,7 @@ class Story:
     chain: Mapping[str, Any] | None = None
     wall_began: float = WALL
     services: tuple[HostOutages, ...] = ()
-    strength: Strength | None = None
+    strength: FaultStrength | None = None
 
     @property
     def guests(self) -> dict[str, str]:
@@ -231,12 +231,12 @@ def _begin(story: Story) -> dict[str, Any]:
     }
 
 
-def _subjects(story: Story) -> list[Subject]:
+def _subjects(story: Story) -> list[ProbeTargetNode]:
     def under(guest: str) -> str:
         return subject("guest", guest)
 
-    def one(name: str, carrier: str | None, budget_s: float) -> Subject:
-        return Subject(name=name, under=carrier, budget_s=budget_s)
+    def one(name: str, carrier: str | None, budget_s: float) -> ProbeTargetNode:
+        return ProbeTargetNode(name=name, under=carrier, budget_s=budget_s)
 
     nodes = [one(subject("node", name), None, 240.0) for name in ("pve1", "pve2", "nas1")]
     guests = [
@@ -272,7 +272,7 @@ _SAMPLES: dict[str, str] = {}
 """Those of each shape of outages, which many stories share."""
 
 
-def _series(story: Story, probe: str, kind: str, full_name: str) -> Series:
+def _series(story: Story, probe: str, kind: str, full_name: str) -> ProbeSeries:
     period_s = 0.2 if kind == "dns" else PERIOD_S
     fell, back = story.downs.get(probe, (1e9, 1e9)) if story.bit else (1e9, 1e9)
     quiet = story.silent or (1e9, 1e9)
@@ -283,7 +283,7 @@ def _series(story: Story, probe: str, kind: str, full_name: str) -> Series:
             continue
         up = not fell <= since < back
         samples.append(
-            Sample(
+            ProbeSample(
                 at=round(BEGAN + INJECTED + since, 3),
                 ok=up,
                 latency_s=0.004 if up else 2.0,
@@ -291,7 +291,7 @@ def _series(story: Story, probe: str, kind: str, full_name: str) -> Series:
             )
         )
     broken = story.broken.get(probe)
-    return Series(
+    return ProbeSeries(
         probe=probe,
         kind=kind,
         subject=full_name,
@@ -338,18 +338,20 @@ FAILED = Story(
         ),
     ),
     differences=(
-        Difference(
+        FactDifference(
             path="hosts/pve1/boot_id", before="3f2a0c1e", after="91ad77b0", klass="expected"
         ),
-        Difference(path="guests/k3s1/status", before="running", after="stopped", klass="identity"),
-        Difference(
+        FactDifference(
+            path="guests/k3s1/status", before="running", after="stopped", klass="identity"
+        ),
+        FactDifference(
             path="hosts/pve1/failed_units/smartd.service",
             before="absent",
             after="smartd.service",
             klass="set",
             tolerated="no disks to watch on the rack",
         ),
-        Difference(path="hosts/pve1/uptime_s", before="900", after="40", klass="volatile"),
+        FactDifference(path="hosts/pve1/uptime_s", before="900", after="40", klass="volatile"),
     ),
 )
 DID_NOT_BITE = Story(

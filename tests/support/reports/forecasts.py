@@ -2,29 +2,29 @@
 
 from __future__ import annotations
 
-from blackstart.predict.forecast.expectation import Expectation
+from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.predict.forecast.model import (
-    Basis,
-    Chain,
+    CriticalPath,
+    CriticalPathStep,
     Forecast,
-    Interval,
-    Occasion,
-    Proposal,
-    Return,
-    Step,
+    ForecastBasis,
+    ForecastOperation,
+    PredictionInterval,
+    RecoveryForecast,
+    SpeedupSuggestion,
 )
 
 
-def between(lower_s: float, upper_s: float) -> Interval:
-    return Interval(lower_s=lower_s, likely_s=(lower_s + upper_s) / 2, upper_s=upper_s)
+def between(lower_s: float, upper_s: float) -> PredictionInterval:
+    return PredictionInterval(lower_s=lower_s, likely_s=(lower_s + upper_s) / 2, upper_s=upper_s)
 
 
-def expectation(*subjects: str, others: tuple[Return, ...] = ()) -> Expectation:
+def expectation(*subjects: str, others: tuple[RecoveryForecast, ...] = ()) -> ExplainedForecast:
     """Each subject is back ten seconds after the one before; the last waits for a start delay."""
     returns = tuple(
-        Return(
+        RecoveryForecast(
             subject=subject,
-            basis=Basis.DRILLS,
+            basis=ForecastBasis.DRILLS,
             source="3 drills",
             gone=between(4, 6),
             back=between(40 + 10 * number, 50 + 10 * number),
@@ -32,10 +32,12 @@ def expectation(*subjects: str, others: tuple[Return, ...] = ()) -> Expectation:
         for number, subject in enumerate(subjects)
     )
     steps = (
-        Step(part="node/pve1", seconds=20, what="while pve1 boots"),
-        Step(part="start/web", seconds=60, what="because web starts after maas (`up=60`)"),
+        CriticalPathStep(part="node/pve1", seconds=20, what="while pve1 boots"),
+        CriticalPathStep(
+            part="start/web", seconds=60, what="because web starts after maas (`up=60`)"
+        ),
     )
-    proposal = Proposal(
+    proposal = SpeedupSuggestion(
         kind="start-delay",
         text="wait 20s after starting maas",
         host="pve1",
@@ -46,9 +48,9 @@ def expectation(*subjects: str, others: tuple[Return, ...] = ()) -> Expectation:
         helps={subjects[-1]: 40},
         caution="keep the delay if later guests need it",
     )
-    occasion = Occasion(fault="reboot", target="pve1")
-    return Expectation(
+    occasion = ForecastOperation(fault="reboot", target="pve1")
+    return ExplainedForecast(
         forecast=Forecast(occasion=occasion, counted_from="start", returns=(*returns, *others)),
-        chain=Chain(subject=subjects[-1], away_s=80, steps=steps),
+        chain=CriticalPath(subject=subjects[-1], away_s=80, steps=steps),
         proposals=(proposal, proposal.model_copy(update={"command": "true"})),
     )

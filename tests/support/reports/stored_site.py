@@ -10,11 +10,11 @@ from datetime import date
 from pathlib import Path
 from typing import Any
 
-from blackstart.drills.invariants.came_back import HostRecord, judge_host
+from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
 from blackstart.drills.safety.journal import Journal
 from blackstart.loader.inventory import parse
 from blackstart.model.faults import strength
-from blackstart.model.faults.strength import Strength
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.outages import service_outages
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.model.outages.subjects import subjects_of
@@ -39,10 +39,10 @@ DAY_S = 86400
 States = dict[str, dict[str, Any]]
 
 
-def lasting(seconds: float, **values: Any) -> Strength:
+def lasting(seconds: float, **values: Any) -> FaultStrength:
     """Return the strength of a NAS outage."""
     defaults = {"duration": 20.0, "protocols": ("nfs",)}
-    return Strength(values=defaults | {"duration": seconds, **values}, defaults=defaults)
+    return FaultStrength(values=defaults | {"duration": seconds, **values}, defaults=defaults)
 
 
 def host(address: str, *units: str, **parts: Any) -> dict[str, Any]:
@@ -138,7 +138,7 @@ class StoredSite:
         target: str,
         *,
         parameters: Mapping[str, Any] | None = None,
-        values: Strength | None = None,
+        values: FaultStrength | None = None,
         change: Callable[[States], object] = lambda _: None,
         back_s: Mapping[str, float] | None = None,
         extra: tuple[Judgement, ...] = (),
@@ -155,7 +155,9 @@ class StoredSite:
         change(after)
         judgements, tables = list(extra), []
         for name in before:
-            record = HostRecord(*(HostState.model_validate(own[name]) for own in (before, after)))
+            record = HostStatesAroundFault(
+                *(HostState.model_validate(own[name]) for own in (before, after))
+            )
             own, table = judge_host(INVENTORY, name, record, TODAY)
             judgements += own
             tables.append(table.model_dump(mode="json"))

@@ -6,7 +6,7 @@ import threading
 import pytest
 
 from blackstart.observe.hoststate.agent.listeners import questions_for, read_web_server
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.processes import HostProcess
 
 
 @pytest.fixture
@@ -35,7 +35,7 @@ def server():
 
 
 def questions(name, arguments, port):
-    process = Process(1, 0, name, "x.service", "")
+    process = HostProcess(1, 0, name, "x.service", "")
     process.__dict__["arguments"] = arguments
     return questions_for(
         process, port, image="", tcp_ports=1, routes=(), server=read_web_server(process)

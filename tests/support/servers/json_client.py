@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from blackstart.drivers.https import Bounds, JsonApi, Trust
+from blackstart.drivers.https import HttpTimeouts, JsonApi, TlsVerification
 from tests.support.servers.tls_server import Server
 
-BOUNDS = Bounds(5, 5, 10)
+BOUNDS = HttpTimeouts(5, 5, 10)
 
 
 def asking(node: Server, ca: Path) -> JsonApi:
@@ -18,5 +18,5 @@ def asking(node: Server, ca: Path) -> JsonApi:
         name="one",
         declared="`{}:` of it",
         headers=lambda: {"Authorization": f"No. {next(numbers)}"},
-        trust=Trust(ca),
+        trust=TlsVerification(ca),
     )

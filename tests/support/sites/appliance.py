@@ -1,7 +1,12 @@
 """A site whose resolver is an undeclared virtual machine without an agent."""
 
 from blackstart.model.network.site_network import GuestNics
-from blackstart.model.site.census import Census, FoundGuest, HostCensus, with_census_additions
+from blackstart.model.site.census import (
+    ActiveUndeclaredGuest,
+    UndeclaredByHost,
+    UndeclaredOnHost,
+    with_census_additions,
+)
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.host.neighbours import parse_host_network
 
@@ -19,8 +24,11 @@ def with_pihole(inventory, *lines):
     """Add the census of a site in which a1 runs pihole, and a1 and a2 print these lines."""
     network = parse_host_network(lines)
     guest_id = 153 if inventory.nodes["a1"].api == "proxmox" else "pihole"
-    guest = FoundGuest(
+    guest = ActiveUndeclaredGuest(
         id=guest_id, name="pihole", kind="qemu", mac=MAC, nics=GuestNics(macs=(MAC,))
     )
-    hosts = {"a1": HostCensus(guests=(guest,), network=network), "a2": HostCensus(network=network)}
-    return with_census_additions(inventory, Census(hosts=hosts))
+    hosts = {
+        "a1": UndeclaredOnHost(guests=(guest,), network=network),
+        "a2": UndeclaredOnHost(network=network),
+    }
+    return with_census_additions(inventory, UndeclaredByHost(hosts=hosts))

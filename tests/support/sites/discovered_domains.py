@@ -11,7 +11,7 @@ from blackstart.model.hosts.survey import Domains
 from blackstart.model.site.inventory import SshAccess
 from blackstart.observe.collect.host.survey import parse_survey
 from blackstart.observe.discover.document import render_hosts_inventory
-from blackstart.observe.discover.hosts import HostFound, Hosts
+from blackstart.observe.discover.hosts import DiscoveredHost, DiscoveredHosts
 from tests.support.sites.discovered_hosts import plain
 from tests.support.vendors.fake_virsh import ANSWERS, MAC, Host
 
@@ -24,19 +24,19 @@ LEASED = f"""\
 """
 
 
-def found(name: str, address: str, **more: str) -> HostFound:
+def found(name: str, address: str, **more: str) -> DiscoveredHost:
     """A host that was read by ssh."""
     said = {
         key: SectionOutput(tuple(text.split("\n"))) for key, text in plain(name, address).items()
     }
     said |= {key: SectionOutput(tuple(text.split("\n"))) for key, text in more.items()}
-    return HostFound(name, address, SshAccess(user="root"), parse_survey(name, said))
+    return DiscoveredHost(name, address, SshAccess(user="root"), parse_survey(name, said))
 
 
-def text(domains: Domains, *others: HostFound) -> str:
+def text(domains: Domains, *others: DiscoveredHost) -> str:
     """The inventory of a host with these guests."""
     carrier = replace(found("kvm1", KVM, kinds="libvirt"), domains=domains)
-    return render_hosts_inventory(Hosts((carrier, *others)), "today")
+    return render_hosts_inventory(DiscoveredHosts((carrier, *others)), "today")
 
 
 def virsh(root: Path, answers: Mapping[str, str] = {}) -> Host:

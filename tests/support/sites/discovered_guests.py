@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.hypervisors.proxmox_survey import GuestSeen
+from blackstart.model.hypervisors.proxmox_survey import DiscoveredGuest
 from blackstart.model.snapshots.facts import GuestFacts, Observed, unknown_record
 
 MAC, SECOND = "bc:24:11:00:00:01", "bc:24:11:00:00:02"
@@ -12,7 +12,7 @@ CARD = {"net0": f"virtio={MAC.upper()},bridge=vmbr0"}
 LOST = "500 QEMU guest agent is not running"
 
 
-def guest(config: dict[str, str] | None, seen: Any = None, kind: str = "qemu") -> GuestSeen:
+def guest(config: dict[str, str] | None, seen: Any = None, kind: str = "qemu") -> DiscoveredGuest:
     """A running guest; ``seen`` are its addresses by MAC, ``None`` where nobody says."""
     config_fact: Any = (
         Observed[Any](source="api", value=config)
@@ -27,6 +27,6 @@ def guest(config: dict[str, str] | None, seen: Any = None, kind: str = "qemu") -
             **({"interfaces": inside} if inside else {}),
         }
     )
-    return GuestSeen.model_validate(
+    return DiscoveredGuest.model_validate(
         {"vmid": 100, "kind": kind, "name": "web", "node": "pve1", "facts": facts}
     )

@@ -7,10 +7,10 @@ from typing import Any
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError
-from blackstart.model.results.reachability import Reach
+from blackstart.model.results.reachability import ConnectivityResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed
-from blackstart.observe.doctor.endpoint_drivers import Contacts
+from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
 
 MAC = {"vmid": 101, "kind": "qemu", "node": "pve1", "mac": "bc:24:11:00:00:01"}
 
@@ -57,12 +57,14 @@ class Names:
         raise AssertionError("nobody asks for pointers")
 
 
-def contacts(inventory: Inventory, runner: CommandRunner | None = None, **parts: Any) -> Contacts:
+def contacts(
+    inventory: Inventory, runner: CommandRunner | None = None, **parts: Any
+) -> EndpointDrivers:
     """Contacts that a test chooses; the others are not there."""
     told: Any = {"power": NoPower(), "names": Names(), "hypervisors": {}, "maas": None, "k3s": None}
-    return Contacts(inventory=inventory, runner=runner or SshRunner({}), **{**told, **parts})
+    return EndpointDrivers(inventory=inventory, runner=runner or SshRunner({}), **{**told, **parts})
 
 
-def only(found: tuple[Reach, ...]) -> Reach:
+def only(found: tuple[ConnectivityResult, ...]) -> ConnectivityResult:
     (one,) = found
     return one

@@ -21,7 +21,7 @@ from blackstart.loader.inventory import parse
 from blackstart.model.hypervisors.proxmox_guests import PROXMOX
 from blackstart.model.outages.operation import parse_act
 from blackstart.model.results.finding import FINDINGS, decide
-from blackstart.model.site.census import Census, with_census_additions
+from blackstart.model.site.census import UndeclaredByHost, with_census_additions
 from tests.support.checks.check_runner import CHECKS
 from tests.support.common import inline_pytest
 from tests.support.sites import site_loader
@@ -115,7 +115,7 @@ def verify(pytester, document, node):
     options = ("--inventory", "lab.yaml", "--findings", "found.json", "--census-file=census.json")
     quiet = ("-q", "--tb=no", "--assert=plain", "--together", "-p", "blackstart.plugin.census")
     inline_pytest.run(pytester, *files, *options, *quiet)
-    census = Census.model_validate_json((pytester.path / "census.json").read_bytes())
+    census = UndeclaredByHost.model_validate_json((pytester.path / "census.json").read_bytes())
     inventory = with_census_additions(inventory_of(document), census)
     found = FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
     return decide(found, parse_act(f"reboot:{node}", inventory), inventory, TODAY)

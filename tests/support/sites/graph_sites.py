@@ -17,9 +17,9 @@ from blackstart.model.snapshots.facts import (
     SiteFacts,
     unknown_record,
 )
-from blackstart.model.snapshots.precondition_facts import HighAvailability
+from blackstart.model.snapshots.precondition_facts import HaManagerState
 from blackstart.predict.graph.build import boot_graph
-from blackstart.predict.graph.builder import BootInputs, HostNames
+from blackstart.predict.graph.builder import BootGraphInputs, HostNameResolution
 
 FIRST = ("maas", "dns2", "docker1", "k3s1", "k3s2", "k3s3", "vault")
 NOFAIL = "defaults,_netdev,nofail,x-systemd.device-timeout=10"
@@ -152,7 +152,7 @@ STORES = (
 )
 
 
-def inputs(count: int = 3, nodes: int = 2, **changes: Any) -> BootInputs:
+def inputs(count: int = 3, nodes: int = 2, **changes: Any) -> BootGraphInputs:
     """A site that is well: mounts by address and nofail, everything onboot, all of it seen."""
     inventory = Inventory.model_validate(document(count, nodes, **changes))
     names = list(inventory.guests)
@@ -160,7 +160,7 @@ def inputs(count: int = 3, nodes: int = 2, **changes: Any) -> BootInputs:
     hypervisors = tuple(name for name in hosts if name != "nas1")
     servers = inventory.dns.servers.values() if inventory.dns else ()
     resolvers = tuple(str(server.address) for server in servers)
-    return BootInputs(
+    return BootGraphInputs(
         inventory=inventory,
         facts=SiteFacts(
             taken_at=0.0,
@@ -182,26 +182,26 @@ def inputs(count: int = 3, nodes: int = 2, **changes: Any) -> BootInputs:
         fstab={host: fstab() if host != "nas1" else seen((), "ssh: /etc/fstab") for host in hosts},
         stores=seen(STORES, "api GET storage"),
         names={
-            host: HostNames(
+            host: HostNameResolution(
                 table=seen({}, f"ssh {host}: /etc/hosts"),
                 resolvers=seen(resolvers, f"ssh {host}: /etc/resolv.conf"),
             )
             for host in hosts
         },
         high_availability=seen(
-            HighAvailability(managed=(), maintenance=(), disarmed=False),
+            HaManagerState(managed=(), maintenance=(), disarmed=False),
             "api GET cluster/ha/status/current",
         ),
     )
 
 
-def with_fstab(given: BootInputs, **hosts: Observed[Any] | None) -> BootInputs:
+def with_fstab(given: BootGraphInputs, **hosts: Observed[Any] | None) -> BootGraphInputs:
     """The same with another fstab on some hosts; ``None``: not read."""
     found: dict[str, Any] = {**given.fstab, **hosts}
     return replace(given, fstab={name: line for name, line in found.items() if line is not None})
 
 
-def with_guest(given: BootInputs, name: str, **facts: Any) -> BootInputs:
+def with_guest(given: BootGraphInputs, name: str, **facts: Any) -> BootGraphInputs:
     """The same with other facts of one guest; ``startup="order=2"`` and such are its config."""
     guest = given.facts.guests[name]
     keys = {key: value for key, value in facts.items() if not isinstance(value, Observed)}
@@ -213,7 +213,7 @@ def with_guest(given: BootInputs, name: str, **facts: Any) -> BootInputs:
     return replace(given, facts=given.facts.model_copy(update={"guests": guests}))
 
 
-def unreadable(given: BootInputs, name: str) -> BootInputs:
+def unreadable(given: BootGraphInputs, name: str) -> BootGraphInputs:
     """The same with a guest of whom nothing could be read."""
     guests = {
         **given.facts.guests,
@@ -222,10 +222,10 @@ def unreadable(given: BootInputs, name: str) -> BootInputs:
     return replace(given, facts=given.facts.model_copy(update={"guests": guests}))
 
 
-def by_name(given: BootInputs, *hosts: str, options: str = PLAIN) -> BootInputs:
+def by_name(given: BootGraphInputs, *hosts: str, options: str = PLAIN) -> BootGraphInputs:
     """The incident: these hosts mount the NAS by its name, and wait for it."""
     return with_fstab(given, **{host: fstab(options, NAS_NAME) for host in hosts})
 
 
-def graph(given: BootInputs) -> BootGraph:
+def graph(given: BootGraphInputs) -> BootGraph:
     return boot_graph(given)

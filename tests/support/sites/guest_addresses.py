@@ -7,15 +7,15 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.network.address_book import Book
-from blackstart.model.network.address_findings import Judged, evaluate_address_book
+from blackstart.model.network.address_book import AddressBook
+from blackstart.model.network.address_findings import AddressCheckResults, evaluate_address_book
 from blackstart.model.network.address_rows import address_book
 from blackstart.model.network.dhcp_facts import (
     AddressRange,
     DhcpFacts,
+    DhcpHostEntry,
+    DhcpLease,
     FailoverState,
-    HostEntry,
-    Lease,
 )
 from blackstart.model.network.maas_facts import (
     DnsRecord,
@@ -37,15 +37,15 @@ NETWORK = "192.0.2.0/24"
 MAAS = {"url": "https://192.0.2.62:5443/MAAS", "key": "env:KEY", "guest": "far"}
 
 
-def entry(mac: str = BOX, at: str = BOX_AT, **changes: Any) -> HostEntry:
+def entry(mac: str = BOX, at: str = BOX_AT, **changes: Any) -> DhcpHostEntry:
     """A host entry, of box unless told otherwise."""
     fields = {"name": mac.replace(":", "-"), "mac": mac, "addresses": (at,), "line": 7}
-    return HostEntry(**{**fields, **changes})
+    return DhcpHostEntry(**{**fields, **changes})
 
 
-def lease(mac: str = BOX, at: str = BOX_AT, **changes: Any) -> Lease:
+def lease(mac: str = BOX, at: str = BOX_AT, **changes: Any) -> DhcpLease:
     """A lease that is held until 100 s after the facts were taken."""
-    return Lease(**{"address": at, "mac": mac, "state": "active", "ends": 100.0, **changes})
+    return DhcpLease(**{"address": at, "mac": mac, "state": "active", "ends": 100.0, **changes})
 
 
 def reservation(mac: str | None = BOX, ip: str = BOX_AT) -> Reservation:
@@ -136,11 +136,11 @@ def with_guest(name: str, **changes: Any) -> SiteFacts:
     return whole.model_copy(update={"guests": {**whole.guests, name: guest}})
 
 
-def book(site_facts: SiteFacts | None = None, **changes: Any) -> Book:
+def book(site_facts: SiteFacts | None = None, **changes: Any) -> AddressBook:
     """The address book of the site."""
     return address_book(inventory(**changes), site_facts or agreeing())
 
 
-def judged(site_facts: SiteFacts | None = None, **changes: Any) -> Judged:
+def judged(site_facts: SiteFacts | None = None, **changes: Any) -> AddressCheckResults:
     """What the address book of the site shows to be wrong."""
     return evaluate_address_book(book(site_facts, **changes))

@@ -8,16 +8,16 @@ from blackstart.model.network.maas_facts import (
     BootImage,
     DnsRecord,
     DynamicRange,
-    Interface,
-    Link,
     MaasEvent,
     MaasFacts,
+    MaasInterface,
     MaasNode,
     MaasVersion,
     RackController,
     RackService,
     Reservation,
     Subnet,
+    SubnetLink,
 )
 from tests.support.invariants.drill_evidence import seen
 
@@ -29,10 +29,10 @@ HELD = Reservation(
     subnet=5,
     source="maas",
 )
-CARD = Interface(
+CARD = MaasInterface(
     name="eth0",
     mac="bc:24:11:00:00:01",
-    links=(Link(mode="static", address="192.0.2.61", subnet=5),),
+    links=(SubnetLink(mode="static", address="192.0.2.61", subnet=5),),
 )
 BOX = MaasNode(
     system_id="aaaaaa", kind="device", hostname="box", fqdn="box.lab.test", interfaces=(CARD,)

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from blackstart.drivers.base import Site
-from blackstart.practice.simulation.snapshot import SimulatedCircumstances, unavailable
+from blackstart.drivers.base import SiteDrivers
+from blackstart.practice.simulation.snapshot import SimulatedGuardFacts, unavailable
 from blackstart.practice.simulation.world import World
 from tests.support.sites.simulated import site_of
 
 
-def site(world: World) -> Site:
+def site(world: World) -> SiteDrivers:
     """What asks the NAS itself gets no answer."""
     silent = {"nas1": unavailable("`ssh: none` in the inventory")}
-    return replace(
-        site_of(world), circumstances=SimulatedCircumstances(at_work=silent, arrays=silent)
-    )
+    return replace(site_of(world), circumstances=SimulatedGuardFacts(at_work=silent, arrays=silent))

@@ -18,11 +18,11 @@ from blackstart.drills.invariants import (
 )
 from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import open_faults
-from blackstart.drills.safety.options import Terms
+from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import PowerControl
 from blackstart.model.site.inventory import Consent, Inventory
 from blackstart.practice.simulation.drivers import SimulatedPower
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import World
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -53,11 +53,11 @@ class Bench:
     """A cold start of a simulated site, and what it left. ``power`` makes its controllers."""
 
     root: Path
-    lies: Lies = field(default_factory=Lies)
+    lies: SimulatedFailures = field(default_factory=SimulatedFailures)
     inventory: Inventory = field(default_factory=whole)
     attended: bool = False
     power: Callable[[World], PowerControl] = SimulatedPower
-    make: Callable[[Inventory, Lies], World] = World
+    make: Callable[[Inventory, SimulatedFailures], World] = World
     notes: list[str] = field(default_factory=list)
 
     def __post_init__(self) -> None:
@@ -78,9 +78,11 @@ class Bench:
         self.notes.append(text)
 
     @property
-    def terms(self) -> Terms:
+    def terms(self) -> DrillOptions:
         drills, leases = self.root / "drills", self.root / "leases"
-        return Terms("test", 600.0, "lab", drills / "one", drills, leases, attended=self.attended)
+        return DrillOptions(
+            "test", 600.0, "lab", drills / "one", drills, leases, attended=self.attended
+        )
 
     def run(self, fault: ColdStart) -> None:
         drill = Drill(self.site, self.terms, self)

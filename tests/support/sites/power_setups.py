@@ -6,13 +6,19 @@ from random import Random
 from typing import Any
 
 from blackstart.model.outages.power_history import (
-    PowerStep,
+    PowerEvent,
     battery_low_event,
     mains_failure_event,
     mains_return_event,
 )
 from blackstart.model.values.observed import unknown_fact
-from blackstart.predict.power.topology import Machine, Monitor, PowerSetup, Supply, Timer
+from blackstart.predict.power.topology import (
+    OnBatteryTimer,
+    PoweredMachine,
+    PowerSetup,
+    UpsMonitor,
+    UpsUnit,
+)
 
 UNSEEN = unknown_fact("test", "not read")
 PLAIN = {"host", "name", "forced", "waits_for_charge", "supply", "monitor", "unread", "mounts_from"}
@@ -27,26 +33,26 @@ def _observed(values: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def ups(**changes: Any) -> Supply:
+def ups(**changes: Any) -> UpsUnit:
     """Low after 300 s, empty after 600 s."""
     usual = {"host": "nas1", "name": "ups", "runtime_s": 600, "low_s": 300, "poll_s": 2}
     usual |= {"off_delay_s": 20, "on_delay_s": 30, "cycles_on_mains": True}
-    return Supply(**_observed(usual | changes))
+    return UpsUnit(**_observed(usual | changes))
 
 
-def timer(after_s: Any, action: Any, *, cancelled: bool = True) -> Timer:
-    return Timer(**_observed({"after_s": after_s}), action=action, cancelled=cancelled)
+def timer(after_s: Any, action: Any, *, cancelled: bool = True) -> OnBatteryTimer:
+    return OnBatteryTimer(**_observed({"after_s": after_s}), action=action, cancelled=cancelled)
 
 
-def machine(*, watches: str | None = "ups", **changes: Any) -> Machine:
+def machine(*, watches: str | None = "ups", **changes: Any) -> PoweredMachine:
     """A secondary with NUT's defaults; ``changes`` are its own or its monitor's."""
     own = {"supply": "ups", "stop_s": 20, "boot_s": 40, "restore_policy": "AlwaysOn"}
-    own |= {key: changes.pop(key) for key in Machine.model_fields if key in changes}
+    own |= {key: changes.pop(key) for key in PoweredMachine.model_fields if key in changes}
     usual = {"supply": watches, "primary": False, "version": "2.8.1", "poll_s": 5}
     usual |= {"alert_poll_s": 5, "host_sync_s": 15, "final_delay_s": 5, "dead_time_s": 15}
     usual |= {"stops": True, "runs_hook": True}
-    monitor = Monitor(**_observed(usual | changes)) if watches else None
-    return Machine(**_observed(own), monitor=monitor)
+    monitor = UpsMonitor(**_observed(usual | changes)) if watches else None
+    return PoweredMachine(**_observed(own), monitor=monitor)
 
 
 def site(
@@ -120,7 +126,7 @@ def random_site(dice: Random) -> PowerSetup:
     return PowerSetup(supplies=supplies, machines=machines, network=network)
 
 
-def random_history(dice: Random) -> tuple[PowerStep, ...]:
+def random_history(dice: Random) -> tuple[PowerEvent, ...]:
     """One failure or two."""
     steps = []
     for number in range(dice.choice([1, 1, 2])):

@@ -7,25 +7,25 @@ from typing import Any
 from blackstart.model.hypervisors.proxmox_facts import (
     BackupJob,
     ClusterVotes,
-    GuestPlan,
+    GuestNextStartConfig,
     HypervisorFacts,
-    Mapping,
     NodeCertificate,
     NodeMemory,
     NodeService,
-    Pool,
     ProxmoxFacts,
     ProxmoxGuest,
     QuorumDevice,
-    Replication,
+    ReplicationJob,
+    ResourceMapping,
     StorageDefinition,
     StorageState,
     ThinPool,
     Volume,
+    ZfsPool,
 )
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.model.snapshots.precondition_facts import HighAvailability, Managed
+from blackstart.model.snapshots.precondition_facts import HaManagedGuest, HaManagerState
 from blackstart.model.snapshots.readiness import (
     BmcFacts,
     HostFiles,
@@ -132,12 +132,15 @@ def hypervisor(node: str, **changes: Any) -> HypervisorFacts:
         ),
         clock_ahead_s=seen(0.0, f"api {node} time"),
         services=seen(SERVICES, f"api {node} services"),
-        zfs_pools=seen((Pool(name="rpool", health="ONLINE"),), f"api {node} zfs"),
+        zfs_pools=seen((ZfsPool(name="rpool", health="ONLINE"),), f"api {node} zfs"),
         thin_pools=seen((ThinPool(name="pve/data", used=0.5, metadata_used=0.1),), "api lvmthin"),
         replication=seen(
-            (Replication(id="102-0", last_sync=NOW - 900, failures=0, error=""),), "api replication"
+            (ReplicationJob(id="102-0", last_sync=NOW - 900, failures=0, error=""),),
+            "api replication",
         ),
-        mapped_devices=seen({"pci": (Mapping(id="gpu", problems=()),)}, f"api {node} mappings"),
+        mapped_devices=seen(
+            {"pci": (ResourceMapping(id="gpu", problems=()),)}, f"api {node} mappings"
+        ),
         etc_hosts_names=seen(("localhost",), f"api {node} hosts"),
         qemu_machine_versions=seen(("pc-q35-9.2", "pc-q35-9.2+pve1"), f"api {node} machines"),
     )
@@ -149,13 +152,13 @@ def row(vmid: int, node: str, **changes: Any) -> ProxmoxGuest:
     return made.model_copy(update=changes)
 
 
-def plan(config: dict[str, str], **changes: Any) -> GuestPlan:
-    made = GuestPlan(config=seen(config, "api config"), pending=seen((), "api pending"))
+def plan(config: dict[str, str], **changes: Any) -> GuestNextStartConfig:
+    made = GuestNextStartConfig(config=seen(config, "api config"), pending=seen((), "api pending"))
     return made.model_copy(update=changes)
 
 
-MANAGED = Managed(sid="vm:102", node="a2", state="started")
-HA = HighAvailability(managed=(MANAGED,), maintenance=(), disarmed=False)
+MANAGED = HaManagedGuest(sid="vm:102", node="a2", state="started")
+HA = HaManagerState(managed=(MANAGED,), maintenance=(), disarmed=False)
 JOB = BackupJob(id="nightly", enabled=True, everything=True, store="pbs", repeats_missed=True)
 RIGHTS: dict[str, Observed[Any]] = {
     "/vms/101": seen(("VM.Backup", "VM.Config.Disk")),

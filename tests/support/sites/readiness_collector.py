@@ -7,7 +7,7 @@ from typing import Any, Literal
 
 from blackstart.drivers.base import BackOn, CommandResult
 from blackstart.errors import Unreachable
-from blackstart.observe.collect.readiness import ReadinessCollector
+from blackstart.observe.collect.readiness import HypervisorAndBmcCollector
 from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.sites import proxmox_site as well
 
@@ -54,11 +54,11 @@ def unreachable(_: str) -> CommandResult:
 DARK = ScriptedRunner(dict.fromkeys(("a1", "a2", "nas"), unreachable))
 
 
-def collector(power: Controllers | None = None, **changes: Any) -> ReadinessCollector:
+def collector(power: Controllers | None = None, **changes: Any) -> HypervisorAndBmcCollector:
     made: dict[str, Any] = {
         "inventory": well.inventory(),
         "runner": DARK,
         "power": power or Controllers(),
         "proxmox": well.cluster,
     }
-    return ReadinessCollector(**{**made, **changes})
+    return HypervisorAndBmcCollector(**{**made, **changes})

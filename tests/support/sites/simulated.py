@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.practice.simulation.drivers import simulated_site
-from blackstart.practice.simulation.snapshot import SimulatedCircumstances
+from blackstart.practice.simulation.snapshot import SimulatedGuardFacts
 from blackstart.practice.simulation.ups import SimulatedUps
 from blackstart.practice.simulation.world import World
 from tests.support.drills.guest_copies import ShellWithCopies
 
 
-def site_of(world: World, *, blind: frozenset[str] = frozenset()) -> Site:
+def site_of(world: World, *, blind: frozenset[str] = frozenset()) -> SiteDrivers:
     """As ``simulated_site``, and taken for a real one; rehearsals are known, too, and its UPS
     takes orders as the rack's does."""
     ups = SimulatedUps(world) if world.inventory.supplies else None
@@ -21,11 +21,11 @@ def site_of(world: World, *, blind: frozenset[str] = frozenset()) -> Site:
     return site
 
 
-def twins_of(world: World) -> Site:
+def twins_of(world: World) -> SiteDrivers:
     """Return a simulated site that the engine takes for twins."""
     return replace(site_of(world), twin=True)
 
 
-def circumstances_of(site: Site, **answers: object) -> Site:
+def circumstances_of(site: SiteDrivers, **answers: object) -> SiteDrivers:
     """The same site with other circumstances."""
-    return replace(site, circumstances=SimulatedCircumstances(**answers))  # type: ignore[arg-type]
+    return replace(site, circumstances=SimulatedGuardFacts(**answers))  # type: ignore[arg-type]

@@ -24,12 +24,12 @@ from typing import Any
 import yaml
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.maas.driver import Maas
+from blackstart.drivers.maas.driver import MaasDriver
 from blackstart.drivers.null_drivers import NoClusterView, NoGuestControl
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
-from blackstart.drivers.proxmox.snapshot import ProxmoxLook
-from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.sections import SectionOutput
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Rejected
@@ -37,12 +37,12 @@ from blackstart.loader.inventory import load
 from blackstart.model.hosts.fstab import DISK, is_network_fstype
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed
-from blackstart.observe.clusters.read import ViewReader
+from blackstart.observe.clusters.read import ClusterReportReader
 from blackstart.observe.clusters.script import ABSENT, cluster_sections
-from blackstart.observe.collect.host.boot import SECTIONS, HostBoots
+from blackstart.observe.collect.host.boot import SECTIONS, HostBootFactsCollector
 from blackstart.observe.collect.host.mounts import read_mounted
-from blackstart.observe.collect.precondition_facts import HostCircumstances
-from blackstart.observe.collect.readiness import ReadinessCollector
+from blackstart.observe.collect.precondition_facts import GuardFactsCollector
+from blackstart.observe.collect.readiness import HypervisorAndBmcCollector
 from blackstart.observe.collect.site import SiteCollector
 from tests.support.checks.look_files import shown, tell
 from tests.support.checks.look_tables import TABLES
@@ -179,7 +179,7 @@ class Api:
 
     def __init__(self, *files: Path, nodes: tuple[str, ...] = ()) -> None:
         self.nodes = nodes
-        self.reachability = Reachability()
+        self.reachability = UnreachableEndpoints()
         self.answers = [yaml.load(file.read_text(), yaml.CSafeLoader) for file in files]
 
     def get(self, path: str, /, **fields: Any) -> Any:
@@ -243,10 +243,10 @@ def connect(path: Path) -> Iterator[Any]:
         files = (path / "proxmox.yaml", COMMON / "cluster.yaml", COMMON / "proxmox.yaml")
         api: Any = Api(*files[: 2 if len(nodes) > 1 else 1], files[2], nodes=nodes)
         guests, cluster = ProxmoxGuests(api, inventory.guests, clock), ProxmoxCluster(api)
-        look = ProxmoxLook(api, clock)
+        look = ProxmoxSnapshotReader(api, clock)
     if inventory.maas is not None:
         told: Any = Api(path / "maas.yaml")
-        maas = Maas(told)
+        maas = MaasDriver(told)
     offers = {it.interface: (str(it.address),) for it in inventory.dhcp.values()}
     power: Any = SimpleNamespace(supports=lambda host: False)
     yield SimpleNamespace(
@@ -254,10 +254,10 @@ def connect(path: Path) -> Iterator[Any]:
         clock=clock,
         runner=runner,
         cluster=cluster or NoClusterView(),
-        circumstances=HostCircumstances(runner),
+        circumstances=GuardFactsCollector(runner),
         twin=False,
         simulated=False,
-        cluster_views=ViewReader(inventory, runner),
+        cluster_views=ClusterReportReader(inventory, runner),
         inventory=inventory,
         facts=SiteCollector(
             inventory=inventory,
@@ -273,8 +273,8 @@ def connect(path: Path) -> Iterator[Any]:
             ),
             maas=maas,
         ),
-        host_boots=HostBoots(inventory, runner),
-        readiness=ReadinessCollector(inventory, runner, power, look),
+        host_boots=HostBootFactsCollector(inventory, runner),
+        readiness=HypervisorAndBmcCollector(inventory, runner, power, look),
         greetings={},
-        reachability=Reachability(),
+        reachability=UnreachableEndpoints(),
     )

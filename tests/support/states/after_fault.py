@@ -1,7 +1,7 @@
 """States of a service that kept running through a fault."""
 
 from blackstart.observe.hoststate.fault_window import FaultWindow
-from blackstart.observe.hoststate.model import Directory, Mount
+from blackstart.observe.hoststate.model import MountedFilesystemState, ServiceDirectory
 from blackstart.observe.hoststate.onsets import with_onsets
 from tests.support.states.behaviour_states import APP, judge
 
@@ -9,11 +9,11 @@ NAS = frozenset({"nas", "192.0.2.20"})
 READ_AT, AGE = 1000, 1000
 """With these, a time since the service's start is also a Unix time."""
 FAULT = FaultWindow(700, 820, NAS, context="nas takes 95s to reboot")
-SHARE = {"/mnt/a": Mount(source="nas.lan:/a", type="nfs", server="192.0.2.20")}
+SHARE = {"/mnt/a": MountedFilesystemState(source="nas.lan:/a", type="nfs", server="192.0.2.20")}
 
 
 def uses(path, mounts):
-    directory = Directory(owner=APP, role="option", path=path, kind="directory")
+    directory = ServiceDirectory(owner=APP, role="option", path=path, kind="directory")
     return {"mounts": mounts, "directories": {"d": directory}}
 
 

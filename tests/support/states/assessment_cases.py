@@ -3,7 +3,7 @@
 from datetime import date
 
 from blackstart.model.site.inventory import Tolerance
-from blackstart.observe.hoststate.model import Listener, Ports
+from blackstart.observe.hoststate.model import Listener, ListeningPorts
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units
 
@@ -14,8 +14,12 @@ def entry(path, until=TODAY):
     return Tolerance(path=path, reason="known", until=until)
 
 
-PORTS = Ports(listeners={f"{it}/tcp": Listener(program="a", unit="a.service") for it in (80, 81)})
+PORTS = ListeningPorts(
+    listeners={f"{it}/tcp": Listener(program="a", unit="a.service") for it in (80, 81)}
+)
 WELL = state(**units({"a.service": unit()}), ports=PORTS, sysctls={"vm/a": "1"})
 BROKEN = state(
-    **units({"a.service": unit("failed")}), ports=Ports(listeners={}), sysctls={"vm/a": "2"}
+    **units({"a.service": unit("failed")}),
+    ports=ListeningPorts(listeners={}),
+    sysctls={"vm/a": "2"},
 )

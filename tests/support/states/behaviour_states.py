@@ -2,8 +2,8 @@
 
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
-from blackstart.observe.hoststate.comparison import Rules
-from blackstart.observe.hoststate.subject import Output
+from blackstart.observe.hoststate.comparison import ComparisonOptions
+from blackstart.observe.hoststate.subject import HostScriptOutput
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, unit, units
 
@@ -24,7 +24,7 @@ def service(age=100, log=(), has_start=True, **fields):
 
 def host(services, boot_id="first", taken_at=0, requests=(NOW - 1, NOW), more=(), **parts):
     report = {"services": services, "now": NOW, "taken_at": taken_at, "requests": requests}
-    behaviour = parse_behaviour(Output({}, {"behaviour": report | dict(more)}))
+    behaviour = parse_behaviour(HostScriptOutput({}, {"behaviour": report | dict(more)}))
     running = units({owner: unit() for owner in services if owner.endswith(".service")})
     built = state(**boot(boot_id) | running | parts, behaviour=behaviour)
     return built.model_copy(update={"taken_at": taken_at})
@@ -35,7 +35,7 @@ def judge(was, now, *, rebooted=True, later=100, owner=APP, parts=(), **rules):
     now = now if rebooted else {"age": was.get("age", 100)} | now
     before = host({owner: service(**was)}, **dict(parts))
     after = host({owner: service(**now)}, "second" if rebooted else "first", later, **dict(parts))
-    return assess("nas", before, after, Rules(**rules))
+    return assess("nas", before, after, ComparisonOptions(**rules))
 
 
 def outcome(result):

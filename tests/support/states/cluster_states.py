@@ -4,7 +4,12 @@ from types import SimpleNamespace
 
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.cluster_states import survey_clusters, with_present_clusters
-from blackstart.observe.hoststate.model import Interface, System, Unit, Units
+from blackstart.observe.hoststate.model import (
+    AddressInterface,
+    OsVersion,
+    SystemdState,
+    SystemdUnit,
+)
 from tests.support.states.cluster_views import FLOATING, INVENTORY
 from tests.support.states.host_states import state
 
@@ -12,16 +17,16 @@ from tests.support.states.host_states import state
 def host(view, *, boot="first", units=(), failed=(), is_booting=False):
     """Return a host's state; it has the floating address if its view says so."""
     holds = any(each.holds for own in view.clusters for each in own.members if each.is_local)
-    running = {name: Unit(active="active", sub="running", file="enabled") for name in units}
-    running |= {name: Unit(active="failed", sub="failed", file="enabled") for name in failed}
+    running = {name: SystemdUnit(active="active", sub="running", file="enabled") for name in units}
+    running |= {name: SystemdUnit(active="failed", sub="failed", file="enabled") for name in failed}
     return state(
-        system=System(kernel="6.1", boot_id=boot),
-        units=Units(
+        system=OsVersion(kernel="6.1", boot_id=boot),
+        units=SystemdState(
             state="starting" if is_booting else "running",
             units=running,
             installed=("dhcp.service", "guests.service"),
         ),
-        addresses={f"{FLOATING}/24": Interface(name="eth0")} if holds else {},
+        addresses={f"{FLOATING}/24": AddressInterface(name="eth0")} if holds else {},
         cluster_view=view,
     )
 

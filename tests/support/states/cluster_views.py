@@ -8,7 +8,13 @@ import yaml
 
 from blackstart.drivers import sections
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import Cluster, Health, Member, Resource, View
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterMember,
+    FailoverResource,
+    MachineClusterReport,
+    MemberHealth,
+)
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.merge import merge
 from tests.support.hosts.local_runner import LocalRunner, tool
@@ -22,7 +28,7 @@ SITE = {
     "nodes": {name: {"address": address, "role": "host"} for name, address in ADDRESSES.items()},
 }
 INVENTORY = Inventory.model_validate(SITE)
-LEADER = Resource(name="leader", title="the leader's role")
+LEADER = FailoverResource(name="leader", title="the leader's role")
 CONFIG = f"""\
 vrrp_instance dns {{
     virtual_router_id 53
@@ -33,9 +39,11 @@ vrrp_instance dns {{
 }}"""
 
 
-def member(host, health=Health.HEALTHY, **fields):
-    problem = {Health.UNHEALTHY: "is down", Health.RECOVERING: "is 7 s behind"}.get(health, "")
-    return Member(host=host, health=health, problem=problem, **fields)
+def member(host, health=MemberHealth.HEALTHY, **fields):
+    problem = {MemberHealth.UNHEALTHY: "is down", MemberHealth.RECOVERING: "is 7 s behind"}.get(
+        health, ""
+    )
+    return ClusterMember(host=host, health=health, problem=problem, **fields)
 
 
 def cluster(*members, **fields):
@@ -59,7 +67,7 @@ def keepalived(
         *(f"log {line}" for line in log),
         *(f"running {unit}" for unit in running),
     )
-    return View(clusters=tuple(all_kinds()["address"].parse({"keepalived": lines})))
+    return MachineClusterReport(clusters=tuple(all_kinds()["address"].parse({"keepalived": lines})))
 
 
 @cache
@@ -70,7 +78,9 @@ def recorded(kind):
 
 
 def view(kind, output):
-    return View(clusters=tuple(all_kinds()[kind].parse({kind: tuple(output.splitlines())})))
+    return MachineClusterReport(
+        clusters=tuple(all_kinds()[kind].parse({kind: tuple(output.splitlines())}))
+    )
 
 
 def owned_by(outputs, lines):
@@ -105,7 +115,7 @@ def run_section(section, top, files, **programs):
 def read_view(kind, top, files, **programs):
     (section,) = all_kinds()[kind].sections
     lines = run_section(section, top, files, **programs)
-    return View(clusters=tuple(all_kinds()[kind].parse({section.name: lines})))
+    return MachineClusterReport(clusters=tuple(all_kinds()[kind].parse({section.name: lines})))
 
 
 def only_cluster(known=(), inventory=INVENTORY, **views):

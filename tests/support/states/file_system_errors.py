@@ -1,9 +1,9 @@
 """Read the state of a file system with kernel errors."""
 
 from blackstart.drivers.sections import SectionOutput
-from blackstart.observe.hoststate.model import Directory
+from blackstart.observe.hoststate.model import ServiceDirectory
 from blackstart.observe.hoststate.storage.health import SECTION
-from blackstart.observe.hoststate.subject import Output
+from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, unit, units
@@ -20,10 +20,10 @@ def errors(count=1, at=1531, policy="remount-ro", function="ext4_lookup", mount_
 
 def read(*lines, kind="ext4", flags="rw", options="rw", path="/srv/ledger", boot_id="first"):
     table = f"90 1 7:0 / {path} {flags} shared:1 - {kind} /dev/loop0 {options}"
-    output = Output(
+    output = HostScriptOutput(
         {"mounts": SectionOutput((table,)), SECTION.name: SectionOutput((*COMMON, *lines))}
     )
-    directory = Directory(owner="ledger.service", role="option", path=path, kind="directory")
+    directory = ServiceDirectory(owner="ledger.service", role="option", path=path, kind="directory")
     return state(
         **boot(boot_id),
         **units({"srv-ledger.mount": unit(sub="mounted", file="generated")}),

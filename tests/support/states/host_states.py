@@ -2,19 +2,19 @@
 
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import (
-    Certificate,
-    Database,
+    AddressInterface,
+    DatabaseContents,
     DatabaseServer,
-    Directory,
-    Exchange,
     HostState,
-    Interface,
     Listener,
-    Ports,
-    Question,
+    ListeningPorts,
+    RequestAndReply,
+    ServerCertificate,
+    ServiceDirectory,
     ServiceReply,
-    Unit,
-    Units,
+    ServiceRequest,
+    SystemdState,
+    SystemdUnit,
 )
 from blackstart.observe.hoststate.subjects.firewall_rules import parse_firewall
 
@@ -26,10 +26,10 @@ def state(**parts):
 
 
 def answer(protocol="http", **fields):
-    question = Question(
+    question = ServiceRequest(
         id="q", protocol=protocol, endpoint="80/tcp", owner="nginx.service", port=80, path="/"
     )
-    return {"answers": {"q": Exchange(question=question, answer=ServiceReply(**fields))}}
+    return {"answers": {"q": RequestAndReply(question=question, answer=ServiceReply(**fields))}}
 
 
 def page(status=200, **fields):
@@ -37,12 +37,15 @@ def page(status=200, **fields):
 
 
 def tls(name="a.lan", valid=True):
-    return page(certificate=Certificate(names=(name,), valid=valid, self_signed=False))
+    return page(certificate=ServerCertificate(names=(name,), valid=valid, self_signed=False))
 
 
 def database(engine="PostgreSQL", cache=False, **fields):
     server = DatabaseServer(
-        owner="db.service", engine=engine, cache=cache, databases={"notes": Database(**fields)}
+        owner="db.service",
+        engine=engine,
+        cache=cache,
+        databases={"notes": DatabaseContents(**fields)},
     )
     return {"databases": {"db": server}}
 
@@ -56,7 +59,7 @@ def volume(**fields):
     }
     return {
         "directories": {
-            "d": Directory(
+            "d": ServiceDirectory(
                 owner="container player", role="volume /films", path="/films", **usual | fields
             )
         }
@@ -64,7 +67,7 @@ def volume(**fields):
 
 
 def address(text):
-    return {"addresses": {text: Interface(name="eth0", dynamic=True)}}
+    return {"addresses": {text: AddressInterface(name="eth0", dynamic=True)}}
 
 
 def rules(*lines, table="filter"):
@@ -72,11 +75,13 @@ def rules(*lines, table="filter"):
         "firewall": parse_firewall(
             ("iptables:", f"*{table}", ":INPUT ACCEPT [0:0]", *lines, "COMMIT")
         ),
-        "ports": Ports(listeners={"80/tcp": LISTENER}),
+        "ports": ListeningPorts(listeners={"80/tcp": LISTENER}),
         **address("192.0.2.10/24"),
     }
 
 
 def nginx(active):
-    unit = Unit(active=active, sub="running" if active == "active" else active, file="enabled")
-    return {"units": Units(state="running", units={"nginx.service": unit})}
+    unit = SystemdUnit(
+        active=active, sub="running" if active == "active" else active, file="enabled"
+    )
+    return {"units": SystemdState(state="running", units={"nginx.service": unit})}

@@ -1,7 +1,7 @@
 """Builders of hypervisor states. The counters are those of BusyBox guests under libvirt."""
 
-from blackstart.observe.hoststate.compare import Rules, compare
-from blackstart.observe.hoststate.guests.model import Activity, Guest, Hypervisor
+from blackstart.observe.hoststate.compare import ComparisonOptions, compare
+from blackstart.observe.hoststate.guests.model import GuestActivity, GuestState, HypervisorState
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot
 
@@ -14,11 +14,13 @@ _USUAL = {"manager": "proxmox", "status": "running", "age_s": 600, "autostart": 
 
 def vm(activity=BOOTED, **fields):
     own = {"id": "101", "name": "nas", "process": "1@1", "not_entered": "it has no guest agent"}
-    return Guest(is_vm=True, activity=Activity(**activity), **_USUAL | own | fields)
+    return GuestState(is_vm=True, activity=GuestActivity(**activity), **_USUAL | own | fields)
 
 
 def container(**fields):
-    return Guest(is_vm=False, **_USUAL | {"id": "200", "name": "web", "process": "2@1"} | fields)
+    return GuestState(
+        is_vm=False, **_USUAL | {"id": "200", "name": "web", "process": "2@1"} | fields
+    )
 
 
 def node(*guests, boot_id="first", inside=None, parts=None, **fields):
@@ -26,7 +28,7 @@ def node(*guests, boot_id="first", inside=None, parts=None, **fields):
     host = state(
         **boot(boot_id) | (parts or {}),
         guests=tuple(guest.key for guest in guests if guest.runs_here),
-        hypervisor=Hypervisor(
+        hypervisor=HypervisorState(
             guests={guest.key: guest for guest in guests}, **{"uptime_s": 700} | fields
         ),
     )
@@ -39,7 +41,7 @@ def rebooted(*guests, **fields):
 
 def outcome(before, after, **rules):
     """Return the only problem of a comparison as ``KIND: TEXT | FIX``, or ``ok``."""
-    changes = compare(before, after, Rules(**rules))
+    changes = compare(before, after, ComparisonOptions(**rules))
     lines = [
         f"{'final ' if problem.final else ''}{kind}: {problem.text} | {problem.fix}"
         for kind in ("lost", "pending", "unread", "warnings")

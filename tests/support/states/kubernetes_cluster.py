@@ -6,10 +6,15 @@ from dataclasses import dataclass, field
 from unittest.mock import patch
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import Rules
+from blackstart.observe.hoststate.comparison import ComparisonOptions
 from blackstart.observe.hoststate.kubernetes.probe import api, main, node
 from blackstart.observe.hoststate.kubernetes.reader import describe_node
-from blackstart.observe.hoststate.model import Interface, ServiceReply, System, Units
+from blackstart.observe.hoststate.model import (
+    AddressInterface,
+    OsVersion,
+    ServiceReply,
+    SystemdState,
+)
 from blackstart.observe.hoststate.read import _questions_to_repeat
 from tests.support.hosts.fake_processes import HOST, read_host
 from tests.support.states.host_states import state
@@ -124,9 +129,11 @@ class Cluster:
         """Return what the probe prints on a node."""
         distribution = api.DISTRIBUTIONS[0]
         is_server = on != "agent" if is_server is None else is_server
-        processes = node.Processes({*self.objects.get("pods", ())} - self.stale, [])
+        processes = node.NodeProcesses({*self.objects.get("pods", ())} - self.stale, [])
         with (
-            patch.multiple(api.Api, __init__=lambda *_: None, text=staticmethod(self.respond)),
+            patch.multiple(
+                api.ApiServerConnection, __init__=lambda *_: None, text=staticmethod(self.respond)
+            ),
             patch.multiple(api.Kubeconfig, __init__=lambda *_: None, node_name=on),
             patch.multiple(
                 main,
@@ -136,16 +143,18 @@ class Cluster:
             ),
             patch.object(main.os, "geteuid", int),
         ):
-            reader = main._Reader(api.Api(), distribution, is_server=is_server)
+            reader = main._ClusterReader(
+                api.ApiServerConnection(), distribution, is_server=is_server
+            )
             return json.loads(json.dumps(reader.read(with_risks=risks)))
 
     def read(self, baseline=None, *, on="home", failing=None, **options):
         """Return a node's state. ``failing`` maps a part of a question's id to its answer."""
         address = f"{ADDRESSES.get(on, HOST)}/24"
         host = state(
-            system=System(kernel="6.1", boot_id=str(self.boot)),
-            units=Units(state="running", age_s=200 if self.boot else 9000, units={}),
-            addresses={address: Interface(name="eth0")},
+            system=OsVersion(kernel="6.1", boot_id=str(self.boot)),
+            units=SystemdState(state="running", age_s=200 if self.boot else 9000, units={}),
+            addresses={address: AddressInterface(name="eth0")},
             routes={"default": "eth0"},
         )
         report = self.report(on, risks=baseline is None, **options)
@@ -166,4 +175,4 @@ class Cluster:
 
     def judge(self, before, *, allows_stops=True, **options):
         after = self.read(before, **options)
-        return assess("home", before, after, Rules(allows_stops=allows_stops))
+        return assess("home", before, after, ComparisonOptions(allows_stops=allows_stops))

@@ -2,7 +2,14 @@
 
 import json
 
-from blackstart.observe.hoststate.model import Interface, Listener, Mount, Ports, Unit, Units
+from blackstart.observe.hoststate.model import (
+    AddressInterface,
+    Listener,
+    ListeningPorts,
+    MountedFilesystemState,
+    SystemdState,
+    SystemdUnit,
+)
 from blackstart.observe.hoststate.startup.ordering import parse_ordering
 from tests.support.states.behaviour_states import APP, connected, holding, host, service
 
@@ -19,9 +26,9 @@ def server(boot_id="first", failed=(), app=None, redis_type="notify", address="1
     services = {APP: service(**usual | (app or {})), REDIS: service(), DNS: service()}
     types = {APP: "simple", REDIS: redis_type, VPN: "oneshot", DNS: "notify"}
     units = {
-        name: Unit(active="active", sub="running", file="enabled", type=kind)
+        name: SystemdUnit(active="active", sub="running", file="enabled", type=kind)
         for name, kind in types.items()
-    } | {name: Unit(active="failed", sub="failed", file="enabled") for name in failed}
+    } | {name: SystemdUnit(active="failed", sub="failed", file="enabled") for name in failed}
     listeners = {
         "6379/tcp": Listener(unit=REDIS, addresses=("127.0.0.1",)),
         "53/udp": Listener(unit=DNS, addresses=("::",)),
@@ -30,13 +37,18 @@ def server(boot_id="first", failed=(), app=None, redis_type="notify", address="1
     return host(
         {name: report for name, report in services.items() if name not in failed},
         boot_id,
-        units=Units(state="running", units=units),
-        ports=Ports(listeners={k: it for k, it in listeners.items() if it.unit not in failed}),
+        units=SystemdState(state="running", units=units),
+        ports=ListeningPorts(
+            listeners={k: it for k, it in listeners.items() if it.unit not in failed}
+        ),
         addresses={
-            f"{address}/24": Interface(name="eth0"),
-            "198.51.100.1/24": Interface(name="wg0"),
+            f"{address}/24": AddressInterface(name="eth0"),
+            "198.51.100.1/24": AddressInterface(name="wg0"),
         },
-        mounts={point: Mount(source="/dev/sda", type="ext4") for point in ("/", "/srv/data")},
+        mounts={
+            point: MountedFilesystemState(source="/dev/sda", type="ext4")
+            for point in ("/", "/srv/data")
+        },
     )
 
 

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 import pytest
 
 from blackstart.drivers.sections import SectionOutput
-from blackstart.observe.hoststate.compare import Rules, compare
-from blackstart.observe.hoststate.model import EngineContainer, System, Unit, Units
-from blackstart.observe.hoststate.subject import Output
+from blackstart.observe.hoststate.compare import ComparisonOptions, compare
+from blackstart.observe.hoststate.model import EngineContainer, OsVersion, SystemdState, SystemdUnit
+from blackstart.observe.hoststate.subject import HostScriptOutput
 from tests.support.common.matchers import Ending
 from tests.support.states.host_states import state
 
@@ -32,7 +32,7 @@ class Case:
         before, after = self.before, self.after
         if self.rebooted:
             before, after = boot("first") | before, boot("second") | after
-        changes = compare(state(**before), state(**after), Rules(**self.rules))
+        changes = compare(state(**before), state(**after), ComparisonOptions(**self.rules))
         found = [
             (kind, {"text": it} if isinstance(it, str) else dict(it))
             for kind in KINDS
@@ -53,15 +53,15 @@ def table(*cases):
 
 
 def boot(boot_id="first", kernel="6.1.0-1", **fields):
-    return {"system": System(kernel=kernel, boot_id=boot_id, **fields)}
+    return {"system": OsVersion(kernel=kernel, boot_id=boot_id, **fields)}
 
 
 def unit(active="active", sub="running", file="enabled", **fields):
-    return Unit(active=active, sub=sub, file=file, **fields)
+    return SystemdUnit(active=active, sub=sub, file=file, **fields)
 
 
 def units(by_name=(), state="running", **fields):
-    return {"units": Units(state=state, units=dict(by_name), **fields)}
+    return {"units": SystemdState(state=state, units=dict(by_name), **fields)}
 
 
 def engines(**by_key):
@@ -74,7 +74,7 @@ def engines(**by_key):
 
 
 def parse(subject, *lines):
-    return subject.parse(Output({subject.name: SectionOutput(lines)}))
+    return subject.parse(HostScriptOutput({subject.name: SectionOutput(lines)}))
 
 
 def counted(**parts):

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.k3s import K3sServers
+from blackstart.drivers.k3s import K3sClient
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority
 from tests.support.vendors.k3s_cluster import await_that
@@ -104,11 +104,11 @@ class ControlPlane:
         return self.directory / name
 
     @contextmanager
-    def api(self, token: str, **first: int) -> Iterator[K3sServers]:
+    def api(self, token: str, **first: int) -> Iterator[K3sClient]:
         """Yield the driver; ``first`` has the ports of servers to try before the real one."""
         ports = {**first, "k3s1": self.port}
         servers = {name: ("127.0.0.1", port) for name, port in ports.items()}
-        driver = K3sServers(servers, token=token, ca=self.authority.ca)
+        driver = K3sClient(servers, token=token, ca=self.authority.ca)
         try:
             yield driver
         finally:

@@ -17,7 +17,7 @@ from typing import Any
 
 import requests
 
-from blackstart.drivers.k3s import K3sServers
+from blackstart.drivers.k3s import K3sClient
 from blackstart.errors import DriverError
 from blackstart.practice.rack.standins import k3s
 from tests.support.servers.tls_server import Authority
@@ -102,10 +102,10 @@ class Cluster:
         return requests.get(self.url(name, path), headers=headers, verify=ca, timeout=10)
 
     @contextmanager
-    def api(self, *names: str, token: str = TOKEN) -> Iterator[K3sServers]:
+    def api(self, *names: str, token: str = TOKEN) -> Iterator[K3sClient]:
         """The product's driver for some members, or all."""
         servers = {name: (self.members[name], self.port) for name in names or self.members}
-        api = K3sServers(servers, token=token, ca=self.authority.ca)
+        api = K3sClient(servers, token=token, ca=self.authority.ca)
         try:
             yield api
         finally:

@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from blackstart.drills.faults.running_guests import running_guests
-from blackstart.drivers.base import CommandRunner, Site
+from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.drivers.libvirt.domains import collect_domains, survey_domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests
 from blackstart.model.site.inventory import Inventory
@@ -74,7 +74,7 @@ def declared() -> Inventory:
     return Inventory.model_validate(whole)
 
 
-def site(runner: CommandRunner) -> Site:
+def site(runner: CommandRunner) -> SiteDrivers:
     """What faults see of such a host."""
     return replace(site_of(World(small_site())), inventory=declared(), runner=runner)
 

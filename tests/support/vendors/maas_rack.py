@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.maas.api import Key
+from blackstart.drivers.maas.api import MaasApiKey
 from blackstart.practice.rack.seed import dns, maas
-from blackstart.practice.rack.standins.maas.first_state import Settings, first_state
+from blackstart.practice.rack.standins.maas.first_state import InitialMaasSettings, first_state
 from blackstart.practice.rack.standins.maas.store import State
 from blackstart.practice.rack.topology import PVE
 
-ADMINISTRATOR = Key("c1aaaaaaaaaaaaaaaa", "t1bbbbbbbbbbbbbbbb", "s1cccccccccccccccc")
-ONLOOKER = Key("c2aaaaaaaaaaaaaaaa", "t2bbbbbbbbbbbbbbbb", "s2cccccccccccccccc")
+ADMINISTRATOR = MaasApiKey("c1aaaaaaaaaaaaaaaa", "t1bbbbbbbbbbbbbbbb", "s1cccccccccccccccc")
+ONLOOKER = MaasApiKey("c2aaaaaaaaaaaaaaaa", "t2bbbbbbbbbbbbbbbb", "s2cccccccccccccccc")
 
 
-def _text(key: Key) -> str:
+def _text(key: MaasApiKey) -> str:
     return f"{key.consumer}:{key.token}:{key.secret}"
 
 
-SETTINGS = Settings(
+SETTINGS = InitialMaasSettings(
     pool=maas.POOL,
     lease_s=PVE.lease_s,
     names=dns.addresses(PVE),

@@ -13,15 +13,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from blackstart.practice.rack.standins.maas.client import Client, Refusal
+from blackstart.practice.rack.standins.maas.client import MaasClient, Refusal
 from blackstart.practice.rack.standins.maas.dhcpd import DhcpServer, render_dhcpd_conf
-from blackstart.practice.rack.standins.maas.images import ImageSync
-from blackstart.practice.rack.standins.maas.imagesync import Parameters
-from blackstart.practice.rack.standins.maas.layout import Layout
-from blackstart.practice.rack.standins.maas.oauth import Gatekeeper
-from blackstart.practice.rack.standins.maas.routing import Maas
-from blackstart.practice.rack.standins.maas.server import Api, Server
-from blackstart.practice.rack.standins.maas.store import State, Store
+from blackstart.practice.rack.standins.maas.images import ImageImportRunner
+from blackstart.practice.rack.standins.maas.imagesync import ImageImportSettings
+from blackstart.practice.rack.standins.maas.layout import MaasPaths
+from blackstart.practice.rack.standins.maas.oauth import OAuthVerifier
+from blackstart.practice.rack.standins.maas.routing import MaasHandlerContext
+from blackstart.practice.rack.standins.maas.server import MaasApiDispatcher, MaasHttpsServer
+from blackstart.practice.rack.standins.maas.store import MaasDatabase, State
 from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND, UnitState
 from tests.support.servers.tls_server import Authority
 
@@ -29,7 +29,7 @@ LOOPBACK = "127.0.0.1"
 RUNNING = UnitState("active", "running", "Fri 2026-11-20 14:03:00 UTC")
 STOPPED = UnitState("inactive", "dead", "Fri 2026-11-20 14:03:00 UTC")
 IMPORTER = (sys.executable, "-m", "blackstart.practice.rack.standins.maas", "import")
-QUICK = Parameters(resources=24, mib_each=1, memory_share=0.0, sync_s=0.2, hold_s=0.0)
+QUICK = ImageImportSettings(resources=24, mib_each=1, memory_share=0.0, sync_s=0.2, hold_s=0.0)
 END_S = 30.0
 
 
@@ -64,9 +64,9 @@ class FakeUnits:
 class StandIn:
     """One that serves. ``clock`` is what it takes for the time, in seconds."""
 
-    maas: Maas
+    maas: MaasHandlerContext
     units: FakeUnits
-    layout: Layout
+    layout: MaasPaths
     ca: Path
     port: int
     shift_s: float = 0.0
@@ -81,16 +81,16 @@ class StandIn:
 
     def on_disk(self) -> State:
         """The state as the next process would read it."""
-        return Store(self.layout.state).snapshot()
+        return MaasDatabase(self.layout.state).snapshot()
 
     def clock(self) -> float:
         return time.time() + self.shift_s
 
-    def client(self, user: int = 0, /, **changes: str) -> Client:
+    def client(self, user: int = 0, /, **changes: str) -> MaasClient:
         """As a user calls it; ``changes`` replace parts of their key."""
         key = {**self.state["users"][user]["keys"][0], **changes}
         trust = ssl.create_default_context(cafile=str(self.ca))
-        return Client(LOOPBACK, **key, trust=trust, port=self.port)
+        return MaasClient(LOOPBACK, **key, trust=trust, port=self.port)
 
     def until_imported(self) -> None:
         """Wait for the end of an import, and of what follows from it."""
@@ -106,7 +106,7 @@ def standing_in(
     directory: Path, state: State, importer: Sequence[str] = IMPORTER
 ) -> Iterator[StandIn]:
     """Serve a state over TLS on loopback, from threads of this process."""
-    layout = Layout(directory / "maas")
+    layout = MaasPaths(directory / "maas")
     layout.images_directory.mkdir(parents=True)
     layout.state.write_text(json.dumps(state))
     layout.dhcpd_conf.write_text(render_dhcpd_conf(state))
@@ -114,16 +114,16 @@ def standing_in(
     authority = Authority.make(directory)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(authority.issue(directory, LOOPBACK))
-    units, store = FakeUnits(), Store(layout.state)
-    maas = Maas(
+    units, store = FakeUnits(), MaasDatabase(layout.state)
+    maas = MaasHandlerContext(
         store,
         units,
         DhcpServer(layout.dhcpd_conf, units, units.add_host),
-        ImageSync(store, layout, importer),
+        ImageImportRunner(store, layout, importer),
     )
     found = StandIn(maas, units, layout, authority.ca, 0)
-    gatekeeper = Gatekeeper(found.clock)
-    server = Server((LOOPBACK, 0), Api(maas, gatekeeper), context)
+    gatekeeper = OAuthVerifier(found.clock)
+    server = MaasHttpsServer((LOOPBACK, 0), MaasApiDispatcher(maas, gatekeeper), context)
     found.port = server.server_address[1]
     thread = threading.Thread(target=server.serve_forever, args=(0.05,))
     thread.start()
@@ -136,7 +136,7 @@ def standing_in(
         maas.images.close()
 
 
-def write_images(layout: Layout, state: State) -> None:
+def write_images(layout: MaasPaths, state: State) -> None:
     """Put every file that the state calls complete on disk."""
     for resource in state["boot_resources"]:
         for held in resource["sets"].values():
@@ -145,7 +145,7 @@ def write_images(layout: Layout, state: State) -> None:
                     (layout.images_directory / file["on_disk"]).write_bytes(b"x" * file["size"])
 
 
-def image_sets(client: Client) -> dict[int, dict[str, Any]]:
+def image_sets(client: MaasClient) -> dict[int, dict[str, Any]]:
     """The sets of every boot resource by its id, as the API shows them."""
     listed = client.call("GET", "boot-resources/")
     return {

@@ -10,9 +10,9 @@ from math import inf
 from types import SimpleNamespace
 from urllib.parse import unquote_plus
 
-from blackstart.observe.monitors.alerting import Downtime, judge_alerting
+from blackstart.observe.monitors.alerting import OutageScope, judge_alerting
 from blackstart.observe.monitors.baseline import take_baseline
-from blackstart.observe.monitors.compare import Outage
+from blackstart.observe.monitors.compare import OutageTimes
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.observe.monitors.waiting import wait_for_monitors
 from tests.support.servers.monitor_servers import inventory_with
@@ -124,7 +124,9 @@ class Stack:
         reader, zero = self.reader(kind, **keys), self.zero
         before = take_baseline(reader.read(reader.servers()), ["app"], reader.inventory, {})
         self.clock.sleep(50 + late)
-        outage = Outage(zero, zero, zero + 50, zero + budget, losses, reader.inventory.tolerate)
+        outage = OutageTimes(
+            zero, zero, zero + 50, zero + budget, losses, reader.inventory.tolerate
+        )
         return wait_for_monitors(reader, before, outage, clock=self.clock, report=print)[0]
 
     def alerting(self, recovered=130, kinds=("prometheus", "alertmanager")):
@@ -132,8 +134,8 @@ class Stack:
         while self.now <= recovered + 30:
             reads += reader.read(reader.servers(), reads)
             self.clock.sleep(10)
-        outage = Outage(zero, zero, zero + recovered, zero + 300)
-        return judge_alerting(reads, Downtime(["app"], ["app"]), outage)[0]
+        outage = OutageTimes(zero, zero, zero + recovered, zero + 300)
+        return judge_alerting(reads, OutageScope(["app"], ["app"]), outage)[0]
 
     def relay(self, request):
         if request["action"] == "resolve":

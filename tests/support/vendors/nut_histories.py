@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from blackstart.model.outages.power_history import (
-    PowerStep,
+    PowerEvent,
     battery_low_event,
     mains_failure_event,
     mains_return_event,
@@ -24,7 +24,7 @@ NOT_SEEN = {"battery", "low", "mains"}
 """States of a UPS that only repeat the history."""
 
 
-def histories(version: str) -> dict[str, tuple[PowerSetup, tuple[PowerStep, ...]]]:
+def histories(version: str) -> dict[str, tuple[PowerSetup, tuple[PowerEvent, ...]]]:
     """By name: a setup with short timers, and its history."""
 
     def quick(network: Any = None, every: Any = None, **changes: dict[str, Any]) -> PowerSetup:
@@ -95,7 +95,7 @@ def _rows(course: Course) -> dict[str, list[tuple[float, str]]]:
 
 
 def differences(
-    setup: PowerSetup, history: tuple[PowerStep, ...], seen: Course
+    setup: PowerSetup, history: tuple[PowerEvent, ...], seen: Course
 ) -> tuple[float, float]:
     """The most seconds by which a real course differs from ``play``, and exceeds its polling.
 

@@ -15,17 +15,20 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.practice.rack.standins.pve.broadcast import Broadcast
-from blackstart.practice.rack.standins.pve.layout import Layout
+from blackstart.practice.rack.standins.pve.broadcast import StatusBroadcast
+from blackstart.practice.rack.standins.pve.layout import NodePaths
 from blackstart.practice.rack.standins.pve.replication.corosync import (
     ClusterNode,
-    Configuration,
+    CorosyncConfig,
     QuorumState,
 )
 from blackstart.practice.rack.standins.pve.replication.daemon import prepare
 from blackstart.practice.rack.standins.pve.replication.mount import BindMount
-from blackstart.practice.rack.standins.pve.replication.peers import Credentials
-from blackstart.practice.rack.standins.pve.replication.service import Service, Setting
+from blackstart.practice.rack.standins.pve.replication.peers import PeerCredentials
+from blackstart.practice.rack.standins.pve.replication.service import (
+    ClusterFsDependencies,
+    ClusterFsService,
+)
 
 NODES = ("pve1", "pve2")
 LOOPBACK = {"pve1": "127.0.0.1", "pve2": "127.0.0.2", "nas1": "127.0.0.9"}
@@ -129,11 +132,11 @@ def main(directory: Path, name: str, port: int, look_s: float) -> None:
         ClusterNode(node, number, LOOPBACK[node]) for number, node in enumerate(NODES, start=1)
     )
     keys = directory / "keys"
-    configuration = Configuration("lab", 2, nodes)
+    configuration = CorosyncConfig("lab", 2, nodes)
     mount = RecordedMount(directory / "mount")
-    setting = Setting(
+    setting = ClusterFsDependencies(
         configuration=configuration,
-        credentials=Credentials(
+        credentials=PeerCredentials(
             name, keys / "own.crt", keys / "own.key", keys / "ca.crt", keys / "authkey"
         ),
         mount=mount,
@@ -143,11 +146,11 @@ def main(directory: Path, name: str, port: int, look_s: float) -> None:
         patience_s=2.0,
     )
     nowhere = directory / "nowhere"
-    layout = Layout(
+    layout = NodePaths(
         name, directory / "state/config", nowhere, directory / "status", nowhere, nowhere, nowhere
     )
     replica = prepare(name, configuration, directory / "state", mount)
-    asyncio.run(Service(setting, replica, Broadcast(layout)).run())
+    asyncio.run(ClusterFsService(setting, replica, StatusBroadcast(layout)).run())
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
-from blackstart.drivers.proxmox.snapshot import ProxmoxLook
+from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
 from blackstart.drivers.time import SystemClock
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.practice.rack.standins.pve.shipping import FULL_TOKEN
@@ -101,7 +101,7 @@ def client(node: SiteNode, api: Api, pve_secrets: Path) -> Iterator[Any]:
 
 
 def look(api: ProxmoxApi) -> ProxmoxFacts:
-    return ProxmoxLook(api, SystemClock())()
+    return ProxmoxSnapshotReader(api, SystemClock())()
 
 
 def full(client: Any, secrets: Path) -> Asking:

@@ -13,7 +13,7 @@ import pytest
 from proxmoxer import ProxmoxAPI, ResourceException
 
 from blackstart.practice.rack.standins.pve.endpoints import make_router
-from blackstart.practice.rack.standins.pve.routing import Endpoint
+from blackstart.practice.rack.standins.pve.routing import PveRoute
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_schema import Schema, violations
 
@@ -42,7 +42,7 @@ class Subject:
     storage: str
     upid: str
 
-    def path(self, endpoint: Endpoint) -> str:
+    def path(self, endpoint: PveRoute) -> str:
         """The endpoint's path with everything in it that it names."""
         vmid = self.container if "/lxc/" in endpoint.path else self.vmid
         return endpoint.path.format(node=self.node, vmid=vmid, storage=self.storage, upid=self.upid)
@@ -62,7 +62,7 @@ class SchemaContract:
 
     @pytest.mark.parametrize("endpoint", READINGS, ids=lambda e: e.path)
     def test_answer_is_of_the_vendors_schema(
-        self, subject: Subject, endpoint: Endpoint, vendor: dict[tuple[str, str], Schema]
+        self, subject: Subject, endpoint: PveRoute, vendor: dict[tuple[str, str], Schema]
     ) -> None:
         value = subject.api.data("GET", subject.path(endpoint))
 

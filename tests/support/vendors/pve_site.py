@@ -19,14 +19,14 @@ from blackstart.practice.rack.standins.pve.daemon import publish_node_statistics
 from blackstart.practice.rack.standins.pve.errors import Died
 from blackstart.practice.rack.standins.pve.guests import DIRECTORY
 from blackstart.practice.rack.standins.pve.hoststats import CpuUsage
-from blackstart.practice.rack.standins.pve.layout import Layout
-from blackstart.practice.rack.standins.pve.node import Node, make_node
-from blackstart.practice.rack.standins.pve.runtime import Ended, Vitals
+from blackstart.practice.rack.standins.pve.layout import NodePaths
+from blackstart.practice.rack.standins.pve.node import EmulatedNode, make_node
+from blackstart.practice.rack.standins.pve.runtime import GuestCommandResult, GuestStatus
 from blackstart.practice.rack.standins.pve.shipping import cluster_files
-from blackstart.practice.rack.topology import PVE, Topology
+from blackstart.practice.rack.topology import PVE, RackTopology
 from tests.support.vendors.pve_cluster_fs import LOOPBACK
 
-TOPOLOGY: Topology = replace(
+TOPOLOGY: RackTopology = replace(
     PVE,
     machines=tuple(replace(m, address=IPv4Address(LOOPBACK[m.name])) for m in PVE.machines),
 )
@@ -60,10 +60,10 @@ class MemoryRuntime:
     filled: dict[Path, Path] = field(default_factory=dict)
     given: list[bytes | None] = field(default_factory=list)
 
-    def vitals(self) -> Mapping[int, Vitals]:
+    def vitals(self) -> Mapping[int, GuestStatus]:
         now = time.monotonic()
         return {
-            vmid: Vitals(True, 100 + vmid, int(now - at), 180 * 2**20)
+            vmid: GuestStatus(True, 100 + vmid, int(now - at), 180 * 2**20)
             for vmid, at in self.started_at.items()
         }
 
@@ -109,9 +109,11 @@ class MemoryRuntime:
     def agent_answers(self, vmid: int) -> bool:
         return vmid not in self.silent
 
-    def execute(self, vmid: int, words: list[str], timeout_s: int, stdin: bytes | None) -> Ended:
+    def execute(
+        self, vmid: int, words: list[str], timeout_s: int, stdin: bytes | None
+    ) -> GuestCommandResult:
         self.given.append(stdin)
-        return Ended(0, f"{vmid}: {' '.join(words)}\n")
+        return GuestCommandResult(0, f"{vmid}: {' '.join(words)}\n")
 
     def extract_backup_to_disk(self, disk: Path, archive: Path) -> None:
         tested = subprocess.run(["zstd", "-t", "-q", archive], timeout=BOOT_TIMEOUT_S, check=False)
@@ -124,7 +126,7 @@ class MemoryRuntime:
 class SiteNode:
     """One node of a site: its files, its guests, and the API's address."""
 
-    node: Node
+    node: EmulatedNode
     runtime: MemoryRuntime
     base_url: str = ""
 
@@ -173,7 +175,7 @@ class SiteNode:
 
 def make_site_node(directory: Path, name: str, secrets: Path) -> SiteNode:
     """Lay a node out below ``directory``; it serves nothing yet."""
-    layout = Layout(
+    layout = NodePaths(
         node=name,
         etc_pve=directory / "pve",
         task_logs=directory / "tasks",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.proxmox.api import Token
+from blackstart.drivers.proxmox.api import ProxmoxApiToken
 
 SECRET = "5e3a9f10-0000-4000-8000-7c0ffee00001"
-TOKEN = Token("drill@pve", "t1", SECRET)
+TOKEN = ProxmoxApiToken("drill@pve", "t1", SECRET)

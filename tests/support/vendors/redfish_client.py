@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from blackstart.drivers.redfish import Controller, RedfishPower
+from blackstart.drivers.redfish import RedfishEndpoint, RedfishPower
 from blackstart.practice.rack.redfish import USER
 
 PASSWORD = "correct-horse"
@@ -12,4 +12,4 @@ PASSWORD = "correct-horse"
 
 def driver(url: str, secrets: Path, password: str = PASSWORD) -> RedfishPower:
     """Our driver, for a host of the machine's name."""
-    return RedfishPower({"one": Controller(url, "one", USER, password, secrets / "ca.crt")})
+    return RedfishPower({"one": RedfishEndpoint(url, "one", USER, password, secrets / "ca.crt")})

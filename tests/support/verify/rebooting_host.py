@@ -5,11 +5,11 @@ from types import SimpleNamespace
 
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_fact
-from blackstart.observe.hoststate.model import Listener, Ports
+from blackstart.observe.hoststate.model import Listener, ListeningPorts
 from blackstart.verify.verification import reboots
-from blackstart.verify.verification.previous_boot import Boot, PreviousBoot
+from blackstart.verify.verification.previous_boot import CurrentBoot, PreviousBoot
 from blackstart.verify.verification.reboots import HostObserver
-from blackstart.verify.verification.stored_states import HostMemory, Snapshot
+from blackstart.verify.verification.stored_states import HostStateSnapshot, StoredHostRecord
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units
 from tests.support.verify.scripted_host import SITE
@@ -21,7 +21,7 @@ INVENTORY = Inventory.model_validate(
     SITE | {"nodes": {"nas": {"address": "127.0.0.8", "role": "host", "boot_budget": "300s"}}}
 )
 A, B = "a.service", "b.service"
-PORT = Ports(listeners={"80/tcp": Listener(program="a", unit=A)})
+PORT = ListeningPorts(listeners={"80/tcp": Listener(program="a", unit=A)})
 
 
 def host_state(a="active", b="active", ports=PORT, system=(), **more):
@@ -34,7 +34,7 @@ WELL, UNREAD = host_state(), host_state(ports=None)
 
 
 def snapshot(found=WELL, boot_id="old", age=timedelta(hours=2)):
-    return Snapshot(at=NOW - age, boot_id=boot_id, state=found)
+    return HostStateSnapshot(at=NOW - age, boot_id=boot_id, state=found)
 
 
 class Host:
@@ -47,7 +47,7 @@ class Host:
         for name, value in {
             "datetime": SimpleNamespace(now=lambda _: NOW + self.slept_s * SECOND),
             "time": self,
-            "read_boot": lambda *_: Boot("new", NOW - self.age_s * SECOND),
+            "read_boot": lambda *_: CurrentBoot("new", NOW - self.age_s * SECOND),
             "read_previous_boot": self.read_previous_boot,
             "STARTUP_S": STARTUP_S,
             "UNATTENDED_STARTUP_S": UNATTENDED_S,
@@ -81,4 +81,6 @@ class Host:
     def observe(self, found, age_s=1000, good=(), latest=snapshot(), **options):  # noqa: B008
         self.state, self.age_s, self.lines = found, age_s, []
         observer = HostObserver(self.inventory, self, report=self.lines.append, **options)
-        return observer.observe(HostMemory(latest=latest, good=good, services={A: NOW - SECOND}))
+        return observer.observe(
+            StoredHostRecord(latest=latest, good=good, services={A: NOW - SECOND})
+        )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import date
 
-from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from tests.support.sites.inventories import small_site
 
@@ -17,7 +17,7 @@ def finding(target: str, verdict: Verdict = Verdict.PASS, **more: object) -> Fin
         "target": target,
         "verdict": verdict,
         "severity": Severity.CRITICAL,
-        "breaks": Breaks.BOOT,
+        "breaks": FindingImpact.BOOT,
         "claim": "It does.",
     }
     return Finding.model_validate(body | more)

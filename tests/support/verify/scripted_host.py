@@ -20,26 +20,26 @@ from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unreachable
 from blackstart.loader.inventory import load
 from blackstart.model.results.cause import Cause
-from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.results.verify_result import VerifyResult
-from blackstart.model.site.census import Census
+from blackstart.model.site.census import UndeclaredByHost
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.model import HostState, System, Unit, Units
+from blackstart.observe.hoststate.model import HostState, OsVersion, SystemdState, SystemdUnit
 from blackstart.observe.hoststate.read import StateReader
 from blackstart.observe.probes.plan import probes_for
 from blackstart.observe.probes.runner import ProbeRunner
-from blackstart.predict.forecast.expectation import Expectation
+from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation import publish
-from blackstart.verify.automation.watch.run import RunOptions, run_watch
+from blackstart.verify.automation.watch.run import WatchOptions, run_watch
 from blackstart.verify.verification.checks import CheckResults
-from blackstart.verify.verification.named_hosts import Named
-from blackstart.verify.verification.observation import Observations
+from blackstart.verify.verification.named_hosts import AdHocInventory
+from blackstart.verify.verification.observation import HostObservations
 from blackstart.verify.verification.observe import observe_site
-from blackstart.verify.verification.previous_boot import Boot, PreviousBoot
-from blackstart.verify.verification.request import Twins
+from blackstart.verify.verification.previous_boot import CurrentBoot, PreviousBoot
+from blackstart.verify.verification.request import TwinResults
 from tests.support.reports.drill_directory import Story, make
 
 NGINX, PHOTOS = UNITS = ("nginx.service", "photos.service")
@@ -53,7 +53,12 @@ SITE = {
 
 
 def finding(check, verdict=Verdict.PASS, problem="", **more):
-    fixed = {"target": "nas", "severity": Severity.CRITICAL, "breaks": Breaks.BOOT, "claim": "c"}
+    fixed = {
+        "target": "nas",
+        "severity": Severity.CRITICAL,
+        "breaks": FindingImpact.BOOT,
+        "claim": "c",
+    }
     return Finding(check=check, verdict=verdict, problem=problem, **fixed | more)
 
 
@@ -85,7 +90,7 @@ class Home:
     late: set = field(default_factory=set)
     changed: dict = field(default_factory=dict)
     reachable: bool = True
-    boot: Boot = field(default_factory=lambda: Boot("0", _now()))
+    boot: CurrentBoot = field(default_factory=lambda: CurrentBoot("0", _now()))
     previous: PreviousBoot = field(default_factory=PreviousBoot)
     more: list = field(default_factory=list)
     clusters: tuple = ()
@@ -116,7 +121,7 @@ class Home:
 
     def reboot(self, *, clean=True, stopped=()):
         self.running = set(UNITS) - self.disabled - self.broken
-        self.boot = Boot(str(int(self.boot.id) + 1), _now())
+        self.boot = CurrentBoot(str(int(self.boot.id) + 1), _now())
         self.previous = PreviousBoot(clean, frozenset(stopped))
 
     def repair(self, unit):
@@ -129,15 +134,17 @@ class Home:
         for name in (*UNITS, "ssh.service"):
             is_up = name in self.running or name not in UNITS
             active, sub = ("active", "running") if is_up else ("inactive", "dead")
-            units[name] = Unit(
+            units[name] = SystemdUnit(
                 active="activating" if name in self.starting else active,
                 sub=sub,
                 file="disabled" if name in self.disabled else "enabled",
                 age_s=60 if name in self.late else 3590,
             )
         return HostState(
-            system=Observed(source="ssh", value=System(kernel="6.1", boot_id=self.boot.id)),
-            units=Observed(source="ssh", value=Units(state="running", age_s=3600, units=units)),
+            system=Observed(source="ssh", value=OsVersion(kernel="6.1", boot_id=self.boot.id)),
+            units=Observed(
+                source="ssh", value=SystemdState(state="running", age_s=3600, units=units)
+            ),
         )
 
     def drill(self):
@@ -169,7 +176,7 @@ class Home:
 
     def watch(self):
         """Run the watch, and return the text of its notification."""
-        message = run_watch(RunOptions(self.file), lambda _: {}).notification
+        message = run_watch(WatchOptions(self.file), lambda _: {}).notification
         return f"{message.title}\n{message.body}" if message else ""
 
     def views(self):
@@ -216,7 +223,7 @@ class Home:
 
     def run_checks(self, _checks, target, *_, observe, act, **__):
         site = self.site(target.inventory)
-        seen = observe_site(site, observe, {}, lambda _: None) if observe else Observations()
+        seen = observe_site(site, observe, {}, lambda _: None) if observe else HostObservations()
         wrong = sorted(self.running & self.disabled)
         found = [finding("other"), finding(ENABLED), *self.more]
         if not self.reachable:
@@ -225,25 +232,35 @@ class Home:
         elif wrong:
             problem = f"will not start at boot: {', '.join(wrong)}"
             found[1] = finding(ENABLED, Verdict.FAIL, problem, items=wrong)
-        expected = Expectation(error="no journal") if act else None
+        expected = ExplainedForecast(error="no journal") if act else None
         return CheckResults(
-            tuple(found), {}, {}, expected, Census(), self.changed, seen, {}, self.clusters
+            tuple(found),
+            {},
+            {},
+            expected,
+            UndeclaredByHost(),
+            self.changed,
+            seen,
+            {},
+            self.clusters,
         )
 
     def boot_twins(self, options, *_):
         if options is None:
-            return Twins()
+            return TwinResults()
         lost = sorted(self.running & (self.disabled | self.broken))
         units = [finding("twin_runs_units", Verdict.FAIL, f"{it} has failed") for it in lost]
         found = (finding("twin_boots"), *(units or [finding("twin_runs_units")]))
-        return Twins(found, document={"twins": {"nas": {"boots": ["power cut"]}}}, booted=True)
+        return TwinResults(
+            found, document={"twins": {"nas": {"boots": ["power cut"]}}}, booted=True
+        )
 
     def run_verify(self, *_):
         self.run("verify --unattended --json out.json")
         return VerifyResult.model_validate_json(Path("out.json").read_bytes())
 
     def read_named(self, *_):
-        return Named("root@nas", "", load(self.file), (), "reboot:nas", (), {})
+        return AdHocInventory("root@nas", "", load(self.file), (), "reboot:nas", (), {})
 
 
 @contextmanager

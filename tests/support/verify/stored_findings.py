@@ -7,9 +7,9 @@ from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.store import Book
-from blackstart.reports.findings.tracked_finding import Deficiency, Details
-from blackstart.verify.verification.evidence import Evidence, apply_evidence
+from blackstart.reports.findings.store import FindingStore
+from blackstart.reports.findings.tracked_finding import FailureDetails, TrackedFinding
+from blackstart.verify.verification.evidence import VerifyEvidence, apply_evidence
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units
 from tests.support.verify.scripted_host import SITE, finding
@@ -46,9 +46,9 @@ def run(*findings, state=running(), boot=None, accept=(), **more):  # noqa: B008
 
 def recorded(*runs, **stored):
     """Return the record after one run on each day, from day 1."""
-    book = Book(site="rack", **stored)
+    book = FindingStore(site="rack", **stored)
     for number, (findings, more, accepted) in enumerate(runs, 1):
-        evidence = Evidence(**{"at": day(number), "findings": findings} | more)
+        evidence = VerifyEvidence(**{"at": day(number), "findings": findings} | more)
         inventory = Inventory.model_validate(SITE | {"accept": list(accepted)})
         book = apply_evidence(book, evidence, inventory, Path("no drills"))
     return book
@@ -57,7 +57,7 @@ def recorded(*runs, **stored):
 def stored(source, claim, target="nas", problem=f"{A} is lost", **details):
     times = {"since": day(0), "seen": day(0), "found_by": "", "severity": Severity.CRITICAL}
     usual = {"source": source, "claim": claim, "target": target, "problem": problem}
-    return Deficiency(**usual, **times, details=Details(**details))
+    return TrackedFinding(**usual, **times, details=FailureDetails(**details))
 
 
 def of_twin(**more):

@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
 from blackstart.predict.graph.build import boot_graph
-from blackstart.predict.graph.builder import BootInputs
+from blackstart.predict.graph.builder import BootGraphInputs
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import CONFTEST as SIMULATED
 from tests.support.drills.plugin_runner import inventory_text
@@ -37,7 +37,7 @@ def boot_graph():
 
 
 def check(
-    pytester: pytest.Pytester, given: BootInputs, subject: str = "boot_order"
+    pytester: pytest.Pytester, given: BootGraphInputs, subject: str = "boot_order"
 ) -> pytest.RunResult:
     """The checks of a subject, on a site of which the graph is built."""
     document = graph_sites.document(len(given.inventory.guests), 2)
@@ -133,8 +133,9 @@ def test_boot_order_check_is_unproven_for_a_host_whose_fstab_was_not_read(
 ) -> None:
     pytester.makefile(".yaml", lab=inventory_text())
     blind = SIMULATED.format(lies="").replace(
-        "return site_of(World(inventory, Lies()))",
-        "return dataclasses.replace(site_of(World(inventory, Lies())), host_boots=dict)",
+        "return site_of(World(inventory, SimulatedFailures()))",
+        "return dataclasses.replace(site_of(World(inventory, SimulatedFailures())), "
+        "host_boots=dict)",
     )
     pytester.makeconftest(f"import dataclasses\n{blind}")
     source = Path(ROOT / "checks" / "test_boot_order.py").read_text()

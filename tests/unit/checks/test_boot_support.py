@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from blackstart.model.outages.boot_graph import Support
+from blackstart.model.outages.boot_graph import StartabilitySolver
 
 PARTS = tuple("abcdefgh")
 NEEDS = st.fixed_dictionaries(
@@ -32,7 +32,7 @@ def started(needs, enough, gone=frozenset()) -> set[str]:
 def test_optimised_boot_dependency_solver_matches_the_naive_implementation(
     needs, enough, gone
 ) -> None:
-    support = Support(needs, enough)
+    support = StartabilitySolver(needs, enough)
     assert support.parts == started(needs, enough)
     assert support.parts - support.without(gone) == started(needs, enough, gone)
     assert support.without(gone) <= support.parts
@@ -40,6 +40,6 @@ def test_optimised_boot_dependency_solver_matches_the_naive_implementation(
 
 def test_mutually_dependent_components_go_down_when_their_shared_dependency_is_lost() -> None:
     needs = {"a": [], "b": ["a", "c"], "c": ["a", "b"]}
-    support = Support(needs, {"a": 0, "b": 1, "c": 1})
+    support = StartabilitySolver(needs, {"a": 0, "b": 1, "c": 1})
     assert support.without(["a"]) == {"a", "b", "c"}
     assert support.without(["b"]) == {"b"}

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.results.finding import Breaks, Severity
+from blackstart.model.results.finding import FindingImpact, Severity
 from tests.support.paths import ROOT
 
 CATALOGUE = ROOT / "docs/reference/checks-catalogue.md"
@@ -72,7 +72,7 @@ def test_every_check_has_a_severity_an_impact_and_a_docstring() -> None:
     for name, check in CHECKS.items():
         try:
             severity_of(check)
-            Breaks(ast.literal_eval(claim_of(check)["breaks"]))
+            FindingImpact(ast.literal_eval(claim_of(check)["breaks"]))
         except (KeyError, ValueError) as error:
             pytest.fail(f"{name}: its mark claim is missing or wrong: {error!r}")
         assert ast.get_docstring(check), name

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
-from blackstart.model.snapshots.precondition_facts import Managed
+from blackstart.model.snapshots.precondition_facts import HaManagedGuest
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.guest_cases import (
     EFI,
@@ -95,7 +95,7 @@ class TestWhatIsNoFinding:
         self.green(LASTING, site(config(usb1="spice", usb2="host=1234:abcd,usb3=1")))
 
     def test_guest_location_check_is_skipped_for_an_ha_managed_guest(self) -> None:
-        away = Managed(sid="vm:101", node="a2", state="started")
+        away = HaManagedGuest(sid="vm:101", node="a2", state="started")
         moved = ha(managed=(away,)).model_copy(
             update={"guests": seen((row(101, "a2"),), "api resources")}
         )

@@ -9,12 +9,12 @@ import pytest
 
 from blackstart.drills.engine.steady_state import find_guests_left_stopped
 from blackstart.drills.engine.undeclared import BOUND_S, wait_for_undeclared
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.model.snapshots.precondition_facts import HighAvailability, Managed
+from blackstart.model.snapshots.precondition_facts import HaManagedGuest, HaManagerState
 from blackstart.model.values.observed import Observed
 from blackstart.practice.simulation.drivers import SimulatedCluster
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.fault_families import shared_site
 from tests.support.invariants.drill_evidence import lost, seen
 from tests.support.sites.simulated import site_of
@@ -25,15 +25,15 @@ K1 = 104
 class Managing(SimulatedCluster):
     """A cluster whose high availability says this."""
 
-    said: Observed[HighAvailability]
+    said: Observed[HaManagerState]
 
-    def high_availability(self) -> Observed[HighAvailability]:
+    def high_availability(self) -> Observed[HaManagerState]:
         return self.said
 
 
-def booted(said: Observed[HighAvailability]) -> Site:
+def booted(said: Observed[HaManagerState]) -> SiteDrivers:
     """Its node a2 has started all guests, and k1 is off."""
-    world = World(shared_site(), Lies(never_returns=frozenset({"k1"})))
+    world = World(shared_site(), SimulatedFailures(never_returns=frozenset({"k1"})))
     world.schedule_boot("a2", world.clock.now)
     world.clock.sleep(300)
     cluster = Managing(world)
@@ -41,10 +41,10 @@ def booted(said: Observed[HighAvailability]) -> Site:
     return replace(site_of(world), cluster=cluster)
 
 
-def managing(**changes: Any) -> Observed[HighAvailability]:
+def managing(**changes: Any) -> Observed[HaManagerState]:
     item = {"sid": f"vm:{K1}", "node": "a2", "state": "started", **changes}
-    managed = (Managed.model_validate(item),)
-    return seen(HighAvailability(managed=managed, maintenance=(), disarmed=False))
+    managed = (HaManagedGuest.model_validate(item),)
+    return seen(HaManagerState(managed=managed, maintenance=(), disarmed=False))
 
 
 SAID = [
@@ -59,14 +59,14 @@ SAID = [
 
 @pytest.mark.parametrize(("said", "may_come"), SAID)
 def test_drill_stops_waiting_for_a_stopped_guest_only_if_ha_will_not_start_it(
-    said: Observed[HighAvailability], may_come: bool
+    said: Observed[HaManagerState], may_come: bool
 ) -> None:
     assert ("k1" in find_guests_left_stopped(booted(said), ("a2",), 0.0)) is not may_come
 
 
 @pytest.mark.parametrize(("said", "may_come"), SAID)
 def test_drill_waits_for_a_guest_missing_from_the_inventory_only_if_ha_may_start_it(
-    said: Observed[HighAvailability], may_come: bool
+    said: Observed[HaManagerState], may_come: bool
 ) -> None:
     site = booted(said)
     runs = seen("runs", "qm list")

@@ -17,14 +17,14 @@ from blackstart.errors import InventoryError, Rejected
 from blackstart.loader.inventory import parse
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.hypervisors.incus_guests import CLUSTERED
-from blackstart.model.outages.boot_graph import BootGraph, LinkKind
-from blackstart.model.results.reachability import Reach, State
+from blackstart.model.outages.boot_graph import BootDependencyKind, BootGraph
+from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import GuestFacts, SiteFacts
 from blackstart.observe.collect.host.capture import build_pseudonyms, format_capture
-from blackstart.observe.collect.readiness import ReadinessCollector
+from blackstart.observe.collect.readiness import HypervisorAndBmcCollector
 from blackstart.observe.discover.document import render_hosts_inventory
-from blackstart.observe.discover.hosts import Hosts
+from blackstart.observe.discover.hosts import DiscoveredHosts
 from blackstart.observe.doctor import run
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.builder import boot_inputs
@@ -135,12 +135,12 @@ class TestBooted:
 class TestDoctor:
     """Its question, after the login."""
 
-    def ask(self, host: Host) -> Reach:
+    def ask(self, host: Host) -> ConnectivityResult:
         return run.check_host(contacts(declared(), host), NODE)[1]
 
     def test_doctor_command_reports_the_incus_version_and_guest_count(self, tmp_path: Path) -> None:
         reach = self.ask(host_with(tmp_path))
-        assert (reach.state, reach.said) == (State.REACHED, "Incus 6.0.4, 5 guests")
+        assert (reach.state, reach.said) == (ConnectivityState.REACHED, "Incus 6.0.4, 5 guests")
 
     def test_stopped_incus_daemon_is_not_started_by_queries(self, tmp_path: Path) -> None:
         host = host_with(tmp_path)
@@ -155,7 +155,10 @@ class TestDoctor:
 
     def test_incus_host_in_cluster_mode_is_rejected_as_unsupported(self, tmp_path: Path) -> None:
         host = host_with(tmp_path, IN_A_CLUSTER)
-        assert (self.ask(host).state, CLUSTERED in self.ask(host).said) == (State.WRONG, True)
+        assert (self.ask(host).state, CLUSTERED in self.ask(host).said) == (
+            ConnectivityState.WRONG,
+            True,
+        )
         assert IncusGuests(host, declared()).observe()["web"].status.error == CLUSTERED
         with pytest.raises(Rejected, match=CLUSTERED):
             running_guests(site(host), NODE)
@@ -167,7 +170,7 @@ class TestDiscovery:
     def text(self, root: Path, kinds: str) -> str:
         carrier = found(NODE, "192.0.2.11", kinds=kinds)
         carrier = replace(carrier, domains=survey_instances(host_with(root), NODE))
-        return render_hosts_inventory(Hosts((carrier,)), "today")
+        return render_hosts_inventory(DiscoveredHosts((carrier,)), "today")
 
     def test_discover_adds_incus_instances_with_an_ip_address_to_the_inventory(
         self, tmp_path: Path
@@ -199,7 +202,7 @@ class TestStartOrder:
         return boot_graph(boot_inputs(declared(), facts, {}, None))
 
     def turns(self, graph: BootGraph) -> list[tuple[str, str, float]]:
-        links = (it for it in graph.links if it.kind is LinkKind.AFTER)
+        links = (it for it in graph.links if it.kind is BootDependencyKind.AFTER)
         return [(it.before, it.after, it.delay_s) for it in links if it.before.startswith("start/")]
 
     def test_incus_instances_start_by_priority_then_name(self, tmp_path: Path) -> None:
@@ -239,6 +242,6 @@ def test_captured_incus_output_is_anonymised_and_reproduces_the_check_failure(
 
 def test_incus_facts_are_collected_only_for_nodes_that_declare_incus(tmp_path: Path) -> None:
     host, power = host_with(tmp_path), NoPower()
-    assert ReadinessCollector(declared(), host, power)().incus[NODE].instances.known
+    assert HypervisorAndBmcCollector(declared(), host, power)().incus[NODE].instances.known
     whole = {"site": "lab", "domain": "lab.test", "nodes": {NODE: {"address": "192.0.2.11"}}}
-    assert ReadinessCollector(Inventory.model_validate(whole), host, power)().incus == {}
+    assert HypervisorAndBmcCollector(Inventory.model_validate(whole), host, power)().incus == {}

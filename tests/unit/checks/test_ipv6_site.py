@@ -13,7 +13,7 @@ from blackstart.drills.invariants import addresses_stable
 from blackstart.drivers.proxmox.responses import parse_agent_interfaces
 from blackstart.errors import InventoryError, ProbeBroken, Unproven
 from blackstart.loader.inventory import parse
-from blackstart.model.hypervisors.guest_address import Known, address_of
+from blackstart.model.hypervisors.guest_address import KnownGuestAddress, address_of
 from blackstart.model.network.address_findings import evaluate_address_book
 from blackstart.model.network.address_rows import address_book
 from blackstart.model.results.verdict import Verdict
@@ -199,7 +199,7 @@ def test_parsers_keep_global_ipv6_addresses_and_drop_link_local_ones() -> None:
     shown = [{"ip-address": at, "ip-address-type": "ipv6"} for at in (V6, "fe80::1")]
     card = {"name": "eth0", "hardware-address": BOX, "ip-addresses": shown}
     assert parse_agent_interfaces({"result": [card]}) == {BOX: (V6,)}
-    assert address_of(guest(CARD, {MAC: (V6, "fe80::1")}), {}) == Known(V6, MAC)
+    assert address_of(guest(CARD, {MAC: (V6, "fe80::1")}), {}) == KnownGuestAddress(V6, MAC)
 
 
 def test_ipv6_addresses_and_routes_of_the_local_machine_are_read_from_proc(tmp_path: Path) -> None:

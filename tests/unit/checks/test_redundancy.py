@@ -11,7 +11,7 @@ from blackstart.errors import Found, Unproven
 from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
 from blackstart.model.site.redundancy import declared_guest_clusters
 from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode, K3sServer
-from blackstart.predict.graph.builder import BootInputs
+from blackstart.predict.graph.builder import BootGraphInputs
 from blackstart.predict.graph.outlook import analyse_boot_graph
 from tests.support.checks.check_runner import checks_in
 from tests.support.sites import graph_sites
@@ -21,7 +21,7 @@ CHECK = checks_in("test_redundancy")["group_survives_any_one_loss"]
 K3S_FAILS = "Found: group k3s has a single point of failure: it needs"
 
 
-def said(given: BootInputs, group: str = "dns", **changes: Any) -> str:
+def said(given: BootGraphInputs, group: str = "dns", **changes: Any) -> str:
     """What the check has against a group."""
     with pytest.raises((Found, Unproven)) as error:
         CHECK(group, graph_sites.graph(given), changes.get("inventory", given.inventory))
@@ -106,7 +106,7 @@ def test_redundancy_check_is_unproven_for_a_k3s_server_declared_only_by_ip() -> 
     )
 
 
-def with_etcd_on(*members: str, readable: bool = True) -> BootInputs:
+def with_etcd_on(*members: str, readable: bool = True) -> BootGraphInputs:
     """Three servers of k3s, two of them on pve2."""
     given = inputs(7)
     assert given.inventory.k3s is not None

@@ -12,7 +12,7 @@ from rich.text import Text
 
 from blackstart.model.values.printable import printable
 from blackstart.plugin import PYTEST_SEQUENCES
-from blackstart.ui.console import Console
+from blackstart.ui.console import EscapingConsole
 from blackstart.ui.streams import FilteredStream
 from tests.support.common import inline_pytest
 from tests.support.paths import ROOT
@@ -51,7 +51,7 @@ def test_escaping_control_characters_keeps_json_equivalent() -> None:
 
 def test_console_escapes_colour_codes_in_untrusted_text_but_keeps_its_own() -> None:
     out = io.StringIO()
-    console = Console(
+    console = EscapingConsole(
         file=FilteredStream(out), force_terminal=True, color_system="standard", no_color=False
     )
     console.print(Text(HOSTILE, style="green"))

@@ -6,8 +6,13 @@ from datetime import date
 
 import pytest
 
-from blackstart.model.outages.operation import Act, parse_act
-from blackstart.model.results.finding import Breaks, Severity, decide, expired_acceptance_findings
+from blackstart.model.outages.operation import PlannedOperation, parse_act
+from blackstart.model.results.finding import (
+    FindingImpact,
+    Severity,
+    decide,
+    expired_acceptance_findings,
+)
 from blackstart.model.results.verdict import Verdict
 from tests.support.sites.inventories import small_site
 from tests.support.verify.sample_findings import GUEST, INVENTORY, NODE, OTHER, TODAY, finding
@@ -84,7 +89,7 @@ def test_cold_start_or_upgrade_is_no_go_when_a_check_fails_on_any_host(act: str)
 
 
 def test_reboot_is_no_go_for_a_site_wide_failure_or_one_that_affects_a_guest_of_the_node() -> None:
-    act = Act(kind="reboot", node=NODE)
+    act = PlannedOperation(kind="reboot", node=NODE)
     whole = finding(INVENTORY.site, Verdict.FAIL)
     along = finding(OTHER, Verdict.FAIL, touches=(GUEST,))
     assert decide([whole], act, INVENTORY, TODAY).word == "no-go"
@@ -112,7 +117,7 @@ def test_accepted_failure_leaves_the_verdict_go_until_its_acceptance_expires(
 
 def test_failures_that_prevent_booting_are_listed_before_failures_that_risk_data() -> None:
     found = [
-        finding("a", Verdict.FAIL, breaks=Breaks.DATA),
+        finding("a", Verdict.FAIL, breaks=FindingImpact.DATA),
         finding("b", Verdict.FAIL),
     ]
     decision = decide(found, None, INVENTORY, TODAY)

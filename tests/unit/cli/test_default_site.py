@@ -19,7 +19,7 @@ from blackstart.runtime.invocation import (
     pytest_command,
     repeating_options,
 )
-from blackstart.runtime.location import Location
+from blackstart.runtime.location import SiteAccessLocation
 from blackstart.runtime.shipped import PACKAGE, is_source_copy, resolve_shipped
 
 SITE = """\
@@ -38,7 +38,7 @@ def started(tmp_path, monkeypatch):
     for name in ("home", "office"):
         Path(f"{name}.yaml").write_text(SITE.format(name=name))
     commands = []
-    for kind in (Location, RackLocation):
+    for kind in (SiteAccessLocation, RackLocation):
         monkeypatch.setattr(kind, "run", lambda _, words, **__: commands.append([*words]) or 2)
     monkeypatch.setattr(RackLocation, "why_cannot_run", None)
     monkeypatch.setattr(RackLocation, "prepare", lambda _: False)

@@ -12,9 +12,9 @@ from blackstart.drivers.proxmox import api as proxmox_api
 from blackstart.drivers.proxmox.survey import survey
 from blackstart.loader.inventory import parse
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.discover.document import MaasFound, render_proxmox_inventory
-from blackstart.observe.discover.endpoints import Entrance
-from blackstart.observe.discover.members import Access
+from blackstart.observe.discover.document import DiscoveredMaas, render_proxmox_inventory
+from blackstart.observe.discover.endpoints import ApiEndpoint
+from blackstart.observe.discover.members import ProxmoxApiSettings
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
 from tests.support.vendors.pve_recorded_cluster import (
@@ -324,10 +324,14 @@ def test_discover_identifies_the_maas_guest_by_the_address_in_its_url(
     )
     seen = survey(api)
     api.close()
-    access = Access(Entrance("127.0.0.1", node.port), "env:PVE_TOKEN", "file:/ca.pem")
+    access = ProxmoxApiSettings(
+        ApiEndpoint("127.0.0.1", node.port), "env:PVE_TOKEN", "file:/ca.pem"
+    )
     for host, guest in (("192.0.2.100", "vm100"), ("192.0.2.99", None)):
         section = {"url": f"https://{host}:5443/MAAS", "key": "env:MAAS_KEY"}
-        text = render_proxmox_inventory(seen, access, MaasFound(section, host, {}, ()), "today")
+        text = render_proxmox_inventory(
+            seen, access, DiscoveredMaas(section, host, {}, ()), "today"
+        )
         found = parse(text, "written").maas
         assert found is not None
         assert found.guest == guest

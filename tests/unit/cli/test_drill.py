@@ -20,7 +20,7 @@ from blackstart.practice.rack import enter, host, lifecycle
 from blackstart.practice.rack import location as rack_location
 from blackstart.practice.rack.errors import RackError
 from blackstart.practice.rack.location import RackLocation
-from blackstart.runtime.location import HERE, Location
+from blackstart.runtime.location import HERE, SiteAccessLocation
 from blackstart.runtime.signals import ENDS
 from tests.support.paths import ROOT
 
@@ -181,7 +181,7 @@ def test_drill_writes_reports_to_the_working_directory(
     words: tuple[str, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ran: list[list[str]] = []
-    monkeypatch.setattr(Location, "run", lambda _, given, **__: ran.append([*given]) or 2)
+    monkeypatch.setattr(SiteAccessLocation, "run", lambda _, given, **__: ran.append([*given]) or 2)
     monkeypatch.chdir(tmp_path)
     Path("site.yaml").write_text(
         "site: home\ndomain: home.arpa\n"
@@ -200,7 +200,7 @@ def test_local_copy_of_the_default_scenario_replaces_the_shipped_one_with_a_noti
         "nodes: {a1: {address: 192.0.2.11, may_break: {reboot: {until: 2099-12-31}}}}\n"
     )
     words = ["drill", "--inventory", "site.yaml", "--plan"]
-    monkeypatch.setattr(Location, "run", lambda *_, **__: 2)
+    monkeypatch.setattr(SiteAccessLocation, "run", lambda *_, **__: 2)
     said = f"your {MAIN_JOB} runs instead of the shipped file"
     assert said not in CliRunner().invoke(blackstart, words).stderr
     Path("scenarios").mkdir()

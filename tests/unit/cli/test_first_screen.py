@@ -9,11 +9,11 @@ from datetime import date
 import pytest
 from rich.console import Console
 
-from blackstart.model.results.finding import Accepted, Finding, decide
+from blackstart.model.results.finding import AcceptedFinding, Finding, decide
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Acceptance
-from blackstart.predict.forecast.expectation import Expectation
-from blackstart.reports.verify import Report, show, sort_findings
+from blackstart.predict.forecast.expectation import ExplainedForecast
+from blackstart.reports.verify import VerifyReport, show, sort_findings
 from blackstart.ui.terminal import LABEL_WIDTH
 from tests.support.reports.forecasts import expectation
 from tests.support.verify.sample_findings import INVENTORY, TODAY, finding
@@ -31,11 +31,12 @@ def screen(
     """Rows as a terminal of 80 columns shows them; ``full``: with all that can be beside them."""
     decision = decide(found, None, INVENTORY, TODAY).model_copy(update={"act": "reboot:pve1"})
     new = frozenset(item.key for item in found if item.verdict is not Verdict.PASS)
-    expected = Expectation(error="no answer")
+    expected = ExplainedForecast(error="no answer")
     if full:
         entry = Acceptance(check="c", target="t", reason=f"{LONG} " * 9, until=date(2027, 1, 1))
         kept = [
-            Accepted(finding=item, reason=entry.reason, until=entry.until) for item in found[:9]
+            AcceptedFinding(finding=item, reason=entry.reason, until=entry.until)
+            for item in found[:9]
         ]
         absent = [
             finding(name, not_applicable="no", evidence=("inventory: not_applicable",))
@@ -49,7 +50,7 @@ def screen(
     out = io.StringIO()
     late = (f"check_of_many [{LONG}]: anna, due 2026-01-01",) * 9 if full else ()
     findings = sort_findings(decision, found)
-    told = Report(
+    told = VerifyReport(
         decision, findings, site, expected, new, own, tuple(down), "home.yaml", overdue=late
     )
     terminal = Console(file=out, width=COLUMNS, force_terminal=True, color_system=None)

@@ -12,14 +12,14 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.errors import Unproven, Unreachable
 from blackstart.model.hosts.boot import HostBootFacts, HostsLine
 from blackstart.model.hypervisors.proxmox_facts import unknown_proxmox_facts
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.observed import Observed, unknown_record
 from blackstart.predict.forecast.boot_inputs import boot_inputs_of
-from blackstart.predict.graph.builder import BootInputs
+from blackstart.predict.graph.builder import BootGraphInputs
 from blackstart.runtime.shipped import resolve_test_argument
 from tests.support.sites import graph_sites
 from tests.support.sites.graph_sites import by_name, inputs, lost, seen, with_fstab, with_guest
@@ -28,12 +28,12 @@ from tests.support.sites.graph_sites import by_name, inputs, lost, seen, with_fs
 class Connected:
     """A site that shows what a boot graph is built from."""
 
-    def __init__(self, given: BootInputs) -> None:
+    def __init__(self, given: BootGraphInputs) -> None:
         self.inventory = given.inventory
         self.greetings: dict[str, Any] = {}
         self.state_readers = None
         self.surveyed_states: dict[str, Any] = {}
-        self.reachability = Reachability()
+        self.reachability = UnreachableEndpoints()
         self._given = given
 
     def __enter__(self) -> Any:
@@ -71,7 +71,7 @@ LOCAL: dict[str, Any] = {
 
 
 def typed(
-    here: Path, monkeypatch: pytest.MonkeyPatch, given: BootInputs, *words: str
+    here: Path, monkeypatch: pytest.MonkeyPatch, given: BootGraphInputs, *words: str
 ) -> tuple[int, str]:
     """Run it on this site."""
     (here / "lab.yaml").write_text(json.dumps(graph_sites.document(len(given.inventory.guests), 2)))

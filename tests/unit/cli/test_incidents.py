@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from blackstart.cli.incidents import Replays
+from blackstart.cli.incidents import IncidentReplaySession
 from blackstart.cli.main import blackstart
 from blackstart.errors import BlackstartError, Refusal, UsageError
 from blackstart.model.results.verdict import Verdict
 from blackstart.practice.rack import host, record
-from blackstart.practice.rack.record import Record
+from blackstart.practice.rack.record import RunningRackRecord
 from blackstart.practice.replay.records import replay_digest
 from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
@@ -106,14 +106,14 @@ def test_incidents_score_command_is_unproven_when_no_incident_was_replayed(tmp_p
     kept = json.loads(tmp_path.joinpath("score.json").read_text())
     assert (kept["verdict"], len(kept["missing"])) == (
         "unproven",
-        len(Replays.from_inventory_file(RACK, tmp_path).cases),
+        len(IncidentReplaySession.from_inventory_file(RACK, tmp_path).cases),
     )
 
 
 def test_stored_incident_replay_is_scored_unless_other_code_produced_it(
     tmp_path: Path,
 ) -> None:
-    replays = Replays.from_inventory_file(RACK, tmp_path)
+    replays = IncidentReplaySession.from_inventory_file(RACK, tmp_path)
     (case,) = (item for item in replays.cases if item.name == "efi-file-gone")
     record = incident_drifts.record(
         incident=case.incident, drift=case.name, done=replay_digest(replays.records.code, case)
@@ -139,7 +139,7 @@ def test_stored_incident_replay_is_scored_unless_other_code_produced_it(
 def test_incidents_score_command_lists_replays_with_unexpected_or_unproven_results(
     tmp_path: Path,
 ) -> None:
-    replays = Replays.from_inventory_file(RACK, tmp_path)
+    replays = IncidentReplaySession.from_inventory_file(RACK, tmp_path)
     (case,) = (item for item in replays.cases if item.name == "efi-file-gone")
     done = replay_digest(replays.records.code, case)
     lost = incident_drifts.record(
@@ -164,10 +164,12 @@ def test_incident_replay_is_refused_when_the_running_test_lab_has_another_topolo
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(host, "ask_for_root", lambda: None)
-    monkeypatch.setattr(record, "read", lambda: Record("libvirt", "/other", "/home", "ready"))
+    monkeypatch.setattr(
+        record, "read", lambda: RunningRackRecord("libvirt", "/other", "/home", "ready")
+    )
     with (
         pytest.raises(Refusal, match="rack up --replace --topology pve"),
-        Replays.from_inventory_file(RACK, tmp_path).locked_replay(),
+        IncidentReplaySession.from_inventory_file(RACK, tmp_path).locked_replay(),
     ):
         pass
     assert not any(tmp_path.iterdir())

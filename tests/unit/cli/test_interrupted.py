@@ -17,11 +17,11 @@ from unittest.mock import patch
 import pytest
 
 from blackstart.drills.engine import Drill
-from blackstart.drills.engine.run import Run
+from blackstart.drills.engine.run import DrillExecutor
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.faults.planned_undo import PlannedUndo
+from blackstart.drills.faults.planned_undo import PlannedUndoReverter
 from blackstart.drills.safety.journal import Journal
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness, Watcher
@@ -45,7 +45,7 @@ def nothing(drill: Drill) -> None:
     """The scenario ends by itself."""
 
 
-def second_ctrl_c(self: PlannedUndo, site: object, plan: FaultPlan) -> None:
+def second_ctrl_c(self: PlannedUndoReverter, site: object, plan: FaultPlan) -> None:
     raise KeyboardInterrupt
 
 
@@ -70,7 +70,10 @@ def test_first_ctrl_c_reverts_the_fault(harness: Harness, family: str) -> None:
 def test_second_ctrl_c_abandons_the_revert_and_reports_the_fault_as_unreverted(
     harness: Harness,
 ) -> None:
-    with patch.object(PlannedUndo, "revert", second_ctrl_c), pytest.raises(KeyboardInterrupt):
+    with (
+        patch.object(PlannedUndoReverter, "revert", second_ctrl_c),
+        pytest.raises(KeyboardInterrupt),
+    ):
         harness.run(fault_of("nas-block"), body=ctrl_c)
     said = "\n".join(harness.watcher.notes)
     assert "nas-block on nas1 was not reverted; to revert it, run: blackstart recover" in said
@@ -90,15 +93,15 @@ def test_revert_of_a_fault_survives_one_ctrl_c_and_is_abandoned_on_the_second(
     harness: Harness, signals: int, left_open: int
 ) -> None:
     """The drill reverts by itself when it comes: it reverts whole, and only the next one leaves."""
-    real, sent = PlannedUndo.revert, []
+    real, sent = PlannedUndoReverter.revert, []
 
-    def revert(self: PlannedUndo, site: Site, plan: FaultPlan) -> None:
+    def revert(self: PlannedUndoReverter, site: SiteDrivers, plan: FaultPlan) -> None:
         sent.append(plan.fault)
         if len(sent) <= signals:
             raise KeyboardInterrupt("received SIGTERM")
         real(self, site, plan)
 
-    with patch.object(PlannedUndo, "revert", revert), pytest.raises(KeyboardInterrupt):
+    with patch.object(PlannedUndoReverter, "revert", revert), pytest.raises(KeyboardInterrupt):
         harness.run(fault_of("nas-stop"))
     assert len(harness.open()) == left_open
     assert ("fault.abandoned" in harness.steps()) == bool(left_open)
@@ -113,15 +116,15 @@ def test_ctrl_c_between_two_drill_steps_still_reverts_the_fault(
     harness: Harness, monkeypatch: pytest.MonkeyPatch, between: str
 ) -> None:
     """It may come before the drill has begun to put things back, where nothing catches it."""
-    real, called = getattr(Run, between), []
+    real, called = getattr(DrillExecutor, between), []
 
-    def interrupted(self: Run, *args: Any) -> None:
+    def interrupted(self: DrillExecutor, *args: Any) -> None:
         called.append(between)
         if len(called) == 1:
             raise KeyboardInterrupt
         real(self, *args)
 
-    monkeypatch.setattr(Run, between, interrupted)
+    monkeypatch.setattr(DrillExecutor, between, interrupted)
     with pytest.raises(KeyboardInterrupt):
         harness.run(fault_of("nas-block"), body=ctrl_c if between == "record_error" else nothing)
     assert not harness.open()
@@ -132,10 +135,10 @@ def test_ctrl_c_between_two_drill_steps_still_reverts_the_fault(
 def test_deadman_timer_reverts_the_fault_when_the_drills_own_rollback_keeps_crashing(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def defect(self: Run) -> None:
+    def defect(self: DrillExecutor) -> None:
         raise RuntimeError("a defect")
 
-    monkeypatch.setattr(Run, "roll_back", defect)
+    monkeypatch.setattr(DrillExecutor, "roll_back", defect)
     with pytest.raises(RuntimeError, match="a defect"):
         harness.run(fault_of("nas-block"))
     assert "fault.abandoned" in harness.steps()

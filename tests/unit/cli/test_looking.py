@@ -18,14 +18,14 @@ from typing import Any
 import pytest
 
 from blackstart.connect.wiring import connect
-from blackstart.drivers.base import Site
-from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.base import SiteDrivers
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.observe.collect import snapshots
 from blackstart.observe.collect.snapshots import FACTS, HOSTS, READINESS, take_snapshots
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.servers import sshd as server
 from tests.support.servers.tls_server import Authority, Reply, serving
 from tests.support.sites.inventories import small_site
@@ -73,7 +73,7 @@ def lab(sshd: server.Sshd, api_port: int, tmp_path: Path, at_once: int) -> Inven
     )
 
 
-def timed(site: Site) -> tuple[Mapping[str, Any], float]:
+def timed(site: SiteDrivers) -> tuple[Mapping[str, Any], float]:
     began = time.monotonic()
     return take_snapshots(site), time.monotonic() - began
 
@@ -190,7 +190,7 @@ class Slow:
     Each waits until ``together`` of them have met, so that a busy machine keeps nobody apart.
     """
 
-    def __init__(self, reachability: Reachability, **needs_s: float) -> None:
+    def __init__(self, reachability: UnreachableEndpoints, **needs_s: float) -> None:
         self._reachability = reachability
         self._needs_s = needs_s
         self._lock = threading.Condition()
@@ -211,9 +211,9 @@ class Slow:
         return "done" if self._needs_s[name] <= bound_s else "cut"
 
 
-def slow_site(at_once: int, away: bool, **needs_s: float) -> tuple[Site, Slow]:
+def slow_site(at_once: int, away: bool, **needs_s: float) -> tuple[SiteDrivers, Slow]:
     """A site of slow looks; one host of it is ``away`` or all answer."""
-    site = site_of(World(small_site(), Lies()))
+    site = site_of(World(small_site(), SimulatedFailures()))
     probing = site.inventory.probing.model_copy(update={"looks_at_once": at_once})
     slow = Slow(site.reachability, **needs_s)
 

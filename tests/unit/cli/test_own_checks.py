@@ -11,8 +11,8 @@ import pytest
 
 from blackstart.model.results.finding import (
     FINDINGS,
-    Breaks,
     Finding,
+    FindingImpact,
     Severity,
     deduplicate_findings,
 )
@@ -114,7 +114,7 @@ def finding(verdict: Verdict, problem: str = "", own: str | None = None) -> Find
         target="a1",
         verdict=verdict,
         severity=Severity.CRITICAL,
-        breaks=Breaks.BOOT,
+        breaks=FindingImpact.BOOT,
         claim="It starts.",
         problem=problem,
         own=own,

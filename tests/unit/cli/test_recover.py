@@ -17,7 +17,7 @@ from blackstart.drills.safety.journal import Journal, read
 from blackstart.drills.safety.open_drills import register_open_drill
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.site_lock import lease_directory
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.practice.simulation.world import World
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -48,7 +48,7 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, world: World) -> Path:
     monkeypatch.setenv("BLACKSTART_STATE", str(tmp_path / "state"))
 
     class Connected:
-        def __enter__(self) -> Site:
+        def __enter__(self) -> SiteDrivers:
             return site_of(world)
 
         def __exit__(self, *_: object) -> None:

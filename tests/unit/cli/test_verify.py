@@ -13,14 +13,14 @@ from unittest.mock import patch
 
 import pytest
 
-from blackstart.cli.verify_twin import Twins
+from blackstart.cli.verify_twin import TwinResults
 from blackstart.drills.faults.reboot import reboot
 from blackstart.errors import UsageError
-from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.files import write_files
-from blackstart.reports.findings.tracked_finding import Deficiency
+from blackstart.reports.findings.tracked_finding import TrackedFinding
 from blackstart.verify.verification.checks import (
     CHECKS,
     _setup_errors,
@@ -84,7 +84,7 @@ def test_checks_directory_of_a_source_checkout_does_not_count_as_user_checks(hom
 
 def test_go_verdict_says_that_a_vm_copy_of_the_host_was_booted(home: Home) -> None:
     home.site()
-    booted = Twins(lines=("a twin of a1 was booted",), booted=True)
+    booted = TwinResults(lines=("a twin of a1 was booted",), booted=True)
     with patch("blackstart.cli.verify.boot_twins", return_value=booted):
         first, *rest = home.verify("--before", "reboot:a1", "--twin").stdout.splitlines()
     assert first.startswith("GO ")
@@ -110,10 +110,10 @@ def test_twin_is_upgraded_only_with_before_upgrade(
         target="a1",
         verdict=Verdict.FAIL,
         severity=Severity.CRITICAL,
-        breaks=Breaks.BOOT,
+        breaks=FindingImpact.BOOT,
         claim="The upgraded twin boots.",
     )
-    with patch("blackstart.cli.verify.boot_twins", return_value=Twins((failure,))) as boot:
+    with patch("blackstart.cli.verify.boot_twins", return_value=TwinResults((failure,))) as boot:
         output = " ".join(home.verify(*arguments.split()).stdout.split())
     assert boot.call_args.args[0].upgrade is upgrade
     assert (arguments in output) is upgrade  # a run without the twin could say GO
@@ -248,7 +248,7 @@ def test_verify_prints_a_problem_past_its_due_date_as_overdue_until_its_check_pa
     home.site("not_onboot=frozenset({'box'})")
     home.verify()
     known = json.loads(home.path.joinpath("reports/findings/lab.json").read_text())
-    (found,) = (Deficiency.model_validate_json(json.dumps(it)) for it in known["findings"])
+    (found,) = (TrackedFinding.model_validate_json(json.dumps(it)) for it in known["findings"])
     given = ["assign", "anna", found.id, "--due", "2026-01-31", "--inventory", "lab.yaml"]
     assert home.run("findings", *given).returncode == 0
     line = "overdue   guest_starts_with_its_node [box]: anna, due 2026-01-31"
@@ -380,7 +380,7 @@ def test_verify_says_that_user_checks_ran_and_names_those_that_duplicate_built_i
         target="a1",
         verdict=Verdict.PASS,
         severity=Severity.CRITICAL,
-        breaks=Breaks.BOOT,
+        breaks=FindingImpact.BOOT,
         claim="It starts.",
     )
     own = shipped.model_copy(update={"check": "own", "own": "checks/test_own.py"})
@@ -483,7 +483,7 @@ def test_missing_checks_directory_is_a_usage_error(tmp_path: Path) -> None:
 
 REFERENCE = """
 from blackstart.errors import UsageError
-from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.finding import FindingImpact, Finding, Severity
 from blackstart.model.results.verdict import Verdict
 
 @pytest.fixture(scope="session")

@@ -14,7 +14,7 @@ from blackstart.connect.wiring import connect
 from blackstart.drivers.ssh.connection import LoginRefused
 from blackstart.errors import Unreachable
 from blackstart.model.results.cause import needs_root_cause
-from blackstart.model.snapshots.precondition_facts import Here, Route
+from blackstart.model.snapshots.precondition_facts import LocalMachine, LocalRoute
 from blackstart.model.values.observed import Observed
 from tests.support.sites.discovered_hosts import ME, ONE, TWO, Site, plain, site
 from tests.support.vendors.pve_recorded_cluster import Typed, typed
@@ -84,11 +84,11 @@ def test_localhost_resolves_to_its_address_on_the_default_gateway_network(
 ) -> None:
     bridge, lan, gateway = map(ip_address, ("172.17.0.1", "192.0.2.7", "192.0.2.1"))
     routes = (
-        Route(network=ip_network("0.0.0.0/0"), gateway=gateway, metric=0),
-        Route(network=ip_network("172.17.0.0/16"), gateway=None, metric=0),
-        Route(network=ip_network("192.0.2.0/24"), gateway=None, metric=0),
+        LocalRoute(network=ip_network("0.0.0.0/0"), gateway=gateway, metric=0),
+        LocalRoute(network=ip_network("172.17.0.0/16"), gateway=None, metric=0),
+        LocalRoute(network=ip_network("192.0.2.0/24"), gateway=None, metric=0),
     )
-    own = Here(boot_id="", addresses=(bridge, lan), routes=routes, resolvers=(), mounts=())
+    own = LocalMachine(boot_id="", addresses=(bridge, lan), routes=routes, resolvers=(), mounts=())
     seen = Observed(source="/proc", value=own)
     monkeypatch.setattr(discover_hosts, "describe_local_machine", lambda: seen)
     plain_login = default_ssh_access(None, None, None)

@@ -201,7 +201,7 @@ def test_without_a_user_root_is_tried_first_unless_the_name_is_an_alias(home, mo
 def test_the_other_user_is_tried_when_the_first_is_refused(home, servers, monkeypatch):
     nas, _ = servers
     first = default_ssh_access("nobody", str(nas.key), None).model_copy(update={"port": nas.port})
-    login = logins.Login("127.0.0.1", first, other_user=ME)
+    login = logins.HostLogin("127.0.0.1", first, other_user=ME)
     monkeypatch.setattr("blackstart.cli.discover_hosts.login_for", lambda *_: login)
     inventory, host = discovered("box:22")
     assert inventory.ssh_of(host).user == ME

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from blackstart.connect.wiring import connect
-from blackstart.drivers.maas.driver import Maas
+from blackstart.drivers.maas.driver import MaasDriver
 from blackstart.drivers.null_drivers import NoClusterView, NoGuestControl
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
@@ -241,7 +241,7 @@ def test_maas_is_wired_where_it_is_declared(
 ) -> None:
     monkeypatch.setenv("MAAS_KEY", "cOnS:t0k3nOfALab:s3cr3tOfALab")
     with connect(plain(tmp_path, maas=MAAS)) as site:
-        assert isinstance(site.images, Maas)
+        assert isinstance(site.images, MaasDriver)
         assert site.facts().maas is not None
     with connect(plain(tmp_path)) as site:
         assert site.images is None

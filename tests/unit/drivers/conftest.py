@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.proxmox.api import ProxmoxApi, Token
+from blackstart.drivers.proxmox.api import ProxmoxApi, ProxmoxApiToken
 from blackstart.drivers.ssh.runner import SshRunner
 from tests.support.servers import sshd as server
 from tests.support.servers.tls_server import Authority, Server, serving
@@ -37,7 +37,7 @@ def node(authority: Authority, tmp_path: Path) -> Iterator[Server]:
 @pytest.fixture
 def api(node: Server, authority: Authority) -> Iterator[ProxmoxApi]:
     """A client of it."""
-    token = Token("drill@pve", "t1", "0000")
+    token = ProxmoxApiToken("drill@pve", "t1", "0000")
     made = ProxmoxApi({"pve1": "127.0.0.1"}, token=token, ca=authority.ca, port=node.port)
     yield made
     made.close()

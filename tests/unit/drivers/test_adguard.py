@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.drivers.dhcpd.adguard import DAY_S, read_adguard, read_adguard_leases
-from blackstart.drivers.dhcpd.files import Files
+from blackstart.drivers.dhcpd.files import DhcpConfigFiles
 from blackstart.errors import Malformed
 
 SETTINGS = """\
@@ -21,8 +21,8 @@ dhcp:
 LEASE = '{"ip":"192.0.2.7","mac":"BC:24:11:00:00:01","expires":"2036-12-20T10:11:12+01:00"}'
 
 
-def files(settings: str, leases: str) -> Files:
-    return Files({"c": (("c", settings),), "l": (("l", leases),)})
+def files(settings: str, leases: str) -> DhcpConfigFiles:
+    return DhcpConfigFiles({"c": (("c", settings),), "l": (("l", leases),)})
 
 
 def test_ranges_and_times() -> None:
@@ -35,7 +35,7 @@ def test_ranges_and_times() -> None:
 
 
 def test_without_one_of_its_files_it_is_asked_for() -> None:
-    given = Files({})
+    given = DhcpConfigFiles({})
     assert read_adguard("c", "l", given) is None
     assert list(given.wanted) == ["c", "l"]
 

@@ -9,7 +9,13 @@ from ipaddress import IPv4Address
 import pytest
 
 from blackstart.drivers.dhcp import client as module
-from blackstart.drivers.dhcp.client import MAC, DhcpClient, Kind, Lease, Wire
+from blackstart.drivers.dhcp.client import (
+    MAC,
+    ClientLease,
+    DhcpClient,
+    DhcpEndpoints,
+    DhcpMessageType,
+)
 from blackstart.errors import Rejected, TimedOut, UsageError
 from tests.support.servers.dhcp_server import Asked, Script, answer, serving
 
@@ -20,10 +26,17 @@ WINDOW_S = 0.3
 
 def offering(asked: Asked) -> list[bytes]:
     """A server that knows its trade."""
-    return [answer(asked, Kind.OFFER if asked.kind == Kind.DISCOVER else Kind.ACK)]
+    return [
+        answer(
+            asked,
+            DhcpMessageType.OFFER
+            if asked.kind == DhcpMessageType.DISCOVER
+            else DhcpMessageType.ACK,
+        )
+    ]
 
 
-async def offers(script: Script) -> tuple[Lease, ...]:
+async def offers(script: Script) -> tuple[ClientLease, ...]:
     async with serving(script) as (_, wire):
         return await DhcpClient(wire).discover_offers(WINDOW_S)
 
@@ -35,8 +48,8 @@ async def test_the_server_that_offers() -> None:
 
 async def test_every_server_that_offers_is_heard_to_the_end_of_the_window() -> None:
     def two(asked: Asked) -> list[bytes]:
-        again = answer(asked, Kind.OFFER, "192.0.2.221")
-        return [*offering(asked), answer(asked, Kind.OFFER, server="192.0.2.9"), again]
+        again = answer(asked, DhcpMessageType.OFFER, "192.0.2.221")
+        return [*offering(asked), answer(asked, DhcpMessageType.OFFER, server="192.0.2.9"), again]
 
     found = await offers(two)
     assert [(item.server, item.address) for item in found] == [(OTHER, ADDRESS), (SERVER, ADDRESS)]
@@ -49,13 +62,15 @@ async def test_silence_is_nobody_and_bounded() -> None:
 
 
 FOREIGN = {
-    "another exchange": lambda asked: [answer(asked, Kind.OFFER, xid=asked.xid ^ 1)],
-    "another machine's": lambda asked: [answer(asked, Kind.OFFER, mac=b"\xbc\x24\x11\x00\x00\x35")],
-    "no offer": lambda asked: [answer(asked, Kind.ACK)],
-    "no address": lambda asked: [answer(asked, Kind.OFFER, "0.0.0.0")],
-    "no server": lambda asked: [answer(asked, Kind.OFFER, server=None)],
-    "no lease time": lambda asked: [answer(asked, Kind.OFFER, lease_s=None)],
-    "no DHCP": lambda asked: [b"", b"nonsense", answer(asked, Kind.OFFER)[:-3]],
+    "another exchange": lambda asked: [answer(asked, DhcpMessageType.OFFER, xid=asked.xid ^ 1)],
+    "another machine's": lambda asked: [
+        answer(asked, DhcpMessageType.OFFER, mac=b"\xbc\x24\x11\x00\x00\x35")
+    ],
+    "no offer": lambda asked: [answer(asked, DhcpMessageType.ACK)],
+    "no address": lambda asked: [answer(asked, DhcpMessageType.OFFER, "0.0.0.0")],
+    "no server": lambda asked: [answer(asked, DhcpMessageType.OFFER, server=None)],
+    "no lease time": lambda asked: [answer(asked, DhcpMessageType.OFFER, lease_s=None)],
+    "no DHCP": lambda asked: [b"", b"nonsense", answer(asked, DhcpMessageType.OFFER)[:-3]],
 }
 
 
@@ -95,7 +110,7 @@ async def test_a_failover_partner_answers_who_has_asked_for_long() -> None:
     """As MAAS sets dhcpd up: ``load balance max seconds 3``, and a ping before the offer."""
 
     def partner(asked: Asked) -> list[bytes]:
-        return offering(asked) if asked.kind == Kind.REQUEST or asked.secs > 3 else []
+        return offering(asked) if asked.kind == DhcpMessageType.REQUEST or asked.secs > 3 else []
 
     async with serving(partner) as (server, wire):
         client = DhcpClient(wire)
@@ -141,20 +156,20 @@ async def test_an_offer_is_taken_kept_and_given_back() -> None:
 
 async def test_what_was_given_goes_back_to_who_gave_it() -> None:
     async with serving(lambda asked: []) as (server, wire):
-        lease = Lease(ADDRESS, IPv4Address("127.0.0.1"), 600, 1)
+        lease = ClientLease(ADDRESS, IPv4Address("127.0.0.1"), 600, 1)
         DhcpClient(wire).release_lease(lease)
         async with asyncio.timeout(5):
             while not server.asked:
                 await asyncio.sleep(0.01)
         (release,) = server.asked
-    assert (release.kind, release.held) == (Kind.RELEASE, "192.0.2.220")
+    assert (release.kind, release.held) == (DhcpMessageType.RELEASE, "192.0.2.220")
     assert release.options[54] == lease.server.packed
 
 
-HELD = Lease(ADDRESS, SERVER, 600, 7)
+HELD = ClientLease(ADDRESS, SERVER, 600, 7)
 
 
-async def keep(script: Script) -> Lease:
+async def keep(script: Script) -> ClientLease:
     async with serving(script) as (_, wire):
         return await DhcpClient(wire).keep(HELD, WINDOW_S)
 
@@ -163,30 +178,32 @@ async def test_a_refusal_means_that_the_address_would_change() -> None:
     with pytest.raises(
         Rejected, match=r"192\.0\.2\.53 refused the request for 192\.0\.2\.220 \(NAK\)"
     ):
-        await keep(lambda asked: [answer(asked, Kind.NAK, "0.0.0.0", lease_s=None)])
+        await keep(lambda asked: [answer(asked, DhcpMessageType.NAK, "0.0.0.0", lease_s=None)])
 
 
 async def test_another_address_is_not_taken() -> None:
     with pytest.raises(Rejected, match=r"assigned 192\.0\.2\.221 instead of 192\.0\.2\.220"):
-        await keep(lambda asked: [answer(asked, Kind.ACK, "192.0.2.221")])
+        await keep(lambda asked: [answer(asked, DhcpMessageType.ACK, "192.0.2.221")])
 
 
 async def test_another_server_does_not_answer_for_it() -> None:
     def other(asked: Asked) -> list[bytes]:
-        nak = answer(asked, Kind.NAK, "0.0.0.0", "192.0.2.9", lease_s=None)
-        return [nak, answer(asked, Kind.ACK, server="192.0.2.9")]
+        nak = answer(asked, DhcpMessageType.NAK, "0.0.0.0", "192.0.2.9", lease_s=None)
+        return [nak, answer(asked, DhcpMessageType.ACK, server="192.0.2.9")]
 
     with pytest.raises(TimedOut, match=r"192\.0\.2\.53 did not answer within 0\.3 s"):
         await keep(other)
-    assert (await keep(lambda asked: [*other(asked), answer(asked, Kind.ACK)])).server == SERVER
+    assert (
+        await keep(lambda asked: [*other(asked), answer(asked, DhcpMessageType.ACK)])
+    ).server == SERVER
 
 
 @pytest.mark.parametrize("mac", ["bc:24:11:77:00:35", "01:62:6c:6b:73:74", "02:62", "x", ""])
 def test_a_mac_that_may_be_a_machines_is_refused(mac: str) -> None:
     with pytest.raises(UsageError, match="not a locally administered"):
-        DhcpClient(Wire("lo"), mac)
+        DhcpClient(DhcpEndpoints("lo"), mac)
 
 
 async def test_a_wire_that_is_not_there_is_this_machines_trouble() -> None:
     with pytest.raises(OSError, match="No such device"):
-        await DhcpClient(Wire("no-such-card")).discover_offers(WINDOW_S)
+        await DhcpClient(DhcpEndpoints("no-such-card")).discover_offers(WINDOW_S)

@@ -8,8 +8,8 @@ from ipaddress import IPv4Address
 import pytest
 
 from blackstart.drivers.dhcp import client as module
-from blackstart.drivers.dhcp.client import DhcpLeases, Kind
-from blackstart.model.network.dhcp_facts import LeaseTrial
+from blackstart.drivers.dhcp.client import DhcpLeaseTester, DhcpMessageType
+from blackstart.model.network.dhcp_facts import LeaseTestResult
 from blackstart.model.values.observed import Observed
 from tests.support.servers.dhcp_server import Asked, Script, Server, answer, serving_beside
 
@@ -20,19 +20,27 @@ ANSWER_S = 0.4
 
 def renewing(asked: Asked) -> bool:
     """Whether this is the question of a client that had the lease already."""
-    return asked.kind == Kind.REQUEST and 54 not in asked.options
+    return asked.kind == DhcpMessageType.REQUEST and 54 not in asked.options
 
 
 def giving(asked: Asked) -> list[bytes]:
     """A server that knows its trade."""
-    if asked.kind == Kind.RELEASE:
+    if asked.kind == DhcpMessageType.RELEASE:
         return []
-    return [answer(asked, Kind.OFFER if asked.kind == Kind.DISCOVER else Kind.ACK, server=SERVER)]
+    return [
+        answer(
+            asked,
+            DhcpMessageType.OFFER
+            if asked.kind == DhcpMessageType.DISCOVER
+            else DhcpMessageType.ACK,
+            server=SERVER,
+        )
+    ]
 
 
-def attempt(script: Script) -> tuple[Observed[LeaseTrial], Server]:
+def attempt(script: Script) -> tuple[Observed[LeaseTestResult], Server]:
     with serving_beside(script) as (server, wire):
-        client = DhcpLeases(answer_s=ANSWER_S, wire=lambda interface: wire)
+        client = DhcpLeaseTester(answer_s=ANSWER_S, wire=lambda interface: wire)
         found = client.test_lease_cycle("lo", IPv4Address(SERVER))
         until = time.monotonic() + 60
         while found.known and _offered(server) and not _released(server):
@@ -42,40 +50,45 @@ def attempt(script: Script) -> tuple[Observed[LeaseTrial], Server]:
 
 
 def _offered(server: Server) -> bool:
-    return any(asked.kind == Kind.REQUEST for asked in server.asked)
+    return any(asked.kind == DhcpMessageType.REQUEST for asked in server.asked)
 
 
 def _released(server: Server) -> list[str]:
-    return [asked.held for asked in server.asked if asked.kind == Kind.RELEASE]
+    return [asked.held for asked in server.asked if asked.kind == DhcpMessageType.RELEASE]
 
 
 def test_a_lease_is_taken_renewed_and_given_back() -> None:
     found, server = attempt(giving)
-    assert found.value == LeaseTrial(address="192.0.2.220", lease_s=600)
+    assert found.value == LeaseTestResult(address="192.0.2.220", lease_s=600)
     assert found.source == "dhcp lo: REQUEST to 127.0.0.1"
-    kinds = [Kind(asked.kind) for asked in server.asked]
-    assert kinds == [Kind.DISCOVER, Kind.REQUEST, Kind.REQUEST, Kind.RELEASE]
+    kinds = [DhcpMessageType(asked.kind) for asked in server.asked]
+    assert kinds == [
+        DhcpMessageType.DISCOVER,
+        DhcpMessageType.REQUEST,
+        DhcpMessageType.REQUEST,
+        DhcpMessageType.RELEASE,
+    ]
     assert [renewing(asked) for asked in server.asked] == [False, False, True, False]
     assert _released(server) == ["192.0.2.220"]
     assert len({asked.mac for asked in server.asked}) == 1
 
 
 def nak(asked: Asked) -> list[bytes]:
-    return [answer(asked, Kind.NAK, "0.0.0.0", SERVER, lease_s=None)]
+    return [answer(asked, DhcpMessageType.NAK, "0.0.0.0", SERVER, lease_s=None)]
 
 
 def moved(asked: Asked) -> list[bytes]:
-    return [answer(asked, Kind.ACK, "192.0.2.221", SERVER)]
+    return [answer(asked, DhcpMessageType.ACK, "192.0.2.221", SERVER)]
 
 
 SILENT = "127.0.0.1 did not answer within 0.4 s"
 REFUSED = {
     "it cannot write its lease file": (
-        lambda asked: giving(asked) if asked.kind == Kind.DISCOVER else [],
+        lambda asked: giving(asked) if asked.kind == DhcpMessageType.DISCOVER else [],
         f"offered an address but granted no lease: {SILENT}",
     ),
     "it takes the offer back": (
-        lambda asked: giving(asked) if asked.kind == Kind.DISCOVER else nak(asked),
+        lambda asked: giving(asked) if asked.kind == DhcpMessageType.DISCOVER else nak(asked),
         "offered an address but granted no lease: 127.0.0.1 refused the request "
         "for 192.0.2.220 (NAK)",
     ),
@@ -99,23 +112,23 @@ REFUSED = {
 def test_a_server_that_only_offers_is_told_and_gets_everything_back(name: str) -> None:
     script, said = REFUSED[name]
     found, server = attempt(script)
-    assert found.value == LeaseTrial(address="192.0.2.220", refused=said)
+    assert found.value == LeaseTestResult(address="192.0.2.220", refused=said)
     assert _released(server) == ["192.0.2.220"], "an acknowledgement may have been lost"
 
 
 @pytest.mark.parametrize(
     "script",
-    [lambda asked: [], lambda asked: [answer(asked, Kind.OFFER, server="192.0.2.9")]],
+    [lambda asked: [], lambda asked: [answer(asked, DhcpMessageType.OFFER, server="192.0.2.9")]],
     ids=["nobody", "another server"],
 )
 def test_nothing_is_taken_from_who_was_not_asked(script: Script) -> None:
     found, server = attempt(script)
-    assert found.value == LeaseTrial(refused="made no DHCP offer within 0.4 s")
-    assert {asked.kind for asked in server.asked} == {Kind.DISCOVER}
+    assert found.value == LeaseTestResult(refused="made no DHCP offer within 0.4 s")
+    assert {asked.kind for asked in server.asked} == {DhcpMessageType.DISCOVER}
 
 
 def test_this_machines_own_trouble_is_not_the_servers() -> None:
-    found = DhcpLeases(answer_s=ANSWER_S).test_lease_cycle("no-such-card", IPv4Address(SERVER))
+    found = DhcpLeaseTester(answer_s=ANSWER_S).test_lease_cycle("no-such-card", IPv4Address(SERVER))
     assert (found.value, found.error) == (
         None,
         "this machine cannot send DHCP requests: No such device",
@@ -125,5 +138,5 @@ def test_this_machines_own_trouble_is_not_the_servers() -> None:
 def test_a_client_that_hangs_is_left_behind(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "GRACE_S", 0.0)
     monkeypatch.setattr(module.asyncio, "run", lambda work: (work.close(), time.sleep(1)))
-    found = DhcpLeases(answer_s=0.1).test_lease_cycle("lo", IPv4Address(SERVER))
+    found = DhcpLeaseTester(answer_s=0.1).test_lease_cycle("lo", IPv4Address(SERVER))
     assert (found.value, found.error) == (None, "dhcp lo: no answer within 0 s")

@@ -9,14 +9,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from blackstart.drivers.dhcp.client import Kind, Malformed, Message, decode, encode
+from blackstart.drivers.dhcp.client import DhcpMessage, DhcpMessageType, Malformed, decode, encode
 from tests.support.servers.dhcp_server import FIXED, answer, read
 
 MAC = "02:62:6c:6b:73:74"
-ASKED = read(encode(Message(Kind.DISCOVER, 0x3903F326, MAC)))
-OFFER = answer(ASKED, Kind.OFFER, more=bytes([1, 4, 255, 255, 255, 0, 0, 0]))
-READ = Message(
-    Kind.OFFER,
+ASKED = read(encode(DhcpMessage(DhcpMessageType.DISCOVER, 0x3903F326, MAC)))
+OFFER = answer(ASKED, DhcpMessageType.OFFER, more=bytes([1, 4, 255, 255, 255, 0, 0, 0]))
+READ = DhcpMessage(
+    DhcpMessageType.OFFER,
     0x3903F326,
     MAC,
     given=IPv4Address("192.0.2.220"),
@@ -34,9 +34,13 @@ def test_a_question_asks_for_a_broadcast_answer_and_says_who_asks() -> None:
 
 def test_a_request_names_address_and_server() -> None:
     address, server = IPv4Address("192.0.2.220"), IPv4Address("192.0.2.53")
-    asked = read(encode(Message(Kind.REQUEST, 1, MAC, requested=address, server=server)))
+    asked = read(
+        encode(DhcpMessage(DhcpMessageType.REQUEST, 1, MAC, requested=address, server=server))
+    )
     assert (asked.options[50], asked.options[54]) == (address.packed, server.packed)
-    released = read(encode(Message(Kind.RELEASE, 1, MAC, held=address, server=server)))
+    released = read(
+        encode(DhcpMessage(DhcpMessageType.RELEASE, 1, MAC, held=address, server=server))
+    )
     assert (released.kind, released.held) == (7, "192.0.2.220")
 
 
@@ -60,7 +64,7 @@ def test_options_that_overflow_into_other_fields_are_read() -> None:
         (OFFER[:239], "239 bytes"),
         (OFFER[:240], "options have no end marker"),
         (OFFER[:-1], "options have no end marker"),
-        (encode(Message(Kind.DISCOVER, 1, MAC)), "not a server's reply"),
+        (encode(DhcpMessage(DhcpMessageType.DISCOVER, 1, MAC)), "not a server's reply"),
         (OFFER[:236] + b"BOOT" + OFFER[240:], "magic cookie"),
         (OFFER[:240] + b"\xff", "message type: missing"),
         (OFFER[:240] + bytes([53, 1, 9, 255]), "message type: 09"),
@@ -71,7 +75,7 @@ def test_options_that_overflow_into_other_fields_are_read() -> None:
         (OFFER[:240] + bytes([53]), "option 53 is truncated"),
         (OFFER[:240] + bytes([52, 1, 9, 53, 1, 2, 255]), "overload option: 09"),
         (
-            answer(ASKED, Kind.OFFER, more=bytes([54, 4, 10, 0, 0, 1])),
+            answer(ASKED, DhcpMessageType.OFFER, more=bytes([54, 4, 10, 0, 0, 1])),
             "has 8 bytes, so it is not an IPv4 address",
         ),
     ],
@@ -95,11 +99,11 @@ def test_a_changed_bit_changes_what_it_stood_for_and_nothing_else() -> None:
             found = decode(bytes(damaged))
         except Malformed:
             continue
-        changed = [item.name for item in fields(Message) if _differs(found, item.name)]
+        changed = [item.name for item in fields(DhcpMessage) if _differs(found, item.name)]
         assert len(changed) <= 1, position
 
 
-def _differs(found: Message, name: str) -> bool:
+def _differs(found: DhcpMessage, name: str) -> bool:
     return bool(getattr(found, name) != getattr(READ, name))
 
 

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.dhcp.client import DhcpOffers, Kind
+from blackstart.drivers.dhcp.client import DhcpMessageType, DhcpOfferScanner
 from tests.support.servers.dhcp_server import Asked, Script, answer, serving_beside
 
 
 def look(script: Script) -> tuple[str, ...] | None:
     with serving_beside(script) as (_, wire):
-        return DhcpOffers(window_s=0.3, wire=lambda interface: wire).look("lo").value
+        return DhcpOfferScanner(window_s=0.3, wire=lambda interface: wire).look("lo").value
 
 
 def test_everybody_who_offers_is_named() -> None:
     def two(asked: Asked) -> list[bytes]:
-        return [answer(asked, Kind.OFFER, server=server) for server in ("192.0.2.53", "192.0.2.9")]
+        return [
+            answer(asked, DhcpMessageType.OFFER, server=server)
+            for server in ("192.0.2.53", "192.0.2.9")
+        ]
 
     assert look(two) == ("192.0.2.9", "192.0.2.53")
 
@@ -23,7 +26,7 @@ def test_nobody_is_an_answer() -> None:
 
 
 def test_an_interface_that_is_not_there_is_unknown() -> None:
-    found = DhcpOffers(window_s=0.3).look("no-such-card")
+    found = DhcpOfferScanner(window_s=0.3).look("no-such-card")
     assert (found.value, found.error) == (
         None,
         "this machine cannot send DHCP requests: No such device",

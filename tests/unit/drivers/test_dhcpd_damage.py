@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.dhcpd.leases import read_leases
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import HostEntry
+from blackstart.model.network.dhcp_facts import DhcpHostEntry
 from tests.support.common.text_strategies import CHARACTERS
 from tests.support.vendors.dhcpd_files import CONFIGURATION, LEASES, RECORDED, recorded
 
@@ -31,7 +31,7 @@ def of_leases(text: str) -> Given:
     return {**hosts, **{("lease", item.mac): (item.address,) for item in file.leases if item.mac}}
 
 
-def by_mac(entries: Iterable[HostEntry]) -> Given:
+def by_mac(entries: Iterable[DhcpHostEntry]) -> Given:
     """All addresses of a MAC: two entries that share one are both shown."""
     found: dict[tuple[str, str | None], tuple[str, ...]] = {}
     for entry in entries:

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drivers.dhcpd.leases import LeaseFile, read_leases
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import HostEntry
+from blackstart.model.network.dhcp_facts import DhcpHostEntry
 from tests.support.vendors.dhcpd_files import LEASES, needs_recorded, recorded
 
 
@@ -152,7 +152,7 @@ def test_the_forms_that_the_damaged_ones_are_made_of_are_right() -> None:
     kept = lease().replace("ends never;", 'ends never; set a = "\\"x = y\\""; set b = 600;')
     file = read_leases(HOST.format("192.0.2.1, 192.0.2.2") + kept)
     (host,) = file.hosts
-    assert host == HostEntry(
+    assert host == DhcpHostEntry(
         name="a",
         mac="00:00:00:00:00:01",
         addresses=("192.0.2.1", "192.0.2.2"),

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.ipmi import driver as module
-from blackstart.drivers.ipmi.driver import Endpoint, IpmiPower
+from blackstart.drivers.ipmi.driver import IpmiEndpoint, IpmiPower
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 
 from .bmc import CONTROL, PASSWORD, PRIVILEGE, STATUS, USER, Answers, answering
@@ -21,7 +21,7 @@ DONE = (0,)
 
 def power(port: int, user: str = USER, password: str = PASSWORD) -> IpmiPower:
     """The driver for a controller on loopback."""
-    return IpmiPower({"nas": Endpoint("127.0.0.1", port, user, password)})
+    return IpmiPower({"nas": IpmiEndpoint("127.0.0.1", port, user, password)})
 
 
 def refusal(answers: Answers, ask: Callable[[IpmiPower], object], **login: str) -> DriverError:
@@ -160,4 +160,4 @@ def test_hosts_without_a_controller() -> None:
     assert (list(driver.by_protocol("nas")), list(driver.by_protocol("pve1"))) == (["ipmi"], [])
     with pytest.raises(Rejected, match="declares no IPMI BMC"):
         driver.power_cycle("pve1")
-    assert PASSWORD not in repr(Endpoint("127.0.0.1", 623, USER, PASSWORD))
+    assert PASSWORD not in repr(IpmiEndpoint("127.0.0.1", 623, USER, PASSWORD))

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers import k3s as module
-from blackstart.drivers.k3s import K3sServers
+from blackstart.drivers.k3s import K3sClient
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 from blackstart.model.snapshots.k3s_facts import K3sNode
 from tests.support.servers.sshd import free_port
@@ -29,18 +29,18 @@ def short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def api(node: Server, authority: Authority) -> Iterator[K3sServers]:
+def api(node: Server, authority: Authority) -> Iterator[K3sClient]:
     """A cluster with one server."""
     made = cluster(authority, one=("127.0.0.1", node.port))
     yield made
     made.close()
 
 
-def cluster(authority: Authority, **servers: tuple[str, int]) -> K3sServers:
-    return K3sServers(servers, token=TOKEN, ca=authority.ca)
+def cluster(authority: Authority, **servers: tuple[str, int]) -> K3sClient:
+    return K3sClient(servers, token=TOKEN, ca=authority.ca)
 
 
-def refused(api: K3sServers) -> DriverError:
+def refused(api: K3sClient) -> DriverError:
     """What asking for the nodes raises; it must."""
     with pytest.raises(DriverError) as caught:
         api.nodes()
@@ -48,7 +48,7 @@ def refused(api: K3sServers) -> DriverError:
     return caught.value
 
 
-def test_nodes_with_their_readiness_and_their_own_addresses(api: K3sServers, node: Server) -> None:
+def test_nodes_with_their_readiness_and_their_own_addresses(api: K3sClient, node: Server) -> None:
     node.answers[NODES] = answers.nodes(
         answers.node("k2", "10.0.0.72", "Unknown"),
         answers.node("k1", "10.0.0.71", nodeInfoOfTomorrow={"a": 1}),
@@ -70,7 +70,7 @@ def test_nodes_with_their_readiness_and_their_own_addresses(api: K3sServers, nod
     )
 
 
-def test_what_keeps_pods_from_a_node(api: K3sServers, node: Server) -> None:
+def test_what_keeps_pods_from_a_node(api: K3sClient, node: Server) -> None:
     ill = answers.node("k1", "10.0.0.71")
     ill["spec"]["unschedulable"] = True
     ill["status"]["conditions"].append({"type": "DiskPressure", "status": "True"})
@@ -79,14 +79,14 @@ def test_what_keeps_pods_from_a_node(api: K3sServers, node: Server) -> None:
     assert (found.ready, found.cordoned, found.full) == (True, True, True)
 
 
-def test_a_node_that_says_nothing_yet_is_not_ready(api: K3sServers, node: Server) -> None:
+def test_a_node_that_says_nothing_yet_is_not_ready(api: K3sClient, node: Server) -> None:
     node.answers[NODES] = answers.nodes({"metadata": {"name": "new"}})
     assert api.nodes() == (
         K3sNode(name="new", ready=False, why="the node has no Ready condition", addresses=()),
     )
 
 
-def test_the_token_goes_into_the_header_and_nowhere_else(api: K3sServers, node: Server) -> None:
+def test_the_token_goes_into_the_header_and_nowhere_else(api: K3sClient, node: Server) -> None:
     node.answers |= {NODES: answers.nodes(), READYZ: Reply(body=b"ok"), VERSION: answers.version()}
     assert (api.nodes(), api.failing("one"), api.version()) == ((), (), "v1.33.6+k3s1")
     assert {asked.headers.get("Authorization") for asked in node.asked} == {f"Bearer {TOKEN}"}
@@ -94,14 +94,14 @@ def test_the_token_goes_into_the_header_and_nowhere_else(api: K3sServers, node: 
     assert TOKEN not in repr(api)
 
 
-def test_the_answer_is_never_one_from_a_cache(api: K3sServers, node: Server) -> None:
+def test_the_answer_is_never_one_from_a_cache(api: K3sClient, node: Server) -> None:
     """With ``resourceVersion=0`` a server without quorum would tell old news."""
     node.answers[NODES] = answers.nodes()
     api.nodes()
     assert "resourceVersion" not in node.asked[0].path
 
 
-def test_a_redirect_is_not_followed_with_the_token(api: K3sServers, node: Server) -> None:
+def test_a_redirect_is_not_followed_with_the_token(api: K3sClient, node: Server) -> None:
     node.answers[NODES] = Reply(302, "Found", location="/elsewhere")
     refused(api)
     assert len(node.asked) == 1
@@ -141,7 +141,7 @@ FORBIDDEN = (
     ],
 )
 def test_the_apis_own_words_are_the_message(
-    reply: Reply, kind: type[DriverError], words: str, api: K3sServers, node: Server
+    reply: Reply, kind: type[DriverError], words: str, api: K3sClient, node: Server
 ) -> None:
     node.answers[NODES] = reply
     error = refused(api)
@@ -165,7 +165,7 @@ def test_the_apis_own_words_are_the_message(
         b'{"items": [{"metadata": {"name": "a"}, "status": {"addresses": [{"type": "x"}]}}]}',
     ],
 )
-def test_what_is_no_list_of_nodes_is_rejected(body: bytes, api: K3sServers, node: Server) -> None:
+def test_what_is_no_list_of_nodes_is_rejected(body: bytes, api: K3sClient, node: Server) -> None:
     node.answers[NODES] = Reply(body=body)
     error = refused(api)
     assert isinstance(error, Rejected)
@@ -203,13 +203,13 @@ def test_neither_proxy_nor_ca_comes_from_the_environment(
 
 def test_a_token_that_no_header_can_carry_is_a_mistake_and_not_shown(authority: Authority) -> None:
     with pytest.raises(UsageError, match="without spaces") as caught:
-        K3sServers({"one": ("127.0.0.1", 1)}, token=f"{TOKEN}\n{TOKEN}", ca=authority.ca)
+        K3sClient({"one": ("127.0.0.1", 1)}, token=f"{TOKEN}\n{TOKEN}", ca=authority.ca)
     assert TOKEN not in str(caught.value)
 
 
 def test_a_ca_that_is_not_there_is_a_mistake(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match=r"ca\.crt does not exist"):
-        K3sServers({"one": ("127.0.0.1", 1)}, token=TOKEN, ca=tmp_path / "ca.crt")
+        K3sClient({"one": ("127.0.0.1", 1)}, token=TOKEN, ca=tmp_path / "ca.crt")
 
 
 def test_a_server_that_is_away_or_lost_its_datastore_is_passed_over(
@@ -282,7 +282,7 @@ def test_a_starting_or_busy_server_is_skipped(
 
 
 @pytest.mark.parametrize("status", [403, 429])
-def test_the_only_server_is_retried(status: int, api: K3sServers, node: Server) -> None:
+def test_the_only_server_is_retried(status: int, api: K3sClient, node: Server) -> None:
     refusal = answers.refusal(status, FORBIDDEN)
     node.answers[NODES] = in_turn(refusal, refusal, answers.nodes())
     node.answers[READYZ] = in_turn(refusal, Reply(body=b"ok"))
@@ -300,7 +300,7 @@ def test_a_lasting_403_names_the_role_even_if_another_server_is_down(
     assert len(node.asked) == 6
 
 
-def test_a_lasting_429_is_not_blamed_on_the_login(api: K3sServers, node: Server) -> None:
+def test_a_lasting_429_is_not_blamed_on_the_login(api: K3sClient, node: Server) -> None:
     node.answers[NODES] = answers.refusal(429, "Too many requests")
     error = refused(api)
     assert (type(error), str(error)) == (Unreachable, "one: 429 Too many requests")
@@ -309,14 +309,14 @@ def test_a_lasting_429_is_not_blamed_on_the_login(api: K3sServers, node: Server)
 NOT_READY = b"[+]ping ok\n[-]etcd failed: reason withheld\n[+]log ok\nreadyz check failed\n"
 
 
-def test_a_server_says_why_it_is_not_ready(api: K3sServers, node: Server) -> None:
+def test_a_server_says_why_it_is_not_ready(api: K3sClient, node: Server) -> None:
     node.answers[READYZ] = Reply(500, "Internal Server Error", NOT_READY)
     assert api.failing("one") == ("etcd failed: reason withheld",)
     node.answers[READYZ] = Reply(503, "Service Unavailable", b"shutting down\n")
     assert api.failing("one") == ("503 shutting down",)
 
 
-def test_a_server_that_does_not_say_is_not_taken_for_ready(api: K3sServers, node: Server) -> None:
+def test_a_server_that_does_not_say_is_not_taken_for_ready(api: K3sClient, node: Server) -> None:
     node.answers[READYZ] = answers.refusal(401, "Unauthorized")
     with pytest.raises(Rejected, match="401 Unauthorized"):
         api.failing("one")
@@ -339,7 +339,7 @@ def test_a_silent_server_is_bounded(authority: Authority, monkeypatch: pytest.Mo
 
 
 def test_an_answer_that_trickles_for_ever_is_bounded(
-    api: K3sServers, node: Server, monkeypatch: pytest.MonkeyPatch
+    api: K3sClient, node: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "READ_S", 0.5)
     monkeypatch.setattr(module, "CONNECT_S", 0.5)
@@ -355,7 +355,7 @@ from blackstart.drivers import k3s
 from blackstart.errors import DriverError
 
 k3s.CONNECT_S = k3s.READ_S = 0.5
-api = k3s.K3sServers({{"one": ("127.0.0.1", {port})}}, token="{token}", ca=Path("{ca}"))
+api = k3s.K3sClient({{"one": ("127.0.0.1", {port})}}, token="{token}", ca=Path("{ca}"))
 try:
     api.{call}()
 except DriverError as error:
@@ -378,7 +378,7 @@ def test_a_call_that_was_left_behind_takes_no_exit_code(
     assert ended.returncode == 3
 
 
-def test_roles_are_read_from_labels(api: K3sServers, node: Server) -> None:
+def test_roles_are_read_from_labels(api: K3sClient, node: Server) -> None:
     server = answers.node("k1", "10.0.0.71")
     server["metadata"]["labels"] = {"node-role.kubernetes.io/etcd": "true", "kubernetes.io/os": "x"}
     node.answers[NODES] = answers.nodes(server)

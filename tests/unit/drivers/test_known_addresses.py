@@ -8,12 +8,12 @@ import pytest
 from blackstart.cli.logins import local_user
 from blackstart.cli.verify_hosts import read_named
 from blackstart.drivers import known_addresses
-from blackstart.drivers.https import Bounds, JsonApi, Trust
+from blackstart.drivers.https import HttpTimeouts, JsonApi, TlsVerification
 from blackstart.drivers.known_addresses import resolve
 from blackstart.drivers.ssh.connection import SshTarget, connect_verified
 from blackstart.errors import Unproven, Unreachable, Untrusted
 from blackstart.model.values.ip_addresses import family
-from blackstart.verify.verification.named_hosts import Named
+from blackstart.verify.verification.named_hosts import AdHocInventory
 from blackstart.verify.verification.outage import unresolved_name_findings
 from tests.support.servers import sshd
 from tests.support.servers.tls_server import Reply
@@ -65,10 +65,10 @@ def test_an_unwritable_state_directory_does_not_fail_a_lookup(tmp_path):
 
 def test_https_verifies_the_name_and_plain_http_does_not_fall_back(records, node, authority):
     def get(origin):
-        url, trust = f"{origin}:{node.port}", Trust(authority.ca)
+        url, trust = f"{origin}:{node.port}", TlsVerification(authority.ca)
         api = JsonApi(url, name="bmc", declared="{}", headers=dict, trust=trust)
         try:
-            return api.request("GET", "/", Bounds(5, 5, 10)).status
+            return api.request("GET", "/", HttpTimeouts(5, 5, 10)).status
         finally:
             api.close()
 
@@ -101,6 +101,6 @@ def test_ssh_refuses_another_known_host_at_the_old_address(records, tmp_path):
 
 @pytest.mark.parametrize(("is_after", "severity"), [(False, "warning"), (True, "critical")])
 def test_only_a_name_that_is_still_unresolved_is_reported(is_after, severity):
-    named = Named("", "", None, (), "", (), {}, unresolved={"a": "endpoint", "b": "gone"})
+    named = AdHocInventory("", "", None, (), "", (), {}, unresolved={"a": "endpoint", "b": "gone"})
     (finding,) = unresolved_name_findings(named, is_after=is_after)
     assert (finding.target, finding.verdict, finding.severity) == ("b", "unproven", severity)

@@ -12,8 +12,8 @@ import pytest
 from cryptography.hazmat.primitives import serialization as s
 from ruamel.yaml import YAML
 
-from blackstart.drivers.k3s import K3sServers
-from blackstart.drivers.kubeconfig import Login, read_login
+from blackstart.drivers.k3s import K3sClient
+from blackstart.drivers.kubeconfig import KubeconfigCredentials, read_login
 from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.runtime.redaction import redact
 from blackstart.secrets import resolve_path
@@ -57,7 +57,7 @@ def parts(pem: Path) -> tuple[bytes, bytes]:
     return mark + certificate, key
 
 
-def login(path: Path, context: str | None = None, servers: Any = SERVERS) -> Login:
+def login(path: Path, context: str | None = None, servers: Any = SERVERS) -> KubeconfigCredentials:
     """As the harness reads it."""
     path.chmod(0o600)
     directory = path.parent / "made"
@@ -128,8 +128,8 @@ def k3s_yaml(tmp_path: Path, authority: Authority, signer: Authority | None = No
     return path
 
 
-def servers(found: Login, server: Server) -> K3sServers:
-    return K3sServers(
+def servers(found: KubeconfigCredentials, server: Server) -> K3sClient:
+    return K3sClient(
         {"k1": ("127.0.0.1", server.port)},
         token=found.token,
         ca=found.ca,

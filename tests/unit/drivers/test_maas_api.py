@@ -14,16 +14,16 @@ import pytest
 
 from blackstart.drivers.https import HttpResponse, JsonApi
 from blackstart.drivers.maas import api as maas_api
-from blackstart.drivers.maas.api import Key, MaasApi, parse_key
+from blackstart.drivers.maas.api import MaasApi, MaasApiKey, parse_key
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
-from blackstart.model.results.reachability import State
+from blackstart.model.results.reachability import ConnectivityState
 from blackstart.observe.doctor.run import result_for_error
 from blackstart.runtime.redaction import REDACTED, redact
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, Server, serving
 
 TOKEN, SECRET = "tok4Zq8sWx2eRt6yUi", "sEc9kLm3nBv7cXz1aQwErTyUiOp"
-KEY = Key("cOnSuMeR1", TOKEN, SECRET)
+KEY = MaasApiKey("cOnSuMeR1", TOKEN, SECRET)
 BASE = "/MAAS/api/2.0"
 
 
@@ -237,7 +237,7 @@ def test_https_to_a_port_without_tls(plain: str, authority: Authority) -> None:
         "MAAS: this port does not speak TLS; use the server's TLS port, "
         f"or set the URL to http://{plain}/MAAS"
     )
-    assert result_for_error("maas", error).state is State.WRONG
+    assert result_for_error("maas", error).state is ConnectivityState.WRONG
 
 
 @pytest.mark.parametrize("says_so", [False, True])
@@ -252,7 +252,7 @@ def test_http_to_a_port_with_tls(
     url = f"127.0.0.1:{node.port}/MAAS"
     error = refusal(MaasApi(f"http://{url}", key=KEY, ca=None))
     assert str(error) == f"MAAS: this port accepts only TLS; set the URL to https://{url}"
-    assert result_for_error("maas", error).state is State.WRONG
+    assert result_for_error("maas", error).state is ConnectivityState.WRONG
     assert node.asked == []
 
 

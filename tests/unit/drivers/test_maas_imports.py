@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.drivers.maas.driver import Maas
+from blackstart.drivers.maas.driver import MaasDriver
 
 BEGAN = "Started importing of boot images from 1 source(s)."
 
@@ -27,7 +27,7 @@ class Api:
 
 
 def last_import(*descriptions: str) -> int:
-    return Maas(Api(*descriptions)).last_import_id()  # type: ignore[arg-type]
+    return MaasDriver(Api(*descriptions)).last_import_id()  # type: ignore[arg-type]
 
 
 def test_the_newest_begin_of_an_import_counts() -> None:

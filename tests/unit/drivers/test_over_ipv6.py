@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.k3s import K3sServers
-from blackstart.drivers.maas.api import Key, MaasApi
+from blackstart.drivers.k3s import K3sClient
+from blackstart.drivers.maas.api import MaasApi, MaasApiKey
 from blackstart.drivers.proxmox.api import ProxmoxApi
-from blackstart.drivers.redfish import Controller, RedfishPower
-from blackstart.drivers.tls import TlsLook
+from blackstart.drivers.redfish import RedfishEndpoint, RedfishPower
+from blackstart.drivers.tls import TlsCertificateReader
 from blackstart.loader.inventory import parse
 from blackstart.observe.probes.http import HttpProbe, create_tls_context
 from tests.support.servers.tls_server import Authority, Reply, Server, _Handler, serving
@@ -61,14 +61,14 @@ def test_the_api_of_proxmox_ve(server: Server, authority: Authority) -> None:
 
 def test_the_api_of_maas(server: Server, authority: Authority) -> None:
     server.answers["GET /MAAS/api/2.0/version/"] = Reply(body=b'{"version": "3.7.0"}')
-    api = MaasApi(at(server, "/MAAS"), key=Key("a", "b", "c"), ca=authority.ca)
+    api = MaasApi(at(server, "/MAAS"), key=MaasApiKey("a", "b", "c"), ca=authority.ca)
     assert api.get("version/") == {"version": "3.7.0"}
     api.close()
 
 
 def test_the_api_of_k3s(server: Server, authority: Authority) -> None:
     server.answers[k3s.NODES] = k3s.nodes(k3s.node("k1", "2001:db8::71"))
-    api = K3sServers({"k1": (LOOPBACK, server.port)}, token=k3s.TOKEN, ca=authority.ca)
+    api = K3sClient({"k1": (LOOPBACK, server.port)}, token=k3s.TOKEN, ca=authority.ca)
     (node,) = api.nodes()
     assert (node.name, node.addresses) == ("k1", ("2001:db8::71",))
     api.close()
@@ -78,17 +78,17 @@ def test_a_management_controller(server: Server, authority: Authority) -> None:
     root = {"Id": "RootService", "Name": "root", "Systems": {"@odata.id": "/redfish/v1/Systems"}}
     server.answers["GET /redfish/v1/"] = Reply(body=json.dumps(root).encode())
     server.answers[f"GET {SYSTEM}"] = system("On")
-    controller = Controller(at(server), "pve1", "drill", "correct-horse", authority.ca)
+    controller = RedfishEndpoint(at(server), "pve1", "drill", "correct-horse", authority.ca)
     assert RedfishPower({"pve1": controller}).state("pve1") == "on"
 
 
 def test_a_certificate_is_compared_by_its_address(
     server: Server, authority: Authority, tmp_path: Path
 ) -> None:
-    facts = TlsLook().look(LOOPBACK, server.port, authority.ca)
+    facts = TlsCertificateReader().look(LOOPBACK, server.port, authority.ca)
     assert (facts.verified.value, facts.addresses.value) == (True, (LOOPBACK,))
     server.present(authority.issue(tmp_path, "2001:db8::9"))
-    facts = TlsLook().look(LOOPBACK, server.port, authority.ca)
+    facts = TlsCertificateReader().look(LOOPBACK, server.port, authority.ca)
     assert (facts.verified.value, facts.addresses.value) == (False, ("2001:db8::9",))
 
 

@@ -7,16 +7,16 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.maas.api import Key, MaasApi
-from blackstart.drivers.proxmox.api import ProxmoxApi, Token
+from blackstart.drivers.maas.api import MaasApi, MaasApiKey
+from blackstart.drivers.proxmox.api import ProxmoxApi, ProxmoxApiToken
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.site.sections import fingerprint as plain
 from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
 from tests.support.vendors.pve_responses import data
 
 SECRET = "5e3a9f10-0000-4000-8000-7c0ffee00001"
-TOKEN = Token("drill@pve", "t1", SECRET)
-KEY = Key("cOnSuMeR1", "tok4Zq8sWx2eRt6yUi", "sEc9kLm3nBv7cXz1aQwErTyUiOp")
+TOKEN = ProxmoxApiToken("drill@pve", "t1", SECRET)
+KEY = MaasApiKey("cOnSuMeR1", "tok4Zq8sWx2eRt6yUi", "sEc9kLm3nBv7cXz1aQwErTyUiOp")
 VERSION = "GET /api2/json/version"
 MAAS = "GET /MAAS/api/2.0/version/"
 LAST = {"Connection": "close"}

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.proxmox.backups import ProxmoxArchives
+from blackstart.drivers.proxmox.backups import ProxmoxBackupConfigReader
 from blackstart.errors import Rejected
 from tests.support.copies.archives import archived_guest
 
@@ -81,7 +81,7 @@ def test_a_disk_without_a_size_is_no_disk_of_no_size() -> None:
 
 def test_each_backup_is_opened_by_itself() -> None:
     api = Api({"a": MACHINE, "b": Rejected("500 cut off"), "c": None, "d": "\n"})
-    found = ProxmoxArchives(api)({key: ("pve1", key) for key in api.answers})  # type: ignore[arg-type]
+    found = ProxmoxBackupConfigReader(api)({key: ("pve1", key) for key in api.answers})  # type: ignore[arg-type]
     assert found["a"].known
     assert found["b"].error == "500 cut off"
     assert "expected a configuration" in (found["c"].error or "")
@@ -90,7 +90,7 @@ def test_each_backup_is_opened_by_itself() -> None:
 
 
 def test_nothing_to_open() -> None:
-    assert ProxmoxArchives(Api({}))({}) == {}  # type: ignore[arg-type]
+    assert ProxmoxBackupConfigReader(Api({}))({}) == {}  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("text", ["", "[before]\nmemory: 1\n", "#only a note\n"])

@@ -14,19 +14,19 @@ from blackstart.drivers.proxmox.api import (
     NAME,
     CircuitBreaker,
     ProxmoxApi,
-    Token,
+    ProxmoxApiToken,
     endpoint_name,
     interleave_by_node,
     node_in_path,
 )
-from blackstart.drivers.proxmox.snapshot import ProxmoxLook
+from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from tests.support.servers.tls_server import Asked, Authority, Reply, Server
 from tests.support.vendors.pve_responses import data
 
 BASE = "/api2/json"
-TOKEN = Token("drill@pve", "t1", "5e3a9f10-0000-4000-8000-7c0ffee00001")
+TOKEN = ProxmoxApiToken("drill@pve", "t1", "5e3a9f10-0000-4000-8000-7c0ffee00001")
 
 
 def test_nodes_take_turns() -> None:
@@ -142,7 +142,7 @@ def test_one_node_that_hangs_leaves_the_facts_of_the_others(
     soon_tired(monkeypatch)
     cluster(node, over)
     api = ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=node.port)
-    found = ProxmoxLook(api, SystemClock(), deadline_s=120.0)()
+    found = ProxmoxSnapshotReader(api, SystemClock(), deadline_s=120.0)()
     assert [it.path for it in node.asked if "nodes/hung/qemu/" in it.path] == []
     assert found.hypervisors["pve1"].clock_ahead_s.known
     assert found.next_start_configs["qemu/160"].config.value == {"memory": "512"}

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.proxmox.api import ProxmoxApi, Token
+from blackstart.drivers.proxmox.api import ProxmoxApi, ProxmoxApiToken
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
-from blackstart.drivers.proxmox.snapshot import ProxmoxLook
+from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
 from blackstart.drivers.time import SystemClock
 from tests.support.servers.tls_server import Authority, Reply, Server
 from tests.support.vendors.pve_responses import data, needs_captures, replay
@@ -124,7 +124,7 @@ class TestApart:
     @pytest.fixture
     def two(self, node: Server, authority: Authority) -> Iterator[ProxmoxApi]:
         nodes = {"pve1": "127.0.0.1", "pve2": "127.0.0.1"}
-        token = Token("drill@pve", "t1", "0000")
+        token = ProxmoxApiToken("drill@pve", "t1", "0000")
         made = ProxmoxApi(nodes, token=token, ca=authority.ca, port=node.port)
         node.answers[STATUS] = replay("200-cluster-status")
         yield made
@@ -143,7 +143,7 @@ class TestApart:
 
     @needs_captures
     def test_the_look_of_checks_knows_nothing_and_says_why(self, two: ProxmoxApi) -> None:
-        found = ProxmoxLook(two, SystemClock())()
+        found = ProxmoxSnapshotReader(two, SystemClock())()
         assert (found.online.value, found.online.error) == (None, self.SAID)
 
     def test_a_cluster_of_others_is_told_too(self, node: Server, two: ProxmoxApi) -> None:

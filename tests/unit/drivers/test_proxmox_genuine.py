@@ -11,21 +11,21 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.maas.api import Key, MaasApi
+from blackstart.drivers.maas.api import MaasApi, MaasApiKey
 from blackstart.drivers.proxmox.access import fetch_hidden_paths, request_as_fact
-from blackstart.drivers.proxmox.api import ProxmoxApi, Token
+from blackstart.drivers.proxmox.api import ProxmoxApi, ProxmoxApiToken
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
-from blackstart.drivers.proxmox.queries import ProxmoxQuestions
-from blackstart.drivers.proxmox.snapshot import ProxmoxLook
+from blackstart.drivers.proxmox.queries import ProxmoxRequestFactory
+from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import DriverError, Unreachable
-from blackstart.model.hypervisors.proxmox_facts import Pool
+from blackstart.model.hypervisors.proxmox_facts import ZfsPool
 from tests.support.servers.tls_server import Asked, Authority, Reply, Server
 from tests.support.vendors.pve_responses import data, needs_captures, replay
 
 from .proxmox_guests import BASE
 
-TOKEN = Token("drill@pve", "t1", "5e3a9f10-0000-4000-8000-7c0ffee00001")
+TOKEN = ProxmoxApiToken("drill@pve", "t1", "5e3a9f10-0000-4000-8000-7c0ffee00001")
 
 
 def refusal(api: ProxmoxApi | MaasApi, path: str) -> DriverError:
@@ -70,10 +70,10 @@ def test_a_node_without_a_route_has_no_daemon_to_start(node: Server, api: Proxmo
     ("said", "pools"), [("zfsutils-linux not installed", ()), ("command 'zpool list' failed", None)]
 )
 def test_a_node_without_zfs_has_no_pool(
-    said: str, pools: tuple[Pool, ...] | None, node: Server, api: ProxmoxApi
+    said: str, pools: tuple[ZfsPool, ...] | None, node: Server, api: ProxmoxApi
 ) -> None:
     node.answers[f"{BASE}/nodes/pve1/disks/zfs"] = Reply(500, said)
-    _, ask = ProxmoxQuestions(api, SystemClock()).node_requests("pve1")["zfs_pools"]
+    _, ask = ProxmoxRequestFactory(api, SystemClock()).node_requests("pve1")["zfs_pools"]
     assert request_as_fact(api, "api", ask).value == pools
 
 
@@ -86,7 +86,7 @@ def test_what_no_access_hides_is_found_in_the_access_list(
         f"{BASE}/access/permissions": replay("200-permissions-noaccess-below"),
         f"{BASE}/access/acl": replay("200-acl-as-auditor"),
     }
-    token = Token("blackstart@pve", "look", "0")
+    token = ProxmoxApiToken("blackstart@pve", "look", "0")
     api = ProxmoxApi({"pve1": "127.0.0.1"}, token=token, ca=authority.ca, port=node.port)
     assert fetch_hidden_paths(api) == {
         "/vms/100": "pveum acl delete /vms/100 --users blackstart@pve --tokens "
@@ -150,7 +150,7 @@ def recorded() -> list[dict[str, Any]]:
 @needs_captures
 def test_the_dead_store_is_named_and_the_others_are_known(node: Server, api: ProxmoxApi) -> None:
     one_dead_nas(node, recorded())
-    facts = ProxmoxLook(api, SystemClock())()
+    facts = ProxmoxSnapshotReader(api, SystemClock())()
     stores = facts.hypervisors["pve1"].storages
     assert {it.name: it.active for it in stores.value or ()} == {
         **{"nas": False, "nasbackup": False},
@@ -171,7 +171,7 @@ def test_the_dead_store_is_named_and_the_others_are_known(node: Server, api: Pro
 def test_a_nas_that_has_just_died_is_doubted_and_not_asked(node: Server, api: ProxmoxApi) -> None:
     """The cluster remembers for five minutes that a store was active."""
     one_dead_nas(node, [{**it, "status": "available"} for it in recorded()])
-    facts = ProxmoxLook(api, SystemClock())()
+    facts = ProxmoxSnapshotReader(api, SystemClock())()
     stores = facts.hypervisors["pve1"].storages.value or ()
     assert {it.name: it.active for it in stores} == {"nas": None, "nasbackup": None, "local": True}
     assert list(facts.volumes_by_storage) == ["pve1/local"]
@@ -184,7 +184,7 @@ def test_what_the_cluster_cannot_tell_stays_unknown(
     kept: dict[str, Any], node: Server, api: ProxmoxApi
 ) -> None:
     one_dead_nas(node, [{**it, **kept} for it in recorded()])
-    stores = ProxmoxLook(api, SystemClock())().hypervisors["pve1"].storages
+    stores = ProxmoxSnapshotReader(api, SystemClock())().hypervisors["pve1"].storages
     assert (stores.value, stores.error) == (None, "via pve1: 595 Connection timed out")
 
 
@@ -208,7 +208,7 @@ def closing() -> Iterator[int]:
 def test_a_connection_that_is_closed_early_is_no_matter_of_certificates(
     closing: int, authority: Authority
 ) -> None:
-    url, key = f"https://127.0.0.1:{closing}/MAAS", Key("a", "b", "c")
+    url, key = f"https://127.0.0.1:{closing}/MAAS", MaasApiKey("a", "b", "c")
     for api, path in (
         (
             ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=closing),

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.proxmox.api import ProxmoxApi
-from blackstart.drivers.proxmox.snapshot import ProxmoxLook
+from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
 from blackstart.drivers.proxmox.survey import survey
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
@@ -66,7 +66,7 @@ STRANGE: dict[str, tuple[list[dict[str, Any]], str]] = {
 def test_what_checks_look_at(path: str, alone: Server, api: ProxmoxApi) -> None:
     answer, fact = STRANGE[path]
     alone.answers[f"{BASE}/{path}"] = data(answer)
-    facts: ProxmoxFacts = ProxmoxLook(api, SystemClock())()
+    facts: ProxmoxFacts = ProxmoxSnapshotReader(api, SystemClock())()
     of = facts.hypervisors["pve1"] if path.startswith("nodes/") or "mapping" in path else facts
     seen = facts.volumes_by_storage[fact] if path.endswith("content") else getattr(of, fact)
     assert seen.value is None

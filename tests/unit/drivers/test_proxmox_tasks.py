@@ -7,7 +7,7 @@ import pytest
 from blackstart.drivers.proxmox.api import ProxmoxApi
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.errors import Rejected, TimedOut, Unreachable
-from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from tests.support.servers.tls_server import Asked, Reply, Server
 from tests.support.vendors.pve_responses import data, from_log, needs_captures, replay
 
@@ -166,7 +166,7 @@ class TestVitals:
     def test_of_one_that_runs_and_one_that_is_off(self, node: Server, api: ProxmoxApi) -> None:
         shown = {"status": "running", "uptime": 41, "mem": 4096}
         node.answers[f"{VM}/status/current"] = data(shown)
-        assert guests(api, web=guest()).uptime_and_memory("web") == Vitals(
+        assert guests(api, web=guest()).uptime_and_memory("web") == GuestRuntimeStatus(
             running=True, uptime_s=41.0, memory=4096
         )
         node.answers[f"{VM}/status/current"] = data({"status": "stopped"})

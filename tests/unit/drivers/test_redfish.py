@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.power import PreferredPower
-from blackstart.drivers.redfish import Controller, RedfishPower
+from blackstart.drivers.power import PowerDriverSelector
+from blackstart.drivers.redfish import RedfishEndpoint, RedfishPower
 from blackstart.errors import DriverError, NotOffered, Rejected, Unreachable, UsageError
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, Server, serving
@@ -46,7 +46,7 @@ def action_info(*offered: str) -> Reply:
 def power(controller: Server, ca: Path) -> RedfishPower:
     """The driver for it."""
     url = f"https://127.0.0.1:{controller.port}"
-    return RedfishPower({"pve1": Controller(url, "pve1", "drill", PASSWORD, ca)})
+    return RedfishPower({"pve1": RedfishEndpoint(url, "pve1", "drill", PASSWORD, ca)})
 
 
 def posted(controller: Server) -> list[Any]:
@@ -216,7 +216,7 @@ def test_ilo_without_a_power_cycle_leaves_it_to_ipmi(
 ) -> None:
     controller.answers[f"GET {SYSTEM}"] = system(*ILO_5)
     redfish, ipmi = power(controller, authority.ca), Way("ipmi", hosts=("pve1",))
-    PreferredPower((redfish, ipmi)).power_cycle("pve1")
+    PowerDriverSelector((redfish, ipmi)).power_cycle("pve1")
     assert (posted(controller), ipmi.done) == ([], ["state", "power_cycle"])
 
 
@@ -226,7 +226,7 @@ def test_a_cycle_whose_answer_was_lost_is_not_left_to_ipmi(
     controller.answers[f"POST {ACTION}"] = Reply(drop=True)
     ipmi = Way("ipmi", hosts=("pve1",))
     with pytest.raises(Unreachable, match="closed before the response"):
-        PreferredPower((power(controller, authority.ca), ipmi)).power_cycle("pve1")
+        PowerDriverSelector((power(controller, authority.ca), ipmi)).power_cycle("pve1")
     assert (len(posted(controller)), ipmi.done) == (1, [])
 
 
@@ -286,7 +286,7 @@ def test_a_command_is_repeated_only_if_the_redirect_says_it_was_not_processed(
     controller.answers[f"POST {ACTION}/"] = Reply(204, "No Content")
     repeated, ipmi = status in (307, 308), Way("ipmi", hosts=("pve1",))
     with nullcontext() if repeated else pytest.raises(Rejected, match="not sent again"):
-        PreferredPower((power(controller, authority.ca), ipmi)).power_cycle("pve1")
+        PowerDriverSelector((power(controller, authority.ca), ipmi)).power_cycle("pve1")
     assert posted(controller) == [{"ResetType": "PowerCycle"}] * (1 + repeated)
     assert ipmi.done == []
 
@@ -311,7 +311,7 @@ def test_a_foreign_or_endless_redirect_leaves_the_command_to_ipmi(
     redfish, ipmi = power(controller, authority.ca), Way("ipmi", hosts=("pve1",))
     with pytest.raises(NotOffered, match="redirects"):
         redfish.state("pve1")
-    PreferredPower((redfish, ipmi)).power_cycle("pve1")
+    PowerDriverSelector((redfish, ipmi)).power_cycle("pve1")
     assert {*controller.lines()} == {f"GET {ROOT}/", f"GET {SYSTEM}"}
     assert ipmi.done == ["state", "power_cycle"]
 
@@ -329,7 +329,7 @@ def test_the_login_is_the_declared_one_whatever_the_environment_has(
 
 def test_a_whole_path_names_the_system_too(controller: Server, authority: Authority) -> None:
     url = f"https://127.0.0.1:{controller.port}{ROOT}/"
-    driver = RedfishPower({"pve1": Controller(url, SYSTEM, "drill", PASSWORD, authority.ca)})
+    driver = RedfishPower({"pve1": RedfishEndpoint(url, SYSTEM, "drill", PASSWORD, authority.ca)})
     assert driver.state("pve1") == "on"
 
 
@@ -380,7 +380,7 @@ def test_a_controller_that_is_gone_is_unreachable(authority: Authority) -> None:
 
 def test_a_password_is_never_sent_in_the_clear() -> None:
     with pytest.raises(UsageError, match="is not https"):
-        RedfishPower({"pve1": Controller("http://10.0.0.1", "1", "drill", PASSWORD, None)})
+        RedfishPower({"pve1": RedfishEndpoint("http://10.0.0.1", "1", "drill", PASSWORD, None)})
 
 
 def test_hosts_without_a_controller(controller: Server, authority: Authority) -> None:
@@ -391,7 +391,7 @@ def test_hosts_without_a_controller(controller: Server, authority: Authority) ->
 
 
 def test_a_controllers_text_never_shows_the_password() -> None:
-    assert PASSWORD not in repr(Controller("https://10.0.0.1", "1", "drill", PASSWORD, None))
+    assert PASSWORD not in repr(RedfishEndpoint("https://10.0.0.1", "1", "drill", PASSWORD, None))
 
 
 def test_the_restore_policy_of_ilo_4(controller: Server, authority: Authority) -> None:
@@ -425,5 +425,5 @@ def test_only_a_missing_feature_is_left_to_ipmi(
     controller.answers[asked] = Reply(status, "No", json.dumps(error).encode())
     ipmi = Way("ipmi", hosts=("pve1",))
     with nullcontext() if by_ipmi else pytest.raises(Rejected):
-        PreferredPower((power(controller, authority.ca), ipmi)).power_cycle("pve1")
+        PowerDriverSelector((power(controller, authority.ca), ipmi)).power_cycle("pve1")
     assert ("power_cycle" in ipmi.done) == by_ipmi

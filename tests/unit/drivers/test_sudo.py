@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.sudo import Sudo, SudoRefused
+from blackstart.drivers.sudo import SudoRefused, SudoSession
 
 SUDO = """\
 [ "$1" != -n ] || {{ echo '{asks}' >&2; exit 1; }}
@@ -37,7 +37,7 @@ def run_through_sudo(directory, reads, command, stdin, asks="sudo: a password is
         )
         return CommandResult(done.returncode, done.stdout, done.stderr)
 
-    return Sudo("secret").run(run, "nas", command, 60, stdin)
+    return SudoSession("secret").run(run, "nas", command, 60, stdin)
 
 
 @pytest.mark.parametrize("stdin", ["", "a\nb", "line\n" * 5000], ids=["empty", "short", "long"])

@@ -11,17 +11,17 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers import https as whole_answer
-from blackstart.drivers.k3s import K3sServers
-from blackstart.drivers.maas.api import Key, MaasApi
-from blackstart.drivers.proxmox.api import ProxmoxApi, Token
-from blackstart.drivers.redfish import Controller, RedfishPower
+from blackstart.drivers.k3s import K3sClient
+from blackstart.drivers.maas.api import MaasApi, MaasApiKey
+from blackstart.drivers.proxmox.api import ProxmoxApi, ProxmoxApiToken
+from blackstart.drivers.redfish import RedfishEndpoint, RedfishPower
 from blackstart.errors import Rejected
 from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
 
 MIB = 1 << 20
 ENDLESS = Reply(body=b" " * (1 << 14), endless=True)
 ZEROS = Reply(body=gzip.compress(bytes(8 * MIB)), headers={"Content-Encoding": "gzip"})
-TOKEN = Token("drill@pve", "t1", "0000")
+TOKEN = ProxmoxApiToken("drill@pve", "t1", "0000")
 SAID = "the response is larger than 1 MiB"
 
 Ask = Callable[[Server, Path], object]
@@ -48,20 +48,20 @@ def pinned(server: Server, ca: Path) -> object:
 
 def maas(server: Server, ca: Path) -> object:
     url = f"https://127.0.0.1:{server.port}/MAAS"
-    return MaasApi(url, key=Key("consumer", "token", "secret"), ca=ca).get("version/")
+    return MaasApi(url, key=MaasApiKey("consumer", "token", "secret"), ca=ca).get("version/")
 
 
 def redfish(server: Server, ca: Path) -> object:
     url = f"https://127.0.0.1:{server.port}"
-    return RedfishPower({"pve1": Controller(url, "pve1", "drill", "p", ca)}).state("pve1")
+    return RedfishPower({"pve1": RedfishEndpoint(url, "pve1", "drill", "p", ca)}).state("pve1")
 
 
 def k3s_nodes(server: Server, ca: Path) -> object:
-    return K3sServers({"one": ("127.0.0.1", server.port)}, token="t", ca=ca).nodes()
+    return K3sClient({"one": ("127.0.0.1", server.port)}, token="t", ca=ca).nodes()
 
 
 def k3s_ready(server: Server, ca: Path) -> object:
-    return K3sServers({"one": ("127.0.0.1", server.port)}, token="t", ca=ca).failing("one")
+    return K3sClient({"one": ("127.0.0.1", server.port)}, token="t", ca=ca).failing("one")
 
 
 DRIVERS: dict[str, Ask] = {

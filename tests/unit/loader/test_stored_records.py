@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.loader.stored import DamagedFile, UnusableFile
-from blackstart.model.results.finding import Origin
+from blackstart.model.results.finding import FindingOrigin
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.predict.upgrades.store import load_state, save_state
 from blackstart.reports.drill.directory import read_directory
@@ -112,7 +112,10 @@ def test_released_host_state_shows_a_loss_but_raises_no_false_alarm(released):
 
 def test_released_finding_gets_its_origin_path_and_services(released):
     for (finding,) in (read_watch(WATCH).problems, store.read(FINDINGS).findings[0].results):
-        assert (finding.origin, finding.path) == (Origin.TWIN, "hosts/nas/units/cron.service")
+        assert (finding.origin, finding.path) == (
+            FindingOrigin.TWIN,
+            "hosts/nas/units/cron.service",
+        )
         assert finding.services == ("cron.service",)
 
 
@@ -121,7 +124,7 @@ def test_watch_repeats_a_twin_after_a_change_only_while_the_record_has_its_failu
     changed = {"nas": SimpleNamespace(is_complete=True, digest="other")}
     due = partial(hosts_due_for_twin, "weekly", inventory, twins, changed, twins["nas"].booted)
     assert [*due(book=store.read(FINDINGS))] == ["nas"]
-    assert due(book=store.Book(site="home")) == {}
+    assert due(book=store.FindingStore(site="home")) == {}
 
 
 @pytest.mark.skipif(not REAL_SITE.exists(), reason="no recorded files in ../shared/released")

@@ -16,7 +16,7 @@ from blackstart.plugin import known_state
 from blackstart.practice.simulation.world import World
 from blackstart.reports.findings.tracked_finding import run_of_verify
 from blackstart.reports.findings.update import save_findings
-from blackstart.verify.automation.schedule import Schedule
+from blackstart.verify.automation.schedule import DrillSchedule
 from tests.support.drills.harness import Harness
 from tests.support.drills.plugin_runner import run
 from tests.support.sites.inventories import small_site
@@ -71,5 +71,7 @@ def test_only_a_yes_confirms(monkeypatch, typed, confirmed):
 
 def test_only_a_new_schedule_refuses_blockers():
     stored = dict.fromkeys(("name", "site", "inventory", "directory", "calendar"), "a")
-    assert "--refuse-blockers" not in Schedule(**stored).drill_command("python")
-    assert "--refuse-blockers" in Schedule(**stored, refuses_blockers=True).drill_command("python")
+    assert "--refuse-blockers" not in DrillSchedule(**stored).drill_command("python")
+    assert "--refuse-blockers" in DrillSchedule(**stored, refuses_blockers=True).drill_command(
+        "python"
+    )

@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import TimedOut, Unproven
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.plugin import fact_fixtures as pytest_facts
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.sites import proxmox_site as well
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -26,7 +26,7 @@ def fixture(name: str, *given: Any) -> Any:
     return getattr(pytest_facts, name)._get_wrapped_function()(*given)
 
 
-def looked(site: Site) -> Any:
+def looked(site: SiteDrivers) -> Any:
     """The looks at a site, from this machine."""
     asked = SimpleNamespace(
         config=SimpleNamespace(getoption={"engine": None}.get, stash=pytest.Stash()),
@@ -35,8 +35,8 @@ def looked(site: Site) -> Any:
     return fixture("looks", asked, site.inventory)
 
 
-def simulated() -> Site:
-    return site_of(World(small_site(), Lies()))
+def simulated() -> SiteDrivers:
+    return site_of(World(small_site(), SimulatedFailures()))
 
 
 def test_both_are_looked_at_side_by_side() -> None:

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.engine import Drill
-from blackstart.drills.engine.observers import Progress
+from blackstart.drills.engine.observers import ProgressPrinter
 from blackstart.drills.safety.halt import halt
-from blackstart.plugin.unblocked import Unblocked
+from blackstart.plugin.unblocked import NonBlockingWriter
 from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
@@ -35,7 +35,7 @@ def terminal() -> Terminal:
 
 
 def test_each_line_is_there_when_it_returns(terminal: Terminal) -> None:
-    write = Unblocked(terminal.write)
+    write = NonBlockingWriter(terminal.write)
     for number in range(100):
         write(str(number))
         assert terminal.lines[-1] == str(number)
@@ -45,7 +45,7 @@ def test_what_stands_still_holds_up_nothing_and_loses_nothing(
     terminal: Terminal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("blackstart.plugin.unblocked.PATIENCE_S", 0.01)
-    write = Unblocked(terminal.write)
+    write = NonBlockingWriter(terminal.write)
     terminal.goes_on.clear()
     for number in range(100):
         write(str(number))
@@ -64,7 +64,7 @@ def test_what_a_terminal_says_is_raised_and_the_next_line_tried() -> None:
             raise BrokenPipeError("gone")
         seen.append(line)
 
-    lines = Unblocked(write)
+    lines = NonBlockingWriter(write)
     with pytest.raises(BrokenPipeError):
         lines("one")
     lines("two")
@@ -77,9 +77,9 @@ def test_a_drill_whose_terminal_stands_still_hears_halt_and_reverts(
 ) -> None:
     monkeypatch.setattr("blackstart.plugin.unblocked.PATIENCE_S", 0.01)
     harness = Harness(tmp_path, World(shared_site()))
-    write = Unblocked(terminal.write)
+    write = NonBlockingWriter(terminal.write)
     drill = harness.drill()
-    drill.observer = Progress(harness.world.clock, write)
+    drill.observer = ProgressPrinter(harness.world.clock, write)
 
     def held(drill: Drill) -> None:
         terminal.goes_on.clear()

@@ -62,7 +62,7 @@ def test_an_unknown_path_is_still_an_import_error() -> None:
 def test_old_name_warns_and_returns_the_renamed_function(path: str) -> None:
     module = import_module(path)
     for old, new in RENAMED[path].items():
-        message = f"{old} is deprecated; use {new.replace('.api.', '.')}$"
+        message = f"{old} is deprecated; use {new.replace('blackstart.api.', 'blackstart.')}$"
         with pytest.warns(DeprecationWarning, match=message) as caught:
             assert getattr(module, old) is resolve_name(":".join(new.rsplit(".", 1)))
         assert [it.filename for it in caught] == [__file__]

@@ -21,8 +21,8 @@ from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
-from blackstart.reports.drill.overview import Allure, page
-from blackstart.reports.drill.summary import Summary
+from blackstart.reports.drill.overview import AllureLinks, page
+from blackstart.reports.drill.summary import DrillSummary
 from tests import preloaded
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.drills.guest_copies import LiesOfCopies
@@ -59,7 +59,7 @@ def test_the_inventory_and_every_drill_are_read_whole(home: Path) -> None:
     drills = sorted((home / "reports/drills").iterdir())
     assert len(drills) == 5
     for drill in drills:
-        Summary.model_validate_json((drill / "summary.json").read_bytes())
+        DrillSummary.model_validate_json((drill / "summary.json").read_bytes())
         assert read_directory(drill).unreadable == ()
         assert write_files(drill).site == site.site
     found = find_open_faults(home / "reports/drills", site.site, home / "leases")
@@ -117,12 +117,12 @@ def test_a_released_evidence_pack_is_intact_and_signed(home: Path, version: str)
 def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -> None:
     reports = home / version / "reports"
     kept = {
-        file.parent.name: Summary.model_validate_json(file.read_bytes()).verdict
+        file.parent.name: DrillSummary.model_validate_json(file.read_bytes()).verdict
         for file in (reports / "drills").glob("*/summary.json")
     }
     found = load_report_contents(reports / "results", reports / "drills")
     assert {drill.directory.name: drill.verdict for drill in found.all_drills} == kept
-    text = page(found, Allure(missing="not asked"), datetime.now(UTC))
+    text = page(found, AllureLinks(missing="not asked"), datetime.now(UTC))
     assert all(f"drills/{name}.html" in text for name in kept)
 
 

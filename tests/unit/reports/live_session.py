@@ -18,7 +18,7 @@ import pytest
 
 from blackstart.errors import BlackstartError
 from blackstart.reports.drill.allure_live import AllureObserver
-from blackstart.reports.drill.files import EvidenceFiles
+from blackstart.reports.drill.files import EvidenceFileWriter
 from tests.support.reports import drill_directory as told
 
 class Unproven(BlackstartError):
@@ -37,7 +37,7 @@ def test_node_reboot(node):
     story, error = ENDS[node]
     story = replace(story, node=node)
     directory = told.make(Path("reports/drills"), story, list(ENDS).index(node))
-    observer, files = AllureObserver(), EvidenceFiles()
+    observer, files = AllureObserver(), EvidenceFileWriter()
     observer.phase_begin("guard", "reboot pve1?")
     observer.note("armed: no objection")
     observer.phase_end("guard", "done")

@@ -10,8 +10,8 @@ from matplotlib.colors import to_hex
 from matplotlib.figure import Figure
 from matplotlib.patches import FancyArrowPatch, FancyBboxPatch
 
-from blackstart.predict.graph.builder import BootInputs
-from blackstart.predict.graph.outlook import Outlook, analyse_boot_graph
+from blackstart.predict.graph.builder import BootGraphInputs
+from blackstart.predict.graph.outlook import ColdStartAnalysis, analyse_boot_graph
 from blackstart.reports.boot_graph.layout import BOX, connector_lines, layout
 from blackstart.reports.boot_graph.picture import draw, figure_of
 from blackstart.ui import style
@@ -27,11 +27,11 @@ SITES = {
 }
 
 
-def told(given: BootInputs) -> Outlook:
+def told(given: BootGraphInputs) -> ColdStartAnalysis:
     return analyse_boot_graph(graph_sites.graph(given), given.inventory)
 
 
-def drawn(given: BootInputs) -> Figure:
+def drawn(given: BootGraphInputs) -> Figure:
     with style.figure_style():
         return figure_of(told(given))
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from blackstart.drills.safety.journal import FILE_NAME, Journal
 from blackstart.model.results.verdict import MEASURED, Judgement, Verdict
-from blackstart.predict.forecast.model import STEP, Forecast, Occasion
+from blackstart.predict.forecast.model import STEP, Forecast, ForecastOperation
 from blackstart.reports.drill.previous_times import boot_recovery_history, past_drills
 from blackstart.reports.drill.summary import write_summary
 from tests.support.reports.drill_directory import ScriptedClock, Story, make
@@ -69,7 +69,7 @@ def change(directory: Path, **fields: Any) -> None:
 def test_past_drill_is_loaded_with_measurements_guest_configuration_and_forecast(
     tmp_path: Path,
 ) -> None:
-    made = Forecast(occasion=Occasion(fault="reboot"), counted_from="start", returns=())
+    made = Forecast(occasion=ForecastOperation(fault="reboot"), counted_from="start", returns=())
     steps = {STEP: made.model_dump(mode="json"), "recover.end": {"missing": ["guest/docker1"]}}
     directory = drill(tmp_path, 1, withheld_s=30.0, steps=steps)
     config = {"startup": "order=1,up=5", "cipassword": "secret"}

@@ -34,7 +34,7 @@ from blackstart.reports.evidence.pack import (
     verify_signature,
 )
 from blackstart.reports.findings.store import load_current_findings
-from blackstart.reports.findings.tracked_finding import Deficiency
+from blackstart.reports.findings.tracked_finding import TrackedFinding
 from tests.support.reports.drill_directory import Story, make
 
 ODD = "<script>alert('x')</script> & \x1b[31m"
@@ -52,7 +52,7 @@ def drills(folder: Path, count: int = 4) -> list[Path]:
     return made
 
 
-def packed(directory: Path, findings: Sequence[Deficiency] = ()) -> dict[str, bytes]:
+def packed(directory: Path, findings: Sequence[TrackedFinding] = ()) -> dict[str, bytes]:
     told = {"made_at": "2026-01-02T00:00:00+00:00", "made_by": "ops@home"}
     return dict(pack(directory, **told, findings=findings))
 

@@ -12,7 +12,7 @@ from blackstart.drills.engine.preflight import known_backups
 from blackstart.drills.safety.journal import Journal
 from blackstart.drills.safety.journal_append import TOLD, append_to_finished_journal
 from blackstart.drills.safety.site_lock import hold_site_lock
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Refusal
 from blackstart.model.hypervisors.proxmox_facts import Volume
 from blackstart.model.hypervisors.restore_points import KNOWN
@@ -21,7 +21,7 @@ from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.evidence.pack import PAGE, pack, unzip, verify_pack
-from blackstart.reports.history.record import Missed, missed_runs_file, note_missed
+from blackstart.reports.history.record import MissedRun, missed_runs_file, note_missed
 from tests.support.reports.drill_directory import ScriptedClock, Story, make
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -93,7 +93,7 @@ def test_notification_is_not_appended_to_a_killed_drills_journal_during_its_reco
     assert read_directory(directory).recover_entries == ()
 
 
-def backups_of(site: Site) -> dict[str, tuple[str, float | None, str]]:
+def backups_of(site: SiteDrivers) -> dict[str, tuple[str, float | None, str]]:
     return {item.of: (item.name, item.age_s, item.note) for item in known_backups(site)}
 
 
@@ -137,7 +137,7 @@ def test_evidence_does_not_call_a_backup_missing_when_no_storage_could_be_listed
 def test_evidence_pack_lists_scheduled_runs_that_never_started(tmp_path: Path) -> None:
     directory = make(tmp_path / "drills", REFUSED)
     seen = datetime(2026, 1, 3, 3, 20, tzinfo=UTC)
-    note_missed(directory.parent, "rack", Missed(schedule="weekly", seen=seen, why="it was off"))
+    note_missed(directory.parent, "rack", MissedRun(schedule="weekly", seen=seen, why="it was off"))
     with missed_runs_file(directory.parent, "rack").open("a") as torn:
         torn.write('{"schedule": "we')
     found = cells(packed(directory), "Missed scheduled runs")

@@ -16,12 +16,12 @@ from rich.console import Console
 from blackstart.cli.main import blackstart
 from blackstart.errors import BlackstartError, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Acceptance, Inventory
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.store import (
-    Book,
+    FindingStore,
     findings_file,
     load_current_findings,
     read,
@@ -29,7 +29,12 @@ from blackstart.reports.findings.store import (
     with_new_runs,
 )
 from blackstart.reports.findings.table import print_findings
-from blackstart.reports.findings.tracked_finding import Deficiency, Run, apply_runs, run_of_verify
+from blackstart.reports.findings.tracked_finding import (
+    RecordedRun,
+    TrackedFinding,
+    apply_runs,
+    run_of_verify,
+)
 from blackstart.runtime.shipped import resolve_shipped
 from tests.support.reports.drill_directory import Story, make
 
@@ -49,14 +54,14 @@ def said(verdict: Verdict, problem: str = "it would stay off", **more: object) -
         target="web",
         verdict=verdict,
         severity=Severity.CRITICAL,
-        breaks=Breaks.BOOT,
+        breaks=FindingImpact.BOOT,
         claim="It starts.",
         problem=problem,
         **more,  # type: ignore[arg-type]
     )
 
 
-def verified(day: int, *findings: Finding) -> Run:
+def verified(day: int, *findings: Finding) -> RecordedRun:
     return run_of_verify(findings, BEGAN + timedelta(days=day))
 
 
@@ -136,7 +141,7 @@ def test_concurrent_writers_of_the_findings_file_lose_no_update(tmp_path: Path) 
             run = verified(1, named_so)
             update_under_lock(file, lambda book, run=run: with_run(book, run))  # type: ignore[misc]
 
-    def with_run(book: Book, run: Run) -> Book:
+    def with_run(book: FindingStore, run: RecordedRun) -> FindingStore:
         return book.model_copy(update={"findings": apply_runs(book.findings, [run])})
 
     writers = [threading.Thread(target=write, args=(name,)) for name in ("a", "b")]
@@ -182,7 +187,7 @@ def test_accepted_finding_is_not_overdue(rack: Inventory) -> None:
     assert not late.is_overdue(kept, TODAY)
     assert late.acceptance_reason(kept, TODAY) == "accepted until 2026-03-01: on loan"
     assert late.is_overdue(kept, TODAY + timedelta(days=1))
-    book = Book(site="rack", findings=(known,))
+    book = FindingStore(site="rack", findings=(known,))
     headlines = []
     for inventory in (rack, kept):
         console = Console(file=StringIO(), width=200)
@@ -256,7 +261,7 @@ def test_every_finding_has_its_own_id() -> None:
     def one(source: str, claim: str, target: str) -> str:
         (item,) = apply_runs((), [verified(1, said(FAIL))])
         changes = {"source": source, "claim": claim, "target": target}
-        copy: Deficiency = item.model_copy(update=changes)
+        copy: TrackedFinding = item.model_copy(update=changes)
         return copy.id
 
     assert len({one("verify", "a", "bc"), one("verify", "ab", "c"), one("a", "verify", "bc")}) == 3

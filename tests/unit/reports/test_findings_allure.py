@@ -2,14 +2,14 @@
 
 from datetime import UTC, datetime
 
-from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.allure_results import results_in
 from blackstart.reports.findings.allure import write_findings
 
 
 def finding(check, verdict, **more):
-    kind = {"severity": Severity.CRITICAL, "breaks": Breaks.BOOT}
+    kind = {"severity": Severity.CRITICAL, "breaks": FindingImpact.BOOT}
     return Finding(check=check, target="nas", verdict=verdict, claim=check, **kind, **more)
 
 

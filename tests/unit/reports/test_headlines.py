@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.safety.options import Note, NoteKind
-from blackstart.reports.drill.terminal import Headlines
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
+from blackstart.reports.drill.terminal import BriefProgressPrinter
 from tests.support.reports import drill_directory as told
 from tests.support.reports.drill_directory import Story, make
 
@@ -19,22 +19,28 @@ class Clock:
         return self.at
 
 
-def impact(fault: str, target: str, radius: str) -> Note:
+def impact(fault: str, target: str, radius: str) -> ProgressMessage:
     data = {"fault": fault, "target": target, "radius": radius}
-    return Note(f"blast radius: {radius}", NoteKind.BLAST_RADIUS, **data)
+    return ProgressMessage(f"blast radius: {radius}", ProgressMessageKind.BLAST_RADIUS, **data)
 
 
 def test_drill_prints_one_line_for_each_phase_and_throttles_progress_lines() -> None:
     clock, said = Clock(), []
-    shown = Headlines(clock, said.append)
+    shown = BriefProgressPrinter(clock, said.append)
     shown.phase_begin("guard", "reboot a1")
     shown.note(impact("reboot", "a1", "a1, box"))
-    shown.note(Note("quorum: no objection", NoteKind.GUARD_PASSED))
+    shown.note(ProgressMessage("quorum: no objection", ProgressMessageKind.GUARD_PASSED))
     shown.phase_end("guard", "done")
     shown.phase_begin("recover", "at most 60 s more")
     for clock.at in range(0, 100, 5):
-        shown.note(Note(f"{clock.at} of 100 answer; waiting for box", NoteKind.PROGRESS))
-    shown.note(Note("not proven yet: a1 is still booting", NoteKind.REVERT_PENDING))
+        shown.note(
+            ProgressMessage(
+                f"{clock.at} of 100 answer; waiting for box", ProgressMessageKind.PROGRESS
+            )
+        )
+    shown.note(
+        ProgressMessage("not proven yet: a1 is still booting", ProgressMessageKind.REVERT_PENDING)
+    )
     shown.phase_end("recover", "interrupted")
     assert said == [
         "    0.0s  running the safety guards for reboot a1",
@@ -67,7 +73,7 @@ def test_drill_progress_output_announces_downtime_only_for_faults_that_stop_thei
     fault: str, line: str
 ) -> None:
     said: list[str] = []
-    shown = Headlines(Clock(), said.append)
+    shown = BriefProgressPrinter(Clock(), said.append)
     shown.phase_begin("guard", f"{fault}, reboot a2")
     shown.note(impact(*fault.split(), "a1"))
     shown.note(impact("reboot", "a2", "a2"))
@@ -76,7 +82,7 @@ def test_drill_progress_output_announces_downtime_only_for_faults_that_stop_thei
 
 def test_restore_test_progress_messages_describe_restoring_instead_of_fault_injection() -> None:
     said: list[str] = []
-    shown = Headlines(Clock(), said.append)
+    shown = BriefProgressPrinter(Clock(), said.append)
     shown.phase_begin("guard", "rehearsal pve1")
     shown.phase_begin("inject", "rehearsal pve1")
     shown.phase_begin("hold", "at most 600 s")
@@ -93,7 +99,7 @@ def test_restore_test_progress_messages_describe_restoring_instead_of_fault_inje
 
 def test_progress_during_a_slow_shutdown_names_the_host_that_is_awaited() -> None:
     statuses: list[str] = []
-    shown = Headlines(Clock(), print, status=statuses.append)
+    shown = BriefProgressPrinter(Clock(), print, status=statuses.append)
     shown.phase_begin("guard", "reboot pve1")
     shown.phase_begin("inject", "reboot pve1")
     assert statuses[-1] == "waiting for pve1 to go down and start again"
@@ -105,7 +111,7 @@ def test_final_drill_output_has_the_verdict_and_the_failures(
 ) -> None:
     directory = make(tmp_path, story)
     said: list[str] = []
-    Headlines(Clock(), said.append).drill_end(directory)
+    BriefProgressPrinter(Clock(), said.append).drill_end(directory)
     assert said[0].startswith(word)
     assert any(str(directory) in line for line in said) is (word == "FAIL")
     assert len(said) < 12
@@ -113,5 +119,5 @@ def test_final_drill_output_has_the_verdict_and_the_failures(
 
 def test_final_drill_output_reports_an_unreadable_journal(tmp_path: Path) -> None:
     said: list[str] = []
-    Headlines(Clock(), said.append).drill_end(tmp_path)
+    BriefProgressPrinter(Clock(), said.append).drill_end(tmp_path)
     assert said[0].startswith("error     the result of the drill cannot be shown: ")

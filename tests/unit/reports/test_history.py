@@ -15,7 +15,7 @@ from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.history.picture import draw
-from blackstart.reports.history.record import History, history, is_flaky, slower_than_usual
+from blackstart.reports.history.record import DrillHistory, history, is_flaky, slower_than_usual
 from blackstart.runtime.shipped import resolve_shipped
 from tests.support.reports.drill_directory import REBOOT_OF_PVE1, Story, make
 
@@ -45,7 +45,7 @@ def usual(seconds: float = 0.0, **more: object) -> Story:
     return Story(downs=later(seconds), held_s=0.0, **more)  # type: ignore[arg-type]
 
 
-def read(rack: Inventory, folder: Path) -> History:
+def read(rack: Inventory, folder: Path) -> DrillHistory:
     return history(rack, folder, TODAY)
 
 

@@ -15,7 +15,7 @@ from blackstart.reports.drill.allure_results import environment, environments
 from blackstart.reports.drill.allure_steps import html_description
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.overview import Allure, page
+from blackstart.reports.drill.overview import AllureLinks, page
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.evidence.page import page as drill_page
 from tests.support.reports import drill_directory as told
@@ -25,10 +25,10 @@ ODD = "<script>alert('x')</script> & \x1b[31m"
 NOW = datetime(2026, 2, 1, tzinfo=UTC)
 
 
-def shown(home: Path, allure: Allure | None = None) -> str:
+def shown(home: Path, allure: AllureLinks | None = None) -> str:
     return page(
         load_report_contents(home / "results", home / "drills"),
-        allure or Allure("allure.html"),
+        allure or AllureLinks("allure.html"),
         NOW,
     )
 
@@ -218,9 +218,9 @@ def test_overview_labels_a_simulated_drill_next_to_the_verdict(
 def test_overview_links_each_drill_to_its_own_page_and_its_allure_result(tmp_path: Path) -> None:
     drill = make(tmp_path / "drills", Story(node="a#b"))
     own = f"drills/{drill.name.replace('#', '%23')}.html"
-    text = shown(tmp_path, Allure("allure.html", {drill.name: "allure.html#1f"}))
+    text = shown(tmp_path, AllureLinks("allure.html", {drill.name: "allure.html#1f"}))
     assert re.findall('href="([^#].*?)"', text) == ["allure.html", own, "allure.html#1f"]
-    text = shown(tmp_path, Allure(missing="no usable Node.js"))
+    text = shown(tmp_path, AllureLinks(missing="no usable Node.js"))
     assert re.findall('href="([^#].*?)"', text) == [own]
     assert "no usable Node.js" in text
 

@@ -15,8 +15,13 @@ from blackstart.loader.inventory import load
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.summary import write_summary
-from blackstart.reports.findings.store import Book, findings_file, update_under_lock, with_new_runs
-from blackstart.reports.history.record import Missed, note_missed
+from blackstart.reports.findings.store import (
+    FindingStore,
+    findings_file,
+    update_under_lock,
+    with_new_runs,
+)
+from blackstart.reports.history.record import MissedRun, note_missed
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.verify.automation import publish as monitoring
 from tests.support.reports.drill_directory import Story, make
@@ -41,7 +46,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Path:
         story.wall_began = begun
         write_summary(make(drills, story, number))
 
-    def owned(book: Book) -> Book:
+    def owned(book: FindingStore) -> FindingStore:
         late = {"owner": "anna", "due": (now - timedelta(days=1)).date()}
         found = (item.model_copy(update=late) for item in with_new_runs(book, drills).findings)
         return book.model_copy(update={"findings": tuple(found)})
@@ -49,7 +54,9 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Path:
     update_under_lock(findings_file(drills, "rack"), owned)
     for days in (2, 200):
         seen = now - timedelta(days=days)
-        note_missed(drills, "rack", Missed(schedule=f"weekly{days}", seen=seen, why="it was off"))
+        note_missed(
+            drills, "rack", MissedRun(schedule=f"weekly{days}", seen=seen, why="it was off")
+        )
     return folder
 
 

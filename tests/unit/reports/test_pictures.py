@@ -13,15 +13,15 @@ from blackstart.errors import JournalError
 from blackstart.reports.drill import recovery_chart as recovery
 from blackstart.reports.drill import timeline
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.files import EvidenceFiles, write_files
+from blackstart.reports.drill.files import EvidenceFileWriter, write_files
 from blackstart.reports.drill.summary import summarise
-from blackstart.reports.drill.timeline_table import Row, order_timeline_rows
+from blackstart.reports.drill.timeline_table import ProbeTimelineRow, order_timeline_rows
 from blackstart.ui import style
 from tests.support.reports import drill_directory as told
 from tests.support.reports.drill_directory import Story, make
 
 
-def rows_of(directory: Path) -> tuple[Row, ...]:
+def rows_of(directory: Path) -> tuple[ProbeTimelineRow, ...]:
     recorded = read_directory(directory)
     return order_timeline_rows(recorded.series, recorded.subjects)
 
@@ -150,4 +150,4 @@ def test_drill_without_probe_samples_has_no_charts(tmp_path: Path, story: Story)
 
 def test_writing_charts_for_a_missing_drill_directory_raises_journal_error(tmp_path: Path) -> None:
     with pytest.raises(JournalError, match="cannot read"):
-        EvidenceFiles().drill_end(tmp_path / "nowhere")
+        EvidenceFileWriter().drill_end(tmp_path / "nowhere")

@@ -6,25 +6,25 @@ from datetime import date
 import pytest
 from rich.console import Console
 
-from blackstart.drills.invariants.came_back import HostRecord, judge_host
+from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
 from blackstart.model.outages.service_outages import RESOLVERS_STEP, HostOutages, ServiceOutage
-from blackstart.model.results.coverage import Coverage
-from blackstart.model.results.host_comparison import HostComparison, Row
+from blackstart.model.results.coverage import ComparisonCoverage
+from blackstart.model.results.host_comparison import HostComparison, HostDifference
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.model import Container, Mount
+from blackstart.observe.hoststate.model import ContainerState, MountedFilesystemState
 from blackstart.practice.rack.demo.drills import DEFECTS
-from blackstart.predict.forecast.expectation import Expectation
+from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.predict.forecast.model import (
-    Basis,
     Forecast,
-    Interval,
-    Outcome,
-    Return,
-    Score,
-    Scored,
+    ForecastBasis,
+    ForecastOutcome,
+    ForecastScore,
+    PredictionInterval,
+    RecoveryForecast,
+    ScoredRecovery,
 )
 from blackstart.predict.forecast.report import measured_score, notes
 from blackstart.reports.drill.directory import read_directory
@@ -32,7 +32,7 @@ from blackstart.reports.drill.key_points import describe_gaps
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.drill.terminal import brief_result_lines, show
-from blackstart.reports.questions import Measurements
+from blackstart.reports.questions import RecoveryMeasurements
 from blackstart.ui.terminal import LABEL_WIDTH, count_rows
 from tests.support.invariants.drill_evidence import site
 from tests.support.reports.drill_directory import Story, make
@@ -40,7 +40,9 @@ from tests.support.states.host_states import address, answer, nginx, state
 
 
 def container(status="running"):
-    return {"containers": {"web/web": Container(name="web", image="", image_id="", status=status)}}
+    return {
+        "containers": {"web/web": ContainerState(name="web", image="", image_id="", status=status)}
+    }
 
 
 def host(**changed):
@@ -50,13 +52,13 @@ def host(**changed):
         **address("192.0.2.10/24"),
         **answer("dns", result="NOERROR"),
         "workloads": {"default/deployment/shop": (1, 1)},
-        "mounts": {"/srv": Mount(source="/dev/sdb", type="ext4")},
+        "mounts": {"/srv": MountedFilesystemState(source="/dev/sdb", type="ext4")},
     }
     return state(**parts | changed)
 
 
 def host_rows(coverage, verdict):
-    measured = Measurements()
+    measured = RecoveryMeasurements()
     measured.add_host("nas", coverage, verdict)
     return measured.rows()
 
@@ -78,7 +80,7 @@ def judged(recorded, *judgements, **update):
 
 
 def compared(recorded, after, *more, error=""):
-    record = HostRecord(host(), after, error=error)
+    record = HostStatesAroundFault(host(), after, error=error)
     judgements, table = judge_host(site(), "docker1", record, date(2026, 1, 1))
     return judged(recorded, *judgements, *more, hosts=(table,))
 
@@ -138,7 +140,7 @@ def test_tolerated_loss_passes_its_row_without_counting_as_back():
 
 def test_result_of_an_earlier_version_gets_its_rows_from_the_counts_and_keeps_its_json():
     counts = {"compared": {"unit": 9, "container": 3}, "came_back": {"unit": 9, "container": 2}}
-    coverage = Coverage(**counts)
+    coverage = ComparisonCoverage(**counts)
     assert problems(host_rows(coverage, Verdict.FAIL)) == [
         ("fail", "containers redeploy: 2 of 3; 1 failed")
     ]
@@ -190,8 +192,8 @@ def test_rows_of_a_twin_have_no_times(recorded):
 
 def test_undeclared_dns_server_is_timed_by_its_service():
     outage = ServiceOutage(service="unbound", down_s=2, lower_s=30, upper_s=31)
-    measured = Measurements()
-    measured.add_host("nas", Coverage(dns_servers=("unbound",)), Verdict.PASS)
+    measured = RecoveryMeasurements()
+    measured.add_host("nas", ComparisonCoverage(dns_servers=("unbound",)), Verdict.PASS)
     measured.add_outages(HostOutages(host="nas", budget_s=60, services=(outage,)), ["unbound"])
     assert str(*measured.rows()) == "DNS resolves: 1 of 1; away for 28s to 31s, back after 31s"
 
@@ -239,7 +241,10 @@ def test_failed_row_is_marked_and_red(recorded, monkeypatch):
 
 
 def test_each_warning_has_a_line_and_is_counted_in_the_headline(recorded):
-    rows = [Row(result="warning", path="", before="", after="", details=text) for text in "ab"]
+    rows = [
+        HostDifference(result="warning", path="", before="", after="", details=text)
+        for text in "ab"
+    ]
     summary = judged(recorded, hosts=(HostComparison(host="nas", rows=rows),))
     headline, *others = brief_result_lines(summary, recorded.directory)
     assert headline.endswith("; 2 warnings")
@@ -255,19 +260,27 @@ def test_gap_is_listed_once_for_a_run_even_if_its_port_changes(recorded):
     assert "mountd" not in "".join(brief_result_lines(summaries[0], recorded.directory))
 
 
-@pytest.mark.parametrize(("basis", "is_shown"), [(Basis.ESTIMATE, False), (Basis.BOOTS, True)])
+@pytest.mark.parametrize(
+    ("basis", "is_shown"), [(ForecastBasis.ESTIMATE, False), (ForecastBasis.BOOTS, True)]
+)
 def test_forecast_is_scored_only_if_it_rests_on_measurements(basis, is_shown):
-    expected = Interval(lower_s=70, likely_s=90, upper_s=339)
-    hit = Scored(subject="node/a", outcome=Outcome.WITHIN, basis=basis, expected=expected)
-    assert (measured_score(Score(returns=(hit,))) is not None) is is_shown
+    expected = PredictionInterval(lower_s=70, likely_s=90, upper_s=339)
+    hit = ScoredRecovery(
+        subject="node/a", outcome=ForecastOutcome.WITHIN, basis=basis, expected=expected
+    )
+    assert (measured_score(ForecastScore(returns=(hit,))) is not None) is is_shown
 
 
 @pytest.mark.parametrize(("upper_s", "is_shown"), [(222, False), (40, True)])
 def test_forecast_that_is_too_wide_to_plan_with_is_neither_printed_nor_scored(upper_s, is_shown):
-    back = Interval(lower_s=4.7, likely_s=30, upper_s=upper_s)
-    item = Return(subject="node/a", basis=Basis.BOOTS, back=back, source="2 boots")
+    back = PredictionInterval(lower_s=4.7, likely_s=30, upper_s=upper_s)
+    item = RecoveryForecast(
+        subject="node/a", basis=ForecastBasis.BOOTS, back=back, source="2 boots"
+    )
     forecast = Forecast.model_construct(returns=(item,), counted_from="start")
-    assert ("4.7s" in " ".join(notes(Expectation(forecast=forecast)))) is is_shown
-    hit = Scored(subject="node/a", outcome=Outcome.WITHIN, basis=Basis.BOOTS, expected=back)
-    assert (measured_score(Score(returns=(hit,))) is not None) is is_shown
+    assert ("4.7s" in " ".join(notes(ExplainedForecast(forecast=forecast)))) is is_shown
+    hit = ScoredRecovery(
+        subject="node/a", outcome=ForecastOutcome.WITHIN, basis=ForecastBasis.BOOTS, expected=back
+    )
+    assert (measured_score(ForecastScore(returns=(hit,))) is not None) is is_shown
     assert not back.is_too_wide, "the JSON keeps it"

@@ -4,7 +4,7 @@ from datetime import UTC, date, datetime
 
 import pytest
 
-from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.finding import CAME_BACK, Severity, decide
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
@@ -15,7 +15,9 @@ from tests.support.verify.scripted_host import SITE, finding
 
 KINDS = {"guest": 3, "container": 9, "address": 2, "mount": 4, "unit": 40}
 GAPS = tuple(f"service-{number}: no harmless request is known" for number in range(12))
-COVERAGE = Coverage(compared=KINDS, came_back=KINDS, not_compared=GAPS, dns_servers=("unbound",))
+COVERAGE = ComparisonCoverage(
+    compared=KINDS, came_back=KINDS, not_compared=GAPS, dns_servers=("unbound",)
+)
 LOSS = finding(CAME_BACK, Verdict.FAIL, "photos is down " * 9, fix="x " * 120, path="hosts/nas/x")
 
 
@@ -41,7 +43,7 @@ def printed(*findings, warnings=(), everything=False):
     decision = decide(found, None, Inventory.model_validate(SITE), date(2026, 1, 1))
     decision = decision.model_copy(update={"act": "reboot:nas"})
     ordered = verify.sort_findings(decision, found)
-    report = verify.Report(decision, ordered, "home", None, None, after=True, reboots=(boot,))
+    report = verify.VerifyReport(decision, ordered, "home", None, None, after=True, reboots=(boot,))
     return verify.lines(report, everything=everything)
 
 

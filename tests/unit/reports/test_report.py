@@ -17,7 +17,7 @@ from blackstart.reports.drill import allure_program
 from blackstart.reports.drill.allure import HISTORY, render, render_without_allure
 from blackstart.reports.drill.allure_program import (
     ALLURE_VERSION,
-    Node,
+    NodeJsRuntime,
     NoReport,
     ensure_allure_installed,
     find_node,
@@ -93,7 +93,7 @@ def test_report_explains_why_the_allure_report_is_missing(
 ) -> None:
     make(tmp_path / "drills", told.PASSED)
     silent = program(tmp_path / "node", "exit 0")
-    monkeypatch.setattr(allure_program, "find_node", lambda **_: Node(silent, ("npm",)))
+    monkeypatch.setattr(allure_program, "find_node", lambda **_: NodeJsRuntime(silent, ("npm",)))
     monkeypatch.setattr(allure_program, "ensure_allure_installed", lambda *_: silent)
     done = CliRunner().invoke(report, ["--results", str(tmp_path / "results")])
     assert done.exit_code == 0, done.output
@@ -173,7 +173,11 @@ def test_outdated_nodejs_and_broken_npm_are_skipped(
     new = program(tmp_path / "new", "echo v24.1.0")
     broken = program(tmp_path / "npm", "echo 'Cannot find module' >&2; exit 1")
     good = program(tmp_path / "good", "echo 11.0.0")
-    candidates = [Node(old, (str(good),)), Node(new, (str(broken),)), Node(new, (str(good),))]
+    candidates = [
+        NodeJsRuntime(old, (str(good),)),
+        NodeJsRuntime(new, (str(broken),)),
+        NodeJsRuntime(new, (str(good),)),
+    ]
     monkeypatch.setattr(allure_program, "_node_candidates", lambda: iter(candidates))
     assert find_node() == candidates[2]
     assert find_node(with_npm=False) == candidates[1]
@@ -214,7 +218,7 @@ def test_failed_allure_installation_is_reported_in_one_line_and_leaves_no_files(
     (tmp_path / "output").write_text(output)
     npm = program(tmp_path / "npm", f"cat {tmp_path}/output >&2; exit 1")
     with pytest.raises(NoReport) as caught:
-        ensure_allure_installed(Node(tmp_path / "node", (str(npm),)), tmp_path / "cache")
+        ensure_allure_installed(NodeJsRuntime(tmp_path / "node", (str(npm),)), tmp_path / "cache")
     assert str(caught.value) == f"Allure is not installed, and {why}"
     assert list((tmp_path / "cache").iterdir()) == []
 
@@ -223,7 +227,7 @@ def test_hung_npm_is_killed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(allure_program, "ASK_TIMEOUT_S", 0.3)
     npm = program(tmp_path / "npm", "exec sleep 60")
     with pytest.raises(NoReport, match=r"npm view allure@\S+ version timed out after 0 s"):
-        ensure_allure_installed(Node(tmp_path / "node", (str(npm),)), tmp_path / "cache")
+        ensure_allure_installed(NodeJsRuntime(tmp_path / "node", (str(npm),)), tmp_path / "cache")
 
 
 def test_allure_is_installed_once_at_the_pinned_version(tmp_path: Path) -> None:
@@ -231,7 +235,7 @@ def test_allure_is_installed_once_at_the_pinned_version(tmp_path: Path) -> None:
     install = f'mkdir -p "{made}"; : > "{made}/cli.js"'
     script = f'echo "$@" >> {tmp_path}/calls; [ "$1" = view ] || {{ {install}; }}'
     npm = program(tmp_path / "npm", script)
-    node = Node(tmp_path / "node", (str(npm),))
+    node = NodeJsRuntime(tmp_path / "node", (str(npm),))
     first = ensure_allure_installed(node, tmp_path / "cache")
     assert first == ensure_allure_installed(node, tmp_path / "cache")
     assert first.exists()
@@ -258,7 +262,7 @@ def offline(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     calls = tmp_path / "calls"
     npm = program(tmp_path / "npm", f"echo >> {calls}; echo npm error code EAI_AGAIN >&2; exit 1")
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr(allure_program, "find_node", lambda **_: Node(npm, (str(npm),)))
+    monkeypatch.setattr(allure_program, "find_node", lambda **_: NodeJsRuntime(npm, (str(npm),)))
     make(tmp_path / "drills", told.PASSED)
     return calls
 
@@ -312,5 +316,5 @@ view*) echo {ALLURE_VERSION} ;;
 esac"""
     npm = program(tmp_path / "npm", script)
     with pytest.raises(NoReport, match="registry does not answer"):
-        ensure_allure_installed(Node(npm, (str(npm),)), tmp_path / "cache")
+        ensure_allure_installed(NodeJsRuntime(npm, (str(npm),)), tmp_path / "cache")
     assert not (tmp_path / "retries-for-minutes").exists()

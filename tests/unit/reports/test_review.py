@@ -20,7 +20,12 @@ from blackstart.reports.drill.allure_results import write_result
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.trend import describe_trend
 from blackstart.reports.findings import store
-from blackstart.reports.history.record import STORED_DRILLS, Attempt, Line, history
+from blackstart.reports.history.record import (
+    STORED_DRILLS,
+    DrillHistoryEntry,
+    ScenarioHistory,
+    history,
+)
 from blackstart.reports.reasons import shorten_reason
 from blackstart.verify.automation.publish import render_page
 from tests.support.reports import drill_directory as stories
@@ -140,8 +145,11 @@ def test_chart_has_each_recovery_time_against_the_budget_that_applied(site):
 )
 def test_trend_of_recovery_times(times, expected):
     common = {"drill": "d", "started": datetime.now(UTC), "reason": "", "back_s": {}}
-    runs = [Attempt(verdict=Verdict.PASS, recovery_s=own, budget_s=90, **common) for own in times]
-    line = Line(scenario="test", fault="reboot", targets=(), attempts=runs)
+    runs = [
+        DrillHistoryEntry(verdict=Verdict.PASS, recovery_s=own, budget_s=90, **common)
+        for own in times
+    ]
+    line = ScenarioHistory(scenario="test", fault="reboot", targets=(), attempts=runs)
     assert describe_trend(line).startswith(expected)
 
 

@@ -11,7 +11,7 @@ from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.key_points import key_points_of, recovery_s
 from blackstart.reports.drill.previous_times import past_drill
 from blackstart.reports.drill.summary import summary_of, write_summary
-from blackstart.reports.drill.terminal import Line, brief_result_lines, lines
+from blackstart.reports.drill.terminal import LabelledLine, brief_result_lines, lines
 from blackstart.reports.drill.timeline_table import timeline_of
 from blackstart.reports.evidence.page import page
 from blackstart.reports.history.record import history
@@ -62,7 +62,7 @@ def test_terminal_lists_skipped_comparisons_even_for_a_guest_outside_the_drill_t
     recorded, summary = drill(tmp_path, ())
     router = HostComparison(host="router", uncompared=("answers: no Python",))
     result = lines(summary.model_copy(update={"hosts": (router,)}), recorded.directory)
-    assert Line("gaps", "router: not compared: answers: no Python") in result
+    assert LabelledLine("gaps", "router: not compared: answers: no Python") in result
 
 
 @pytest.mark.parametrize(

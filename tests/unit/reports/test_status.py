@@ -12,7 +12,7 @@ from blackstart.copies.twin import loss
 from blackstart.loader.inventory import load
 from blackstart.model.outages.operation import parse_act
 from blackstart.model.results.cause import Cause
-from blackstart.model.results.finding import Breaks, Finding, Origin, Severity, decide
+from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity, decide
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.results.verify_result import VerifyResult
 from blackstart.model.values.ages import format_age
@@ -44,7 +44,12 @@ def _in_empty_directory(tmp_path, monkeypatch):
 def finding(target, verdict=PASS, check="starts", **more):
     given = {"severity": Severity.CRITICAL, "problem": "it stays off" * (verdict is not PASS)}
     return Finding(
-        check=check, target=target, verdict=verdict, breaks=Breaks.BOOT, claim="c", **given | more
+        check=check,
+        target=target,
+        verdict=verdict,
+        breaks=FindingImpact.BOOT,
+        claim="c",
+        **given | more,
     )
 
 
@@ -194,7 +199,7 @@ def test_status_page_shows_unproven_and_twin_not_run_when_the_twin_never_started
 
 def test_every_twin_check_name_is_classified_as_originating_from_a_twin():
     assert verifications.TWIN_BOOTS == loss.BOOTS
-    assert all(Origin.from_check_name(name) is Origin.TWIN for name in loss.CLAIMS)
+    assert all(FindingOrigin.from_check_name(name) is FindingOrigin.TWIN for name in loss.CLAIMS)
 
 
 @pytest.mark.parametrize(("verdict", "state"), [(FAIL, "Not safe"), (UNPROVEN, "Unproven")])

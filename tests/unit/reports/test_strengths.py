@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.drills.safety.journal import TWIN_OF
-from blackstart.model.faults.strength import Strength
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.predict.forecast.estimates import operation_key
 from blackstart.reports.drill.contents import load_report_contents
@@ -22,9 +22,9 @@ from blackstart.reports.findings.store import (
     load_current_findings,
     update_under_lock,
 )
-from blackstart.reports.findings.tracked_finding import Deficiency
+from blackstart.reports.findings.tracked_finding import TrackedFinding
 from blackstart.reports.findings.update import save_findings
-from blackstart.reports.history.record import History, history
+from blackstart.reports.history.record import DrillHistory, history
 from blackstart.verify.automation.publish import read_status, render_page, write_metrics
 from blackstart.verify.verification.open_failures import with_open_failures
 from tests.support.reports.stored_site import INVENTORY, TEXT, TODAY, StoredSite, failing, lasting
@@ -38,12 +38,12 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StoredSite:
     return StoredSite(tmp_path / "reports/drills")
 
 
-def still_open(site: StoredSite) -> tuple[Deficiency, ...]:
+def still_open(site: StoredSite) -> tuple[TrackedFinding, ...]:
     assert save_findings(INVENTORY, site.drills) == ((), "")
     return load_current_findings(site.drills, "home").open_findings
 
 
-def past(site: StoredSite) -> History:
+def past(site: StoredSite) -> DrillHistory:
     return history(INVENTORY, site.drills, TODAY)
 
 
@@ -104,7 +104,7 @@ def test_failure_without_a_recorded_strength_needs_the_default(site: StoredSite)
 
 
 def test_shortening_the_scenario_itself_closes_no_finding(site: StoredSite) -> None:
-    own = Strength(values={"duration": 300.0}, defaults={"duration": 300.0})
+    own = FaultStrength(values={"duration": 300.0}, defaults={"duration": 300.0})
     site.nas_outage(300, values=own, change=failing("ledger"))
     site.nas_outage(20)
     assert len(still_open(site)) == 1

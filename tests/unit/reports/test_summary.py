@@ -11,18 +11,18 @@ import pytest
 from blackstart.errors import JournalError
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.recovery_times import GuestRecovery
-from blackstart.reports.drill.summary import FILE_NAME, Summary, summarise, write_summary
+from blackstart.reports.drill.summary import FILE_NAME, DrillSummary, summarise, write_summary
 from tests.support.reports import drill_directory as told
 from tests.support.reports.drill_directory import Story, make
 
 GOLDEN = Path(__file__).parent / "golden"
 
 
-def told_as(tmp_path: Path, story: Story) -> Summary:
+def told_as(tmp_path: Path, story: Story) -> DrillSummary:
     return summarise(make(tmp_path, story))
 
 
-def guest(summary: Summary, name: str) -> GuestRecovery:
+def guest(summary: DrillSummary, name: str) -> GuestRecovery:
     return next(item for item in summary.guests if item.guest == name)
 
 

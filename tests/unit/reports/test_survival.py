@@ -12,14 +12,14 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.drills.safety.journal import TWIN_OF
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.survival import collect
 from blackstart.reports.survival.collect import survival_of_drills, survival_of_site
-from blackstart.reports.survival.model import Result, Survival
+from blackstart.reports.survival.model import ServiceDrillResult, SurvivalTable
 from tests.support.reports import drill_directory
 from tests.support.reports.stored_site import (
     DAY_S,
@@ -39,16 +39,16 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StoredSite:
     return StoredSite(tmp_path / "reports/drills")
 
 
-def table_of(site: StoredSite) -> Survival:
+def table_of(site: StoredSite) -> SurvivalTable:
     return survival_of_site(INVENTORY, site.drills, TODAY)
 
 
-def results_of(table: Survival, fault: str) -> dict[str, tuple[Result, ...]]:
+def results_of(table: SurvivalTable, fault: str) -> dict[str, tuple[ServiceDrillResult, ...]]:
     rows = (row for row in table.rows if fault in row.results)
     return {row.service.removesuffix(".service"): row.results[fault] for row in rows}
 
 
-def outcomes(table: Survival, fault: str) -> dict[str, str]:
+def outcomes(table: SurvivalTable, fault: str) -> dict[str, str]:
     return {name: own[0].outcome.value for name, own in results_of(table, fault).items()}
 
 
@@ -225,7 +225,7 @@ def test_edit_in_a_shared_directory_concerns_only_its_program(site, file, owner)
 
 def test_side_effect_that_the_undo_restarted_fails_instead_of_the_target(site):
     restarted = Judgement(
-        name=Reason.NOT_HEALED,
+        name=EngineVerdictReason.NOT_HEALED,
         target="app",
         verdict=Verdict.FAIL,
         reason="it stayed down",
@@ -293,7 +293,7 @@ def test_front_page_and_json_show_the_table(site: StoredSite, tmp_path: Path) ->
     units["<b>.service"] = units["shop.service"].copy()
     site.nas_outage(300, change=failing("ledger"), begin={"inventory": "site.yaml"})
     contents = load_report_contents(tmp_path / "none", site.drills)
-    page = overview.page(contents, overview.Allure(), datetime.now(UTC))
+    page = overview.page(contents, overview.AllureLinks(), datetime.now(UTC))
     assert '<th scope="row">&lt;b&gt;</th>' in page
     assert '<td data-of="CPU load" class="untried">not tried</td>' in page
     assert "FAIL</b><small>target: nas</small><small>duration=5m protocols=nfs</small>" in page

@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
 from blackstart.drills.faults.nas import block_ports_on_nas
 from blackstart.drills.invariants import mounts_answer
-from blackstart.drills.safety.journal import Reading, read
-from blackstart.drills.safety.options import Terms
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.journal import ParsedJournal, read
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.proxmox.responses import redacted_config_strings
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Rejected
@@ -191,7 +191,7 @@ def test_a_guests_notes_and_command_lines_are_no_facts() -> None:
 # -- a whole drill -----------------------------------------------------------------------------
 
 
-def talkative(world: World, secret: str) -> Site:
+def talkative(world: World, secret: str) -> SiteDrivers:
     """A site, everything of which shows a secret in one of its shapes."""
     lines = tuple(shape.format(secret) for shape in (*SHAPES, *COMMANDS))
     notes = observed(
@@ -225,9 +225,9 @@ def test_no_file_of_a_drill_shows_one(
     root = tmp_path_factory.mktemp("drill")
     site = talkative(World(shared_site()), secret)
 
-    def run(name: str, error: str) -> Reading:
+    def run(name: str, error: str) -> ParsedJournal:
         drills = root / "drills"
-        terms = Terms("test", 300.0, "lab", drills / name, drills, root / "leases")
+        terms = DrillOptions("test", 300.0, "lab", drills / name, drills, root / "leases")
         drill = Drill(site, terms, Watcher())
         with suppress(DrillFailed, DrillUnproven), drill.fault(block_ports_on_nas("nas1")):
             drill.recovers(mounts_answer())

@@ -7,7 +7,7 @@ import shlex
 
 import pytest
 
-from blackstart.ui.console import Console
+from blackstart.ui.console import EscapingConsole
 from blackstart.ui.terminal import count_rows, print_line
 
 PROSE = "pve2 recovered after 2m07s and the guard etc-pve-backup would refuse this drill " * 3
@@ -16,7 +16,7 @@ COMMAND = "ssh root@pve1 sed -i 's/ defaults / defaults,nofail /' /etc/fstab && 
 
 def printed(label, text, *, terminal=True, width=80):
     file = io.StringIO()
-    console = Console(file=file, force_terminal=terminal, width=width, color_system=None)
+    console = EscapingConsole(file=file, force_terminal=terminal, width=width, color_system=None)
     print_line(console, label, text)
     return file.getvalue().removesuffix("\n")
 

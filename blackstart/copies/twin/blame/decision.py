@@ -10,11 +10,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network, ip_address
 
-from blackstart.copies.twin.blame.experiment import Run
-from blackstart.copies.twin.blame.services import Status
-from blackstart.copies.twin.blame.traffic import DNS_PORT, Lookup, Traffic
-from blackstart.copies.twin.blame.usage import Held, Peer
-from blackstart.copies.twin.loss import NO_HARDWARE, NO_NAS, NO_NETWORK, Lack
+from blackstart.copies.twin.blame.experiment import ServiceObservation
+from blackstart.copies.twin.blame.services import TwinServiceStatus
+from blackstart.copies.twin.blame.traffic import DNS_PORT, CapturedDnsQuery, UnansweredTraffic
+from blackstart.copies.twin.blame.usage import OpenResources, PeerAddress
+from blackstart.copies.twin.loss import NO_HARDWARE, NO_NAS, NO_NETWORK, TwinLimitation
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.changes import join_first_names
 
@@ -36,7 +36,7 @@ _ENUMERATED = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class Missing(Lack):
+class MissingDependency(TwinLimitation):
     """A lack that names what a service needs.
 
     Attributes:
@@ -44,17 +44,17 @@ class Missing(Lack):
         machines: The addresses and names of the machines that it needs.
     """
 
-    kind: Lack = NO_NETWORK
+    kind: TwinLimitation = NO_NETWORK
     machines: tuple[str, ...] = ()
 
 
-def kind_of(lack: Lack | None) -> Lack | None:
+def kind_of(lack: TwinLimitation | None) -> TwinLimitation | None:
     """Return the general lack behind one that names its dependency, and any other unchanged."""
-    return lack.kind if isinstance(lack, Missing) else lack
+    return lack.kind if isinstance(lack, MissingDependency) else lack
 
 
 @dataclass(frozen=True, slots=True)
-class Surroundings:
+class MissingEnvironment:
     """What a twin lacks of its host's environment.
 
     Attributes:
@@ -86,7 +86,7 @@ class Surroundings:
 
 
 @dataclass(frozen=True, slots=True)
-class Case:
+class ServiceFailureEvidence:
     """The observations about one service that has a loss.
 
     Attributes:
@@ -97,22 +97,22 @@ class Case:
         harmless: What it held on the host when it came back in an earlier twin.
     """
 
-    held: Held = field(default_factory=Held)
-    status: Status | None = None
-    run: Run | None = None
+    held: OpenResources = field(default_factory=OpenResources)
+    status: TwinServiceStatus | None = None
+    run: ServiceObservation | None = None
     log: Sequence[str] = ()
     is_container: bool = False
     harmless: Collection[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Need:
+class ServiceDependency:
     """One dependency, with the verb for "the twin cannot ..." and the observation behind it.
 
     The ``machines`` of a lookup are its name, followed by the addresses that the host finds.
     """
 
-    kind: Lack
+    kind: TwinLimitation
     verb: str
     name: str
     basis: str
@@ -120,34 +120,38 @@ class Need:
 
 
 @dataclass(frozen=True, slots=True)
-class Ruling:
+class FailureAttribution:
     """The excuse of a loss, if it has one, and the observations for or against it."""
 
-    lack: Lack | None = None
+    lack: TwinLimitation | None = None
     evidence: tuple[str, ...] = ()
 
 
-def rule(case: Case, around: Surroundings) -> Ruling:
+def rule(case: ServiceFailureEvidence, around: MissingEnvironment) -> FailureAttribution:
     """Return whether the twin's isolation explains the loss of a service."""
     if case.status is not None and not case.status.has_started:
-        return Ruling()
+        return FailureAttribution()
     if case.run is not None and case.run.recovered:
-        return Ruling(None, ("it stayed up when it was started again in the twin",))
+        return FailureAttribution(None, ("it stayed up when it was started again in the twin",))
     found = [*_configured(case, around), *_reached_for(case, around)]
     if all(_was_harmless(it, case) for it in found):
         found += _held(case, around)
     needs = [*{it.name: it for it in found}.values()]
     if not needs:
-        return Ruling(None, tuple(_why_not(case, around)))
+        return FailureAttribution(None, tuple(_why_not(case, around)))
     names = join_first_names((it.name for it in needs), 3)
     if fault := own_fault(case.log):
-        return Ruling(None, (f"it lacks {names} in the twin, but it ended with: {fault}",))
+        return FailureAttribution(
+            None, (f"it lacks {names} in the twin, but it ended with: {fault}",)
+        )
     if not (needs := [it for it in needs if not _was_harmless(it, case)]):
-        return Ruling(None, (f"it came back in an earlier twin, which also lacked {names}",))
-    return Ruling(describe(needs), tuple(f"{it.name}: {it.basis}" for it in needs[:8]))
+        return FailureAttribution(
+            None, (f"it came back in an earlier twin, which also lacked {names}",)
+        )
+    return FailureAttribution(describe(needs), tuple(f"{it.name}: {it.basis}" for it in needs[:8]))
 
 
-def _was_harmless(need: Need, case: Case) -> bool:
+def _was_harmless(need: ServiceDependency, case: ServiceFailureEvidence) -> bool:
     """Return whether the service came back in an earlier twin, which also lacked this."""
     if case.status is not None and (case.status.lifetime_s or 0) > QUICK_EXIT_S:
         return False
@@ -155,14 +159,14 @@ def _was_harmless(need: Need, case: Case) -> bool:
     return all(it in case.harmless for it in peers or [need.name])
 
 
-def describe(needs: Sequence[Need]) -> Missing:
+def describe(needs: Sequence[ServiceDependency]) -> MissingDependency:
     """Return the lack of these dependencies."""
     verbs = dict.fromkeys(it.verb for it in needs)
     clauses = (
         f"{verb} {join_first_names((it.name for it in needs if it.verb == verb), 3)}"
         for verb in verbs
     )
-    return Missing(
+    return MissingDependency(
         f"the twin {' and '.join(clauses)}",
         kind=needs[0].kind,
         machines=tuple(dict.fromkeys(machine for it in needs for machine in it.machines)),
@@ -175,22 +179,24 @@ def own_fault(log: Sequence[str]) -> str:
     return next(filter(_OWN_FAULT.search, own[-LAST_WORDS:]), "")
 
 
-def device_need(name: str, basis: str) -> Need:
+def device_need(name: str, basis: str) -> ServiceDependency:
     """Return the need of a device."""
-    return Need(NO_HARDWARE, "lacks", name, basis)
+    return ServiceDependency(NO_HARDWARE, "lacks", name, basis)
 
 
-def mount_need(path: str, basis: str, around: Surroundings) -> Need:
+def mount_need(path: str, basis: str, around: MissingEnvironment) -> ServiceDependency:
     """Return the need of the network mount that holds a path."""
     mount = around.mount_of(path)
-    return Need(NO_NAS, "cannot mount", mount, basis, (around.mounts[mount],))
+    return ServiceDependency(NO_NAS, "cannot mount", mount, basis, (around.mounts[mount],))
 
 
-def _peer_need(peer: Peer, basis: str) -> Need:
-    return Need(NO_NETWORK, "cannot reach", str(peer), basis, (peer.address,))
+def _peer_need(peer: PeerAddress, basis: str) -> ServiceDependency:
+    return ServiceDependency(NO_NETWORK, "cannot reach", str(peer), basis, (peer.address,))
 
 
-def _configured(case: Case, around: Surroundings) -> Iterator[Need]:
+def _configured(
+    case: ServiceFailureEvidence, around: MissingEnvironment
+) -> Iterator[ServiceDependency]:
     """Yield what a container cannot be created without."""
     if case.status is None or case.status.result != "not created":
         return
@@ -202,14 +208,16 @@ def _configured(case: Case, around: Surroundings) -> Iterator[Need]:
         yield device_need("a GPU", basis)
 
 
-def _reached_for(case: Case, around: Surroundings) -> Iterator[Need]:
+def _reached_for(
+    case: ServiceFailureEvidence, around: MissingEnvironment
+) -> Iterator[ServiceDependency]:
     """Yield what the service was seen to ask for in vain."""
     if (run := case.run) is None:
         return
     for path in sorted(run.followed):
         basis = "it tried to use this in the twin, and the host has it"
         yield mount_need(path, basis, around) if around.mount_of(path) else device_need(path, basis)
-    traffic = run.traffic or Traffic()
+    traffic = run.traffic or UnansweredTraffic()
     for peer in sorted(traffic.peers):
         if around.is_outside(peer.address):
             also = ", and is connected to it on the host" * (peer in case.held.peers)
@@ -217,23 +225,27 @@ def _reached_for(case: Case, around: Surroundings) -> Iterator[Need]:
     for lookup in sorted(traffic.lookups):
         yield from _lookup_need(lookup, around)
     for address in sorted(filter(around.is_outside, run.dropped)):
-        yield _peer_need(Peer(address), "the twin sent to it while this service was starting")
+        yield _peer_need(
+            PeerAddress(address), "the twin sent to it while this service was starting"
+        )
 
 
-def _lookup_need(lookup: Lookup, around: Surroundings) -> Iterator[Need]:
+def _lookup_need(
+    lookup: CapturedDnsQuery, around: MissingEnvironment
+) -> Iterator[ServiceDependency]:
     addresses = around.addresses.get(lookup.name) if lookup.is_address else None
     if around.is_outside(lookup.server) and lookup.server not in around.name_servers:
-        yield _peer_need(Peer(lookup.server, DNS_PORT), f"it asked this for {lookup.name}")
+        yield _peer_need(PeerAddress(lookup.server, DNS_PORT), f"it asked this for {lookup.name}")
     elif addresses is None or addresses:
         basis = "it looked this name up in the twin"
         basis += f", and the host resolves it to {addresses[0]}" if addresses else ""
         machines = (lookup.name, *(addresses or ()))
-        yield Need(NO_NETWORK, "cannot resolve", lookup.name, basis, machines)
+        yield ServiceDependency(NO_NETWORK, "cannot resolve", lookup.name, basis, machines)
 
 
-def _held(case: Case, around: Surroundings) -> Iterator[Need]:
+def _held(case: ServiceFailureEvidence, around: MissingEnvironment) -> Iterator[ServiceDependency]:
     """Yield what the service uses on the host, where an attempt in the twin would not be seen."""
-    run, basis = case.run or Run(restarted=False), "it uses this on the host"
+    run, basis = case.run or ServiceObservation(restarted=False), "it uses this on the host"
     is_confined = case.is_container or (case.status is not None and case.status.runs_containers)
     tested = () if is_confined else run.planted
     for path in sorted(case.held.devices):
@@ -254,7 +266,7 @@ def _held(case: Case, around: Surroundings) -> Iterator[Need]:
             yield _peer_need(peer, basis)
 
 
-def _why_not(case: Case, around: Surroundings) -> Iterator[str]:
+def _why_not(case: ServiceFailureEvidence, around: MissingEnvironment) -> Iterator[str]:
     if case.run is None or not case.run.restarted:
         return
     unknown = sorted(it for it in failed_names([case.run]) if not around.addresses.get(it, True))
@@ -264,7 +276,7 @@ def _why_not(case: Case, around: Surroundings) -> Iterator[str]:
         yield "it was started again in the twin, and tried to reach nothing that the twin lacks"
 
 
-def failed_names(runs: Iterable[Run]) -> set[str]:
+def failed_names(runs: Iterable[ServiceObservation]) -> set[str]:
     """Return the names whose addresses these services could not look up."""
     lookups = (lookup for it in runs if it.traffic for lookup in it.traffic.lookups)
     return {it.name for it in lookups if it.is_address}

@@ -7,14 +7,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import ip_address
 
 from blackstart.copies.twin.blame.decision import (
-    Need,
-    Ruling,
-    Surroundings,
+    FailureAttribution,
+    MissingEnvironment,
+    ServiceDependency,
     describe,
     device_need,
     mount_need,
 )
-from blackstart.copies.twin.loss import NO_NETWORK, Loss
+from blackstart.copies.twin.loss import NO_NETWORK, TwinRegression
 from blackstart.linux.systemd import listed_units, parse_blocks
 from blackstart.observe.hoststate.model import HostState
 
@@ -31,15 +31,15 @@ def required_units(lines: Iterable[str]) -> set[str]:
     return {name for unit in parse_blocks(lines) for name in listed_units(unit, *_DEPENDENCIES)}
 
 
-def _ruling(needs: Iterable[Need]) -> Ruling:
+def _ruling(needs: Iterable[ServiceDependency]) -> FailureAttribution:
     found = [*{it.name: it for it in needs}.values()]
     evidence = tuple(f"{it.name}: {it.basis}" for it in found)
-    return Ruling(describe(found), evidence) if found else Ruling()
+    return FailureAttribution(describe(found), evidence) if found else FailureAttribution()
 
 
 def needs_of_unit(
-    loss: Loss, lines: Sequence[str], before: HostState, around: Surroundings
-) -> Ruling:
+    loss: TwinRegression, lines: Sequence[str], before: HostState, around: MissingEnvironment
+) -> FailureAttribution:
     """Return the devices and conditions without which systemd does not start a unit."""
     units = before.units.value.units if before.units.value else {}
     has_failed = any(it.startswith("Result=") and it != "Result=success" for it in lines)
@@ -66,7 +66,7 @@ def needs_of_unit(
     return _ruling(needs)
 
 
-def _conditions(lines: Sequence[str], around: Surroundings) -> Iterator[Need]:
+def _conditions(lines: Sequence[str], around: MissingEnvironment) -> Iterator[ServiceDependency]:
     for match in filter(None, map(_CONDITION.fullmatch, lines)):
         kind, value, basis = match[1], match[2], f"its unit has {match[0]}"
         pattern = re.compile(re.escape(value.rstrip("/")).replace(r"\*", ".*") + "(/.*)?")
@@ -86,18 +86,18 @@ def _path_of(unit: str) -> str:
     return re.sub(r"\\x([0-9a-f]{2})", lambda code: chr(int(code[1], 16)), path)
 
 
-def storage_of_guest(lines: Sequence[str], around: Surroundings) -> Ruling:
+def storage_of_guest(lines: Sequence[str], around: MissingEnvironment) -> FailureAttribution:
     """Return the network mounts among the lines ``Path=`` of a guest's configuration."""
     paths = (re.split("[=,]", it)[1] for it in lines if it.startswith("Path="))
     basis = "the guest has storage there"
     return _ruling(mount_need(it, basis, around) for it in paths if around.mount_of(it))
 
 
-def needs_of_unknown_backend(around: Surroundings) -> Ruling:
+def needs_of_unknown_backend(around: MissingEnvironment) -> FailureAttribution:
     """Return the local machines that the twin missed, for a proxy whose upstream has no owner."""
     basis = "something in the twin tried to reach this, and the upstream could not be observed"
     return _ruling(
-        Need(NO_NETWORK, "cannot reach", it, basis, (it,))
+        ServiceDependency(NO_NETWORK, "cannot reach", it, basis, (it,))
         for it in sorted(around.dropped)
         if around.is_outside(it) and it not in around.name_servers and not ip_address(it).is_global
     )

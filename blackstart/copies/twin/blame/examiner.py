@@ -9,13 +9,13 @@ from contextlib import suppress
 from dataclasses import replace
 
 from blackstart.copies.twin.blame import declared
-from blackstart.copies.twin.blame.decision import Ruling, own_fault
-from blackstart.copies.twin.blame.inquiry import TWIN_SECTIONS, Inquiry, Suspect
+from blackstart.copies.twin.blame.decision import FailureAttribution, own_fault
+from blackstart.copies.twin.blame.inquiry import TWIN_SECTIONS, SuspectObserver, SuspectService
 from blackstart.copies.twin.blame.live import LiveHost
 from blackstart.copies.twin.blame.missing_resources import inherit_lacks, may_need_backend
 from blackstart.copies.twin.blame.services import (
-    Service,
-    Status,
+    ManagedService,
+    TwinServiceStatus,
     parse_statuses,
     services_behind,
     status_sections,
@@ -30,10 +30,10 @@ from blackstart.copies.twin.loss import (
     SLOW,
     TORN,
     UNITS,
-    Lack,
-    Loss,
+    TwinLimitation,
+    TwinRegression,
 )
-from blackstart.copies.twin.machine import Machine
+from blackstart.copies.twin.machine import TwinVm
 from blackstart.copies.twin.screen import printable
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
@@ -47,8 +47,8 @@ from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE
 
 SH = sections.ShellFile(__file__)
 MOST_EXPLAINED = 40
-OTHER_PROCESSOR = Lack("the twin's processor lacks an instruction")
-NOT_EXAMINED = Lack("the service could not be examined in the twin", transient=True)
+OTHER_PROCESSOR = TwinLimitation("the twin's processor lacks an instruction")
+NOT_EXAMINED = TwinLimitation("the service could not be examined in the twin", transient=True)
 
 _KERNEL_TROUBLE = (
     "EXT4-fs error|XFS .*([Cc]orrupt|Metadata)|BTRFS.*(error|critical)|JBD2: .*(Invalid|error)"
@@ -94,7 +94,7 @@ _PROCESSES = ("units", "user_units", "containers", "podman")
 """The parts of a state whose items can be started again."""
 
 
-class Examiner:
+class FailureDiagnoser:
     """Explains the losses of one boot. It starts failed services again, so it changes the twin.
 
     Args:
@@ -105,16 +105,18 @@ class Examiner:
 
     def __init__(
         self,
-        machine: Machine,
+        machine: TwinVm,
         before: HostState,
         live: LiveHost | None = None,
         provoke: Callable[[], object] | None = None,
     ) -> None:
         self.machine, self.before, self._provoke = machine, before, provoke
-        self._inquiry = Inquiry(machine, before, live or LiveHost())
-        self._restarted: dict[tuple[str, str], Loss] = {}
+        self._inquiry = SuspectObserver(machine, before, live or LiveHost())
+        self._restarted: dict[tuple[str, str], TwinRegression] = {}
 
-    def explain(self, losses: Sequence[Loss], runner: CommandRunner, name: str) -> list[Loss]:
+    def explain(
+        self, losses: Sequence[TwinRegression], runner: CommandRunner, name: str
+    ) -> list[TwinRegression]:
         """Add the evidence and the cause to each loss, and the twin's lack if there is one.
 
         A service that an earlier call has started again keeps its loss, even if it seems to run.
@@ -131,11 +133,11 @@ class Examiner:
             it.key: logs.messages(lines[it.key], of_unit=bool(it.unit) or it.check == GUESTS)
             for it in new
         }
-        suspects: dict[Service, Suspect] = {}
+        suspects: dict[ManagedService, SuspectService] = {}
         for loss in sorted(new, key=lambda it: it.check in (UNITS, CONTAINERS)):
             for service in behind.get(loss.key, ()):
                 status = statuses.get(service)
-                suspects[service] = Suspect(
+                suspects[service] = SuspectService(
                     service, _has_stopped(loss, status), status, log[loss.key]
                 )
         provoke = (
@@ -181,7 +183,7 @@ class Examiner:
                 self._restarted[loss.key] = loss
         return [it for it in result if not _waits_for_lost_units(it, lines.get(it.key, ()), result)]
 
-    def _services(self, loss: Loss) -> list[Service]:
+    def _services(self, loss: TwinRegression) -> list[ManagedService]:
         """Return the services whose dependencies could explain a loss."""
         problem = loss.problem
         if problem is None or loss.lack is not None or _HARDWARE_HELPERS.fullmatch(loss.unit):
@@ -193,8 +195,12 @@ class Examiner:
         return services_behind(problem, self.before, sockets) if is_open else []
 
     def _read(
-        self, losses: Sequence[Loss], services: Sequence[Service], runner: CommandRunner, name: str
-    ) -> tuple[dict[str, list[str]], dict[Service, Status]]:
+        self,
+        losses: Sequence[TwinRegression],
+        services: Sequence[ManagedService],
+        runner: CommandRunner,
+        name: str,
+    ) -> tuple[dict[str, list[str]], dict[ManagedService, TwinServiceStatus]]:
         """Return the logs, by the name of their section, and the status of each service."""
         queries = {f"loss{n}": self._query(it) for n, it in enumerate(losses)}
         queries["kernel"] = SH("kernel", PATTERN=shlex.quote(_KERNEL_TROUBLE))
@@ -209,14 +215,14 @@ class Examiner:
             return output, parse_statuses(services, answers)
         return {}, {}
 
-    def _cause(self, loss: Loss, log: Sequence[str]) -> str:
+    def _cause(self, loss: TwinRegression, log: Sequence[str]) -> str:
         problem = loss.problem
         if problem is None or problem.part == "guests":
             return logs.best_line(log)
         explanation = logs.explain(problem, log, self.before, loss.state)
         return explanation.removeprefix(problem.text).lstrip(": ")
 
-    def _query(self, loss: Loss) -> str:
+    def _query(self, loss: TwinRegression) -> str:
         if loss.problem is not None and loss.check == GUESTS:
             return SH("guest", NAME=shlex.quote(loss.subject))
         if owner := owner_of(loss.problem) if loss.problem else loss.unit:
@@ -227,10 +233,10 @@ class Examiner:
 
     def _local_needs(
         self,
-        loss: Loss,
-        own: Sequence[Suspect],
-        losses: Sequence[Loss],
-        suspects: Mapping[Service, Suspect],
+        loss: TwinRegression,
+        own: Sequence[SuspectService],
+        losses: Sequence[TwinRegression],
+        suspects: Mapping[ManagedService, SuspectService],
     ) -> Iterator[str]:
         """Yield the lost units and containers that a loss may follow from."""
         for suspect in own:
@@ -245,7 +251,7 @@ class Examiner:
                 )
                 yield from (it.service.name for it in starters)
 
-    def lack_of_machine(self, text: str) -> Lack | None:
+    def lack_of_machine(self, text: str) -> TwinLimitation | None:
         """Return a lack that affects the whole twin, given its kernel log or console."""
         if DAMAGED_FILE_SYSTEM.search(text) and self.machine.cache.changed():
             return TORN
@@ -257,27 +263,27 @@ class Examiner:
         if not awaited or not plan.host.block_devices.issuperset(awaited):
             return None
         if any(it.startswith(declared.HARDWARE_NAMES) for it in awaited):
-            return Lack("this disk has another name in the twin")
+            return TwinLimitation("this disk has another name in the twin")
         # udev may need longer than systemd waits for a device that the host does have.
         return SLOW if "Timed out waiting" in text and not plan.emulator.kvm else None
 
-    def _lack_of_memory(self) -> Lack | None:
+    def _lack_of_memory(self) -> TwinLimitation | None:
         own, of_host = self.machine.plan.memory_mib, self.machine.plan.host.memory_mib
         reason = f"the twin has only {own} of the host's {of_host} MiB of memory"
-        return Lack(reason) if own < of_host else None
+        return TwinLimitation(reason) if own < of_host else None
 
     def _rule(
         self,
-        loss: Loss,
+        loss: TwinRegression,
         lines: Sequence[str],
         log: Sequence[str],
-        suspects: Sequence[Suspect],
-        rulings: Mapping[Service, Ruling],
-    ) -> Ruling:
+        suspects: Sequence[SuspectService],
+        rulings: Mapping[ManagedService, FailureAttribution],
+    ) -> FailureAttribution:
         """Return why a loss may be the twin's own; ``lines`` is the output of its query."""
         around = self._inquiry.around
         if loss.lack is not None:
-            return Ruling(loss.lack)
+            return FailureAttribution(loss.lack)
         if loss.check == GUESTS:
             return declared.storage_of_guest(lines, around)
         if _HARDWARE_HELPERS.fullmatch(loss.unit) and not own_fault(log):
@@ -285,7 +291,7 @@ class Examiner:
                 it.part == "units" and not _HARDWARE_HELPERS.fullmatch(it.subject)
                 for it in loss.consequences
             )
-            return Ruling(replace(NO_HARDWARE, minor=not is_required))
+            return FailureAttribution(replace(NO_HARDWARE, minor=not is_required))
         is_running = loss.problem is not None and loss.check in (SERVICES, DATA)
         found = [rulings[it.service] for it in suspects]
         if not is_running:
@@ -296,13 +302,15 @@ class Examiner:
             return excuse
         evidence = tuple(line for it in found for line in it.evidence)
         if is_running:
-            return Ruling(self._lack_of_running_service(loss, log), evidence)
+            return FailureAttribution(self._lack_of_running_service(loss, log), evidence)
         is_own = (loss.fix and loss.check != CONTAINERS) or own_fault(log)
-        return Ruling(None if is_own else self._lack_of_resources(lines, log, suspects), evidence)
+        return FailureAttribution(
+            None if is_own else self._lack_of_resources(lines, log, suspects), evidence
+        )
 
     def _lack_of_resources(
-        self, lines: Sequence[str], log: Sequence[str], suspects: Sequence[Suspect]
-    ) -> Lack | None:
+        self, lines: Sequence[str], log: Sequence[str], suspects: Sequence[SuspectService]
+    ) -> TwinLimitation | None:
         """Return how the twin's memory, processor, kernel or disks may have stopped a service."""
         results = {it.status.result for it in suspects if it.status}
         results |= {it.removeprefix("Result=") for it in lines if it.startswith("Result=")}
@@ -320,11 +328,13 @@ class Examiner:
         is_slow = has_timed_out and not plan.emulator.kvm and not self._has_exited(suspects)
         return SLOW if is_slow else None
 
-    def _has_exited(self, suspects: Sequence[Suspect]) -> bool:
+    def _has_exited(self, suspects: Sequence[SuspectService]) -> bool:
         """Return whether a service also ended by itself when it was started in the idle twin."""
         return any(run.exited for it in suspects if (run := self._inquiry.runs.get(it.service)))
 
-    def _lack_of_running_service(self, loss: Loss, log: Sequence[str]) -> Lack | None:
+    def _lack_of_running_service(
+        self, loss: TwinRegression, log: Sequence[str]
+    ) -> TwinLimitation | None:
         """Return how the twin's disks or speed may have cost an answer or data."""
         if _DAMAGED_DATA.search("\n".join(log)) and self.machine.cache.changed():
             return TORN
@@ -335,14 +345,16 @@ class Examiner:
         return SLOW if is_emulated and not is_blocked and _has_timed_out(loss) else None
 
 
-def _has_stopped(loss: Loss, status: Status | None) -> bool:
+def _has_stopped(loss: TwinRegression, status: TwinServiceStatus | None) -> bool:
     """Return whether a service has not started or has ended, rather than runs without working."""
     if loss.problem is None or loss.problem.part not in _PROCESSES:
         return status is not None and not status.is_running
     return status is None or not status.is_up or status.restarts > 0
 
 
-def _excuse_unexamined(losses: list[Loss], unexamined: Collection[tuple[str, str]]) -> list[Loss]:
+def _excuse_unexamined(
+    losses: list[TwinRegression], unexamined: Collection[tuple[str, str]]
+) -> list[TwinRegression]:
     """Make the losses of unexamined services unproven, unless another loss is a failure."""
     if any(not (it.lack or it.pending or it.key in unexamined) for it in losses):
         return losses
@@ -351,7 +363,9 @@ def _excuse_unexamined(losses: list[Loss], unexamined: Collection[tuple[str, str
     ]
 
 
-def _waits_for_lost_units(loss: Loss, jobs: Sequence[str], losses: Sequence[Loss]) -> bool:
+def _waits_for_lost_units(
+    loss: TwinRegression, jobs: Sequence[str], losses: Sequence[TwinRegression]
+) -> bool:
     """Return whether a loss is an unfinished boot whose running jobs all have their own losses."""
     if loss.problem is None or loss.problem.key != "units" or not loss.pending or loss.lack:
         return False
@@ -369,7 +383,7 @@ def clean(line: str) -> str:
     return logs.clean(printable(line))
 
 
-def _has_timed_out(loss: Loss) -> bool:
+def _has_timed_out(loss: TwinRegression) -> bool:
     """Return whether a service did not stop in time, or the reader recorded a timeout for it."""
     if (problem := loss.problem) is None:
         return False

@@ -14,10 +14,15 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from blackstart.copies.twin.blame.services import Service, Status, parse_statuses, status_sections
-from blackstart.copies.twin.blame.traffic import Traffic, failed_traffic
+from blackstart.copies.twin.blame.services import (
+    ManagedService,
+    TwinServiceStatus,
+    parse_statuses,
+    status_sections,
+)
+from blackstart.copies.twin.blame.traffic import UnansweredTraffic, failed_traffic
 from blackstart.copies.twin.blame.usage import with_prefix
-from blackstart.copies.twin.link import Link
+from blackstart.copies.twin.link import TwinNetworkLink
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
@@ -33,17 +38,17 @@ POLL_S = 2.0
 
 
 @dataclass(frozen=True, slots=True)
-class Subject:
+class ServiceToObserve:
     """A service to observe. One that is not ``restarted`` is watched while it runs."""
 
-    service: Service
-    status: Status
+    service: ManagedService
+    status: TwinServiceStatus
     cgroup: str
     restarted: bool
 
 
 @dataclass(frozen=True, slots=True)
-class Run:
+class ServiceObservation:
     """What was observed of one service.
 
     Attributes:
@@ -57,7 +62,7 @@ class Run:
     """
 
     restarted: bool = True
-    traffic: Traffic | None = None
+    traffic: UnansweredTraffic | None = None
     dropped: frozenset[str] = frozenset()
     planted: frozenset[str] = frozenset()
     followed: frozenset[str] = frozenset()
@@ -66,7 +71,7 @@ class Run:
 
 
 @dataclass(frozen=True, slots=True)
-class Experiment:
+class ServiceExperiment:
     """Observes services in a twin.
 
     Attributes:
@@ -77,14 +82,14 @@ class Experiment:
 
     runner: CommandRunner
     name: str
-    network: Link
+    network: TwinNetworkLink
     paths: Collection[str]
-    explains: Callable[[Run], bool]
+    explains: Callable[[ServiceObservation], bool]
     limit_s: float = LIMIT_S
 
     def run(
-        self, subjects: Sequence[Subject], provoke: Callable[[], object] | None = None
-    ) -> dict[Service, Run]:
+        self, subjects: Sequence[ServiceToObserve], provoke: Callable[[], object] | None = None
+    ) -> dict[ManagedService, ServiceObservation]:
         """Return what each service did, or nothing if the twin stops answering.
 
         ``provoke`` makes running services use their backends.
@@ -94,8 +99,8 @@ class Experiment:
         return {}
 
     def _run(
-        self, subjects: Sequence[Subject], provoke: Callable[[], object] | None
-    ) -> dict[Service, Run]:
+        self, subjects: Sequence[ServiceToObserve], provoke: Callable[[], object] | None
+    ) -> dict[ManagedService, ServiceObservation]:
         restarted = [it for it in subjects if it.restarted]
         runs = self._round(subjects, restarted, provoke)
         unclear = [
@@ -115,10 +120,10 @@ class Experiment:
 
     def _round(
         self,
-        subjects: Sequence[Subject],
-        stopped: Sequence[Subject],
+        subjects: Sequence[ServiceToObserve],
+        stopped: Sequence[ServiceToObserve],
         provoke: Callable[[], object] | None = None,
-    ) -> dict[Service, Run]:
+    ) -> dict[ManagedService, ServiceObservation]:
         started = [it for it in subjects if it.restarted]
         arguments = [str(int(self.limit_s + paced(900)))]
         arguments += (f"cgroup={it.cgroup}" for it in subjects)
@@ -154,11 +159,13 @@ class Experiment:
             )
         return runs
 
-    def _wait(self, subjects: Sequence[Subject]) -> dict[Service, Status]:
+    def _wait(
+        self, subjects: Sequence[ServiceToObserve]
+    ) -> dict[ManagedService, TwinServiceStatus]:
         """Wait until each service has ended or the time is up, and return the last statuses."""
         deadline = time.monotonic() + self.limit_s
         waiting = [it.service for it in subjects]
-        statuses: dict[Service, Status] = {}
+        statuses: dict[ManagedService, TwinServiceStatus] = {}
         while waiting and time.monotonic() < deadline:
             time.sleep(POLL_S)
             wanted = status_sections(waiting)
@@ -167,7 +174,11 @@ class Experiment:
             waiting = [it for it, now in found.items() if not _has_ended(now)]
         return statuses
 
-    def _restore(self, subjects: Sequence[Subject], runs: Mapping[Service, Run]) -> None:
+    def _restore(
+        self,
+        subjects: Sequence[ServiceToObserve],
+        runs: Mapping[ManagedService, ServiceObservation],
+    ) -> None:
         """Stop what was down and has come up, and resume the restart loops."""
         looping = [it for it in subjects if it.status.is_running or it.status.will_restart]
         down = [it for it in subjects if it not in looping]
@@ -179,30 +190,32 @@ class Experiment:
         answers = self._sections(wanted) if wanted else {}
         return [line for it in answers.values() for line in it.lines]
 
-    def _sections(self, wanted: Sequence[sections.Section]) -> Mapping[str, sections.SectionOutput]:
+    def _sections(
+        self, wanted: Sequence[sections.ScriptSection]
+    ) -> Mapping[str, sections.SectionOutput]:
         timeout_s = sections.max_duration_s(wanted)
         return sections.run(self.runner, self.name, wanted, timeout_s=timeout_s)
 
 
-def _has_ended(status: Status) -> bool:
+def _has_ended(status: TwinServiceStatus) -> bool:
     return not status.is_running or status.restarts > 0
 
 
-def _is_unclear(run: Run) -> bool:
+def _is_unclear(run: ServiceObservation) -> bool:
     """Return whether only a start of its own can show what a service tries to reach."""
     return not run.recovered and bool(run.followed or run.dropped)
 
 
-def _all(verb: str, subjects: Sequence[Subject]) -> str:
+def _all(verb: str, subjects: Sequence[ServiceToObserve]) -> str:
     """Return a script that starts or stops services in parallel."""
     jobs = [f"{{ {it.service.command(verb)}; }} >/dev/null 2>&1 &" for it in subjects]
     return " ".join([*jobs, "wait"]) if jobs else ""
 
 
-def parse_run(lines: Sequence[str], number: int, *, restarted: bool) -> Run:
+def parse_run(lines: Sequence[str], number: int, *, restarted: bool) -> ServiceObservation:
     """Return what the output of ``observer.pl`` says about the control group with this number."""
     if "end" not in lines:
-        return Run(restarted)
+        return ServiceObservation(restarted)
     traffic = None
     with suppress(ValueError):
         own = (it.split() for it in with_prefix(f"packet {number}", lines))
@@ -211,4 +224,4 @@ def parse_run(lines: Sequence[str], number: int, *, restarted: bool) -> Run:
     planted, followed = (
         frozenset(with_prefix(word, lines) if restarted else ()) for word in ("planted", "followed")
     )
-    return Run(restarted, traffic, planted=planted, followed=followed)
+    return ServiceObservation(restarted, traffic, planted=planted, followed=followed)

@@ -10,12 +10,12 @@ from collections.abc import Collection, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from blackstart.copies.twin.blame.usage import Usage
+from blackstart.copies.twin.blame.usage import HostResourcesInUse
 from blackstart.runtime.permissions import private_directory, write_private
 
 FORMAT = 1
 Harmless = Mapping[str, Collection[str]]
-"""The peers and devices without which a service has come back, by its key in ``Usage.held``."""
+"""The peers and devices without which a service has come back, by ``ManagedService`` key."""
 
 
 def load(file: Path) -> Harmless:
@@ -27,7 +27,7 @@ def load(file: Path) -> Harmless:
     return {}
 
 
-def save(file: Path, usage: Usage, lost: Collection[str]) -> None:
+def save(file: Path, usage: HostResourcesInUse, lost: Collection[str]) -> None:
     """Record what each service holds that is not ``lost``. The lost ones keep their records."""
     services = {name: sorted(it) for name, it in load(file).items() if name in lost}
     for name, held in usage.held.items():

@@ -10,13 +10,22 @@ from ipaddress import ip_interface, ip_network
 from operator import or_
 
 from blackstart.copies.twin.blame import decision
-from blackstart.copies.twin.blame.decision import Case, Ruling, Surroundings
-from blackstart.copies.twin.blame.experiment import LIMIT_S, Experiment, Run, Subject
+from blackstart.copies.twin.blame.decision import (
+    FailureAttribution,
+    MissingEnvironment,
+    ServiceFailureEvidence,
+)
+from blackstart.copies.twin.blame.experiment import (
+    LIMIT_S,
+    ServiceExperiment,
+    ServiceObservation,
+    ServiceToObserve,
+)
 from blackstart.copies.twin.blame.live import LiveHost
 from blackstart.copies.twin.blame.missing_resources import remote_mounts, server_of
-from blackstart.copies.twin.blame.services import Service, Status
-from blackstart.copies.twin.blame.usage import SH, Held, hardware_devices, with_prefix
-from blackstart.copies.twin.machine import Machine
+from blackstart.copies.twin.blame.services import ManagedService, TwinServiceStatus
+from blackstart.copies.twin.blame.usage import SH, OpenResources, hardware_devices, with_prefix
+from blackstart.copies.twin.machine import TwinVm
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.linux.mounts import is_remote, unescape
@@ -28,31 +37,31 @@ TWIN_SECTIONS = (
     sections.shell_section("devices", 60, SH("devices")),
     sections.builtin_section("mounts", SH("mounts")),
 )
-"""The commands whose output ``Inquiry.look_around`` takes."""
+"""The commands whose output ``SuspectObserver.look_around`` takes."""
 _CONTAINER_BRIDGE = re.compile(r"docker(\d|_gwbridge)|br-[0-9a-f]{12}|(cni-)?podman\d+")
 _SUBSTITUTED = re.compile(r"/dev/(ttyS\d|dri/|bus/usb/|hidraw).*")
 """Matches the paths at which a twin has another device than its host."""
 
 
 @dataclass(frozen=True, slots=True)
-class Suspect:
+class SuspectService:
     """A service behind a loss. One that has not ``stopped`` runs, but does not work."""
 
-    service: Service
+    service: ManagedService
     stopped: bool
-    status: Status | None = None
+    status: TwinServiceStatus | None = None
     log: Sequence[str] = ()
 
 
 @dataclass(slots=True)
-class Inquiry:
+class SuspectObserver:
     """Observes each suspect once in a boot of a twin; ``before`` is the host's state."""
 
-    machine: Machine
+    machine: TwinVm
     before: HostState
     live: LiveHost
-    around: Surroundings = field(default_factory=Surroundings)
-    runs: dict[Service, Run] = field(default_factory=dict)
+    around: MissingEnvironment = field(default_factory=MissingEnvironment)
+    runs: dict[ManagedService, ServiceObservation] = field(default_factory=dict)
     _paths: Sequence[str] = ()
 
     def look_around(self, lines: Sequence[str]) -> None:
@@ -92,26 +101,26 @@ class Inquiry:
 
     def judge(
         self,
-        suspects: Sequence[Suspect],
+        suspects: Sequence[SuspectService],
         runner: CommandRunner,
         name: str,
         provoke: Callable[[], object] | None,
-    ) -> dict[Service, Ruling]:
+    ) -> dict[ManagedService, FailureAttribution]:
         """Observe the suspects that are new, and return the ruling on each."""
         cases = self._cases(suspects)
 
-        def explains(run: Run) -> bool:
+        def explains(run: ServiceObservation) -> bool:
             self._look_up([run])
-            own = Case(run=Run(traffic=run.traffic))
+            own = ServiceFailureEvidence(run=ServiceObservation(traffic=run.traffic))
             return decision.rule(own, self.around).lack is not None
 
         subjects = [
-            Subject(it.service, it.status, self._cgroup(it.service, it.status), it.stopped)
+            ServiceToObserve(it.service, it.status, self._cgroup(it.service, it.status), it.stopped)
             for it in suspects
             if it.status and it.status.has_started and it.service not in self.runs
         ]
         factor = 1 if self.machine.plan.emulator.kvm else EMULATION_FACTOR
-        experiment = Experiment(
+        experiment = ServiceExperiment(
             runner, name, self.machine.network, self._paths, explains, LIMIT_S * factor
         )
         self.runs |= experiment.run(subjects, provoke)
@@ -121,13 +130,15 @@ class Inquiry:
             for service, case in cases.items()
         }
 
-    def _cases(self, suspects: Sequence[Suspect]) -> dict[Service, Case]:
+    def _cases(
+        self, suspects: Sequence[SuspectService]
+    ) -> dict[ManagedService, ServiceFailureEvidence]:
         held = {it.service: self._held(it.service) for it in suspects}
         of_containers = [it for service, it in held.items() if service.manager != "systemd"]
         harmless, cases = self.live.harmless(), {}
         for it in suspects:
             inherited = of_containers if it.status and it.status.runs_containers else ()
-            cases[it.service] = Case(
+            cases[it.service] = ServiceFailureEvidence(
                 held=reduce(or_, inherited, held[it.service]),
                 status=it.status,
                 log=it.log if it.stopped else (),
@@ -136,7 +147,7 @@ class Inquiry:
             )
         return cases
 
-    def _held(self, service: Service) -> Held:
+    def _held(self, service: ManagedService) -> OpenResources:
         """Return what a service has open on the host, and its directories on network mounts."""
         containers: Mapping[str, object] = {
             f"container {key}": it.name
@@ -148,25 +159,27 @@ class Inquiry:
             for it in (self.before.directories.value or {}).values()
             if it.is_remote and containers.get(it.owner, it.owner) == service.name
         )
-        return self.live.usage.held.get(service.holder, Held()) | Held(files=frozenset(directories))
+        return self.live.usage.held.get(service.holder, OpenResources()) | OpenResources(
+            files=frozenset(directories)
+        )
 
-    def _cgroup(self, service: Service, status: Status) -> str:
+    def _cgroup(self, service: ManagedService, status: TwinServiceStatus) -> str:
         return status.cgroup or self.live.usage.cgroups.get(service.holder, "").replace(
             "{id}", status.id
         )
 
-    def _look_up(self, runs: Sequence[Run]) -> None:
+    def _look_up(self, runs: Sequence[ServiceObservation]) -> None:
         names = decision.failed_names(runs) - {*self.around.addresses}
         if names and self.live.resolve is not None:
             addresses = {**self.around.addresses, **self.live.resolve(names)}
             self.around = replace(self.around, addresses=addresses)
 
-    def has_packets_of(self, suspect: Suspect) -> bool:
+    def has_packets_of(self, suspect: SuspectService) -> bool:
         """Return whether all of a service's packets were recorded."""
         run, status = self.runs.get(suspect.service), suspect.status
         return bool(run and run.traffic is not None and status and not status.runs_containers)
 
-    def local_needs(self, service: Service) -> set[str]:
+    def local_needs(self, service: ManagedService) -> set[str]:
         """Return the units and containers of the same host that a service asked for in vain."""
         run = self.runs.get(service)
         if run is None or run.traffic is None or run.recovered:

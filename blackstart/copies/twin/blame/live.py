@@ -10,10 +10,10 @@ from pathlib import Path
 from blackstart.copies.twin.blame import history
 from blackstart.copies.twin.blame.missing_resources import remote_mounts
 from blackstart.copies.twin.blame.services import services_behind
-from blackstart.copies.twin.blame.usage import Usage, read_usage, resolve
-from blackstart.copies.twin.loss import Loss
+from blackstart.copies.twin.blame.usage import HostResourcesInUse, read_usage, resolve
+from blackstart.copies.twin.loss import TwinRegression
 from blackstart.drivers.base import CommandRunner
-from blackstart.observe.hoststate.assessment import Assessment
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.model import HostState
 
 Resolver = Callable[[Collection[str]], Mapping[str, Sequence[str]]]
@@ -28,7 +28,7 @@ class LiveHost:
         record: The file with the results of its earlier twins.
     """
 
-    usage: Usage = field(default_factory=Usage)
+    usage: HostResourcesInUse = field(default_factory=HostResourcesInUse)
     resolve: Resolver | None = None
     record: Path | None = None
 
@@ -42,7 +42,7 @@ class LiveHost:
         """Return what each service has come back without."""
         return history.load(self.record) if self.record else {}
 
-    def remember(self, losses: Sequence[Loss], last: Assessment | None) -> None:
+    def remember(self, losses: Sequence[TwinRegression], last: RecoveryAssessment | None) -> None:
         """Record the services that had no loss in any boot of a twin, not even a tolerated one."""
         # A loss without a problem, such as a stuck boot, may have hidden those of services.
         is_complete = all(it.problem or (it.lack and it.lack.minor) for it in losses)

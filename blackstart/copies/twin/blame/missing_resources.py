@@ -9,7 +9,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
-from blackstart.copies.twin.host import Host
+from blackstart.copies.twin.host import HostProfile
 from blackstart.copies.twin.loss import (
     CONTAINERS,
     GUESTS,
@@ -19,20 +19,20 @@ from blackstart.copies.twin.loss import (
     NO_PEERS,
     RULES,
     UNITS,
-    Lack,
-    Loss,
+    TwinLimitation,
+    TwinRegression,
 )
 from blackstart.linux.mounts import is_remote
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.model import HostState, Mount
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.model import HostState, MountedFilesystemState
 from blackstart.observe.hoststate.subjects.answers import BAD_GATEWAY, MISSING_CONTENT, SERVER_ERROR
 
-NO_KVM = Lack("a twin has no KVM", minor=True)
-NO_DHCP_ROUTES = Lack("the twin's DHCP server offers no extra routes")
-UNSAVED_KEYS = Lack("a twin has only the keys that Redis has saved to the disk so far")
+NO_KVM = TwinLimitation("a twin has no KVM", minor=True)
+NO_DHCP_ROUTES = TwinLimitation("the twin's DHCP server offers no extra routes")
+UNSAVED_KEYS = TwinLimitation("a twin has only the keys that Redis has saved to the disk so far")
 _LOCAL_INTERFACES = ("bridge", "dummy", "wireguard", "vlan", "bond", "macvlan")
 _CLUSTER_INTERFACES = re.compile(r"(cni|cali|flannel|cilium|kube|lxc|docker_gwbridge).*")
 _NETWORK_DAEMONS = re.compile(
@@ -51,8 +51,8 @@ def remote_mounts(state: HostState) -> list[str]:
 
 
 def lack_of_problem(
-    problem: Problem, host: Host, before: HostState, twin: HostState
-) -> Lack | None:
+    problem: StateRegression, host: HostProfile, before: HostState, twin: HostState
+) -> TwinLimitation | None:
     """Return why a twin has this problem even if its host is healthy."""
     if problem.part == "answers":
         return _lack_of_answer(problem, before)
@@ -68,7 +68,7 @@ def lack_of_problem(
     return None
 
 
-def may_need_backend(problem: Problem, before: HostState) -> bool:
+def may_need_backend(problem: StateRegression, before: HostState) -> bool:
     """Return whether a lost answer is an error that a missing backend can cause.
 
     A proxy's 502 for a port on loopback is not: that port is compared itself.
@@ -79,7 +79,7 @@ def may_need_backend(problem: Problem, before: HostState) -> bool:
     return problem.kind == SERVER_ERROR or (problem.kind == BAD_GATEWAY and not is_local)
 
 
-def servers_behind(problem: Problem, before: HostState) -> set[str]:
+def servers_behind(problem: StateRegression, before: HostState) -> set[str]:
     """Return the owner of a lost answer, or of each known upstream if that is a proxy."""
     question = question_of(problem, before)
     if question is None or not question.upstreams:
@@ -90,27 +90,27 @@ def servers_behind(problem: Problem, before: HostState) -> set[str]:
     return servers | {listeners[port].unit for port in problem.needs if port in listeners}
 
 
-def upstreams_of(problem: Problem, before: HostState) -> list[str]:
+def upstreams_of(problem: StateRegression, before: HostState) -> list[str]:
     """Return the host names and addresses to which a proxy passes the request of a lost answer."""
     question = question_of(problem, before)
     hosts = (re.sub(r":\d+$", "", it) for it in (question.upstreams if question else ()))
     return [it.strip("[]") for it in hosts]
 
 
-def upstream_sockets(problem: Problem, before: HostState) -> list[str]:
+def upstream_sockets(problem: StateRegression, before: HostState) -> list[str]:
     """Return the Unix sockets to which a proxy passes the request of a lost answer."""
     question = question_of(problem, before)
     found = map(_UNIX_SOCKET.match, question.upstreams if question else ())
     return [f"/{it[1]}" for it in found if it]
 
 
-def server_of(mount: Mount) -> str:
+def server_of(mount: MountedFilesystemState) -> str:
     """Return the host name or address in the source of a network mount, or nothing."""
     match = re.match(r"(?://)?(?:[^/@]*@)?(?:\[([^]]+)\]|([^/:]+))[:/]", mount.source)
     return match[1] or match[2] if match else ""
 
 
-def _lack_of_answer(problem: Problem, before: HostState) -> Lack | None:
+def _lack_of_answer(problem: StateRegression, before: HostState) -> TwinLimitation | None:
     question, needs_backend = question_of(problem, before), may_need_backend(problem, before)
     if problem.external and needs_backend:
         return NO_NETWORK
@@ -121,7 +121,9 @@ def _lack_of_answer(problem: Problem, before: HostState) -> Lack | None:
     return NO_NAS if any(it.is_remote and it.owner in servers for it in directories) else None
 
 
-def _lack_of_database(problem: Problem, before: HostState, twin: HostState) -> Lack | None:
+def _lack_of_database(
+    problem: StateRegression, before: HostState, twin: HostState
+) -> TwinLimitation | None:
     directories = (before.directories.value or {}).values()
     volumes = [it.path for it in directories if it.is_remote and it.owner == problem.owner]
     for key, was in (before.databases.value or {}).items():
@@ -136,8 +138,8 @@ def _lack_of_database(problem: Problem, before: HostState, twin: HostState) -> L
 
 
 def _lack_of_network(
-    problem: Problem, host: Host, before: HostState, twin: HostState
-) -> Lack | None:
+    problem: StateRegression, host: HostProfile, before: HostState, twin: HostState
+) -> TwinLimitation | None:
     addresses = before.addresses.value or {}
     local = {"lo", *(nic.name for nic in host.nics), *(it.interface for it in host.segments)}
     local |= {it.name for it in addresses.values() if it.kind in _LOCAL_INTERFACES}
@@ -163,20 +165,20 @@ def _lack_of_network(
 
 
 def inherit_lacks(
-    losses: Sequence[Loss],
+    losses: Sequence[TwinRegression],
     requires: Mapping[tuple[str, str], Collection[str]],
     before: HostState,
     observed: Collection[tuple[str, str]] = (),
-) -> list[Loss]:
+) -> list[TwinRegression]:
     """Pass the lack of a unit or container on to what needs it.
 
-    ``requires`` has the units and the keys of containers for each ``Loss.key``. A server error
-    may also follow from any other of them, unless its backend's packets were ``observed``. Then it
-    may only follow from a database, because no packet shows the use of a Unix socket.
+    ``requires`` has the units and the keys of containers for each ``TwinRegression.key``. A server
+    error may also follow from any other of them, unless its backend's packets were ``observed``.
+    Then it may only follow from a database, because no packet shows the use of a Unix socket.
     """
     databases = {it.owner for it in (before.databases.value or {}).values()}
 
-    def needs(loss: Loss, other: Loss) -> bool:
+    def needs(loss: TwinRegression, other: TwinRegression) -> bool:
         if (other.unit or other.subject) in requires[loss.key]:
             return True
         if loss.problem is None or other.lack is None or other.lack.minor:

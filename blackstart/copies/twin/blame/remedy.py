@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import shlex
 
-from blackstart.copies.twin.blame.decision import Missing
+from blackstart.copies.twin.blame.decision import MissingDependency
 from blackstart.copies.twin.blame.missing_resources import server_of, upstreams_of
-from blackstart.copies.twin.loss import Loss
+from blackstart.copies.twin.loss import TwinRegression
 from blackstart.model.site.hosting import node_of
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.model import HostState
 from blackstart.runtime.invocation import blackstart_command
 
 
-def needed_machines(loss: Loss, before: HostState, inventory: Inventory) -> list[str]:
+def needed_machines(loss: TwinRegression, before: HostState, inventory: Inventory) -> list[str]:
     """Return the nodes and guests that an unproven loss depends on, and that can have a twin."""
-    wanted = {*loss.lack.machines} if isinstance(loss.lack, Missing) else set()
+    wanted = {*loss.lack.machines} if isinstance(loss.lack, MissingDependency) else set()
     mounts = before.mounts.value or {}
     for problem in filter(None, (loss.problem, *loss.consequences)):
         if problem.external and problem.part == "mounts" and problem.subject in mounts:
@@ -33,7 +33,7 @@ def needed_machines(loss: Loss, before: HostState, inventory: Inventory) -> list
 
 
 def twin_drill_command(
-    loss: Loss, host: str, before: HostState, inventory: Inventory, verify: str
+    loss: TwinRegression, host: str, before: HostState, inventory: Inventory, verify: str
 ) -> str:
     """Return the ``drill --twin`` command for a host and its dependencies, if there is one.
 

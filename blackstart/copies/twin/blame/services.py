@@ -16,7 +16,7 @@ from blackstart.copies.twin.blame.missing_resources import servers_behind, upstr
 from blackstart.drivers import sections
 from blackstart.linux.systemd import parse_blocks
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.model import HostState
 
 SH = sections.ShellFile(__file__)
@@ -40,7 +40,7 @@ _EXIT_SIGILL = 128 + 4
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Service:
+class ManagedService:
     """A unit or a container. ``manager`` is ``systemd``, ``docker`` or ``podman``."""
 
     name: str
@@ -49,7 +49,7 @@ class Service:
 
     @property
     def holder(self) -> str:
-        """Return its key in ``Usage.held``."""
+        """Return its key in ``HostResourcesInUse.held``."""
         return self.name if self.manager == "systemd" else f"container {self.name}"
 
     def command(self, verb: str) -> str:
@@ -67,8 +67,8 @@ class Service:
 
 
 def services_behind(
-    problem: Problem, before: HostState, sockets: Mapping[str, str]
-) -> list[Service]:
+    problem: StateRegression, before: HostState, sockets: Mapping[str, str]
+) -> list[ManagedService]:
     """Return the services that may have caused a problem; for a proxy, its local upstreams.
 
     ``sockets`` has the unit that listens on each Unix socket.
@@ -80,17 +80,17 @@ def services_behind(
     for owner in sorted(owners):
         key = owner.removeprefix("container ")
         if docker := (before.containers.value or {}).get(key):
-            found.append(Service(docker.name, "docker"))
+            found.append(ManagedService(docker.name, "docker"))
         elif key != owner:
             known = (before.engines.value or {}).get(key)
-            found.append(Service(known.name if known else key, "podman"))
+            found.append(ManagedService(known.name if known else key, "podman"))
         elif owner.endswith(".service"):
-            found.append(Service(owner, user=user))
+            found.append(ManagedService(owner, user=user))
     return found
 
 
 @dataclass(frozen=True, slots=True)
-class Status:
+class TwinServiceStatus:
     """A service in a twin, as its manager reports it.
 
     Attributes:
@@ -126,7 +126,7 @@ class Status:
         return _ENGINE.search(self.commands) is not None
 
 
-def status_sections(services: Sequence[Service]) -> list[sections.Section]:
+def status_sections(services: Sequence[ManagedService]) -> list[sections.ScriptSection]:
     """Return the commands that print the status of these services."""
     scripts = {}
     for key, group in _batches(services).items():
@@ -144,8 +144,8 @@ def status_sections(services: Sequence[Service]) -> list[sections.Section]:
 
 
 def parse_statuses(
-    services: Sequence[Service], answers: Mapping[str, sections.SectionOutput]
-) -> dict[Service, Status]:
+    services: Sequence[ManagedService], answers: Mapping[str, sections.SectionOutput]
+) -> dict[ManagedService, TwinServiceStatus]:
     """Return the status of each service that its manager knows."""
     found = {}
     for key, group in _batches(services).items():
@@ -159,15 +159,15 @@ def parse_statuses(
     return found
 
 
-def _batches(services: Iterable[Service]) -> dict[str, list[Service]]:
+def _batches(services: Iterable[ManagedService]) -> dict[str, list[ManagedService]]:
     """Group the units of one manager, which a single process can list."""
-    groups: dict[object, list[Service]] = {}
+    groups: dict[object, list[ManagedService]] = {}
     for it in services:
         groups.setdefault(it.user if it.manager == "systemd" else it, []).append(it)
     return {f"status{number}": group for number, group in enumerate(groups.values())}
 
 
-def _unit(service: Service, shown: Mapping[str, str]) -> Status:
+def _unit(service: ManagedService, shown: Mapping[str, str]) -> TwinServiceStatus:
     began = int(shown["InactiveExitTimestampMonotonic"])
     ended = int(shown.get("ExecMainExitTimestampMonotonic", 0))
     is_waiting = shown["SubState"].startswith("auto-restart")
@@ -178,7 +178,7 @@ def _unit(service: Service, shown: Mapping[str, str]) -> Status:
     # The slice a-b.slice is inside a.slice.
     parts = shown.get("Slice", "").removesuffix(".slice").split("-")
     slices = "".join(f"/{it}.slice" for it in accumulate(parts, "{}-{}".format) if it.strip("-"))
-    return Status(
+    return TwinServiceStatus(
         has_started=began > 0 or not is_stopped,
         is_running=not (is_waiting or is_stopped or has_exited),
         will_restart=is_waiting,
@@ -191,7 +191,7 @@ def _unit(service: Service, shown: Mapping[str, str]) -> Status:
     )
 
 
-def _container(row: Sequence[Any], booted_at: int) -> Status:
+def _container(row: Sequence[Any], booted_at: int) -> TwinServiceStatus:
     identity, state, started, finished, error, code, killed, restarts, devices, *gpu = row
     began, ended = (datetime.fromisoformat(it).timestamp() for it in (started, finished))
     results = {
@@ -199,7 +199,7 @@ def _container(row: Sequence[Any], booted_at: int) -> Status:
         "oom-kill": killed,
         "illegal instruction": code == _EXIT_SIGILL,
     }
-    return Status(
+    return TwinServiceStatus(
         has_started=bool(error) or began >= booted_at,
         is_running=state == "running",
         will_restart=state == "restarting",

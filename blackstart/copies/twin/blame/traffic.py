@@ -12,8 +12,8 @@ import dns.name
 import dns.rcode
 import dns.rdatatype
 
-from blackstart.copies.twin.blame.usage import Peer
-from blackstart.copies.twin.packets import ICMP, ICMPV6, IPV4, IPV6, TCP, UDP, Packet
+from blackstart.copies.twin.blame.usage import PeerAddress
+from blackstart.copies.twin.packets import ICMP, ICMPV6, IPV4, IPV6, TCP, UDP, IpPacket
 
 DNS_PORT = 53
 _DOCKER_RESOLVER = "127.0.0.11"
@@ -24,7 +24,7 @@ _HOST_NAME = re.compile(r"\w[\w.-]*", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Lookup:
+class CapturedDnsQuery:
     """A DNS query. ``is_address`` tells A and AAAA from the types that getent(1) cannot ask for."""
 
     name: str
@@ -33,7 +33,7 @@ class Lookup:
 
 
 @dataclass(frozen=True, slots=True)
-class Traffic:
+class UnansweredTraffic:
     """What a service asked for in vain.
 
     Attributes:
@@ -41,18 +41,18 @@ class Traffic:
         lookups: Those with no reply, or with a server error. "No such name" is a reply.
     """
 
-    peers: frozenset[Peer] = frozenset()
-    lookups: frozenset[Lookup] = frozenset()
+    peers: frozenset[PeerAddress] = frozenset()
+    lookups: frozenset[CapturedDnsQuery] = frozenset()
 
 
-def failed_traffic(packets: Iterable[tuple[bool, bytes]]) -> Traffic:
+def failed_traffic(packets: Iterable[tuple[bool, bytes]]) -> UnansweredTraffic:
     """Pair the requests with their replies, given whether each IP packet was outgoing."""
-    asked: set[Peer] = set()
-    answered: set[Peer] = set()
-    lookups: set[Lookup] = set()
+    asked: set[PeerAddress] = set()
+    answered: set[PeerAddress] = set()
+    lookups: set[CapturedDnsQuery] = set()
     resolved: set[str] = set()
     for is_outgoing, data in packets:
-        packet = Packet.parse(IPV4 if data[:1] < b"\x50" else IPV6, data)
+        packet = IpPacket.parse(IPV4 if data[:1] < b"\x50" else IPV6, data)
         if packet is None or (peer := _remote_end(packet, is_outgoing=is_outgoing)) is None:
             continue
         is_dns = peer.port == DNS_PORT or peer.address == _DOCKER_RESOLVER
@@ -65,24 +65,24 @@ def failed_traffic(packets: Iterable[tuple[bool, bytes]]) -> Traffic:
         elif packet.payload[11] & 15 in (dns.rcode.NOERROR, dns.rcode.NXDOMAIN):
             resolved.add(lookup.name)
     failed = (it for it in lookups if it.name not in resolved)
-    return Traffic(frozenset(asked - answered), frozenset(failed))
+    return UnansweredTraffic(frozenset(asked - answered), frozenset(failed))
 
 
-def _remote_end(packet: Packet, *, is_outgoing: bool) -> Peer | None:
+def _remote_end(packet: IpPacket, *, is_outgoing: bool) -> PeerAddress | None:
     """Return the other end of a request, or of a reply to one."""
     address = ip_address(packet.destination if is_outgoing else packet.source)
     payload = packet.payload
     if len(payload) < 8 or address.is_multicast or address.packed == b"\xff" * 4:
         return None
     if (packet.protocol, payload[0]) in _ECHO:
-        return Peer(str(address))
+        return PeerAddress(str(address))
     handshake = _SYN if is_outgoing else _SYN | _ACK
     opens = packet.protocol == TCP and int.from_bytes(payload[13:14]) & (_SYN | _ACK) == handshake
     port = int.from_bytes(payload[2:4] if is_outgoing else payload[:2])
-    return Peer(str(address), port) if opens or packet.protocol == UDP else None
+    return PeerAddress(str(address), port) if opens or packet.protocol == UDP else None
 
 
-def _question(message: bytes, server: str) -> Lookup | None:
+def _question(message: bytes, server: str) -> CapturedDnsQuery | None:
     try:
         name, length = dns.name.from_wire(message, 12)
     except dns.exception.DNSException:
@@ -92,4 +92,6 @@ def _question(message: bytes, server: str) -> Lookup | None:
     is_incidental = int.from_bytes(kind) in (dns.rdatatype.PTR, dns.rdatatype.SOA)
     if is_incidental or not _HOST_NAME.fullmatch(text):
         return None
-    return Lookup(text, server, int.from_bytes(kind) in (dns.rdatatype.A, dns.rdatatype.AAAA))
+    return CapturedDnsQuery(
+        text, server, int.from_bytes(kind) in (dns.rdatatype.A, dns.rdatatype.AAAA)
+    )

@@ -28,7 +28,7 @@ _ESTABLISHED, _LISTENING = "01", "0A"
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Peer:
+class PeerAddress:
     """An address and a port. The port is 0 for a ping, and if it is not known."""
 
     address: str
@@ -39,21 +39,21 @@ class Peer:
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class OpenResources:
     """What one service has open. ``files`` are on network mounts; it connected to its ``peers``."""
 
     devices: frozenset[str] = frozenset()
     files: frozenset[str] = frozenset()
-    peers: frozenset[Peer] = frozenset()
+    peers: frozenset[PeerAddress] = frozenset()
 
-    def __or__(self, other: Held) -> Held:
-        return Held(
+    def __or__(self, other: OpenResources) -> OpenResources:
+        return OpenResources(
             self.devices | other.devices, self.files | other.files, self.peers | other.peers
         )
 
 
 @dataclass(frozen=True, slots=True)
-class Usage:
+class HostResourcesInUse:
     """What a running host uses.
 
     Attributes:
@@ -64,14 +64,14 @@ class Usage:
         sockets: The unit that listens on each Unix socket, also by the links to it in /run.
     """
 
-    held: Mapping[str, Held] = field(default_factory=dict)
+    held: Mapping[str, OpenResources] = field(default_factory=dict)
     cgroups: Mapping[str, str] = field(default_factory=dict)
     devices: Mapping[str, str] = field(default_factory=dict)
     entries: frozenset[str] = frozenset()
     sockets: Mapping[str, str] = field(default_factory=dict)
 
 
-def usage_sections(mounts: Sequence[str]) -> list[sections.Section]:
+def usage_sections(mounts: Sequence[str]) -> list[sections.ScriptSection]:
     """Return the commands that read the usage of a host with these network mounts."""
     patterns = (re.sub(r"([*?\[\\])", r"\\\1", it) for it in mounts)
     below = " ".join(f"-o -lname {shlex.quote(f'{it}/*')}" for it in patterns)
@@ -86,16 +86,16 @@ def usage_sections(mounts: Sequence[str]) -> list[sections.Section]:
     ]
 
 
-def read_usage(runner: CommandRunner, name: str, mounts: Sequence[str]) -> Usage:
+def read_usage(runner: CommandRunner, name: str, mounts: Sequence[str]) -> HostResourcesInUse:
     """Read a host. What cannot be read is left out, so it excuses nothing."""
     wanted = usage_sections(mounts)
     with suppress(DriverError):
         answers = sections.run(runner, name, wanted, timeout_s=sections.max_duration_s(wanted))
         return parse_usage([line for it in answers.values() for line in it.lines])
-    return Usage()
+    return HostResourcesInUse()
 
 
-def parse_usage(lines: Sequence[str]) -> Usage:
+def parse_usage(lines: Sequence[str]) -> HostResourcesInUse:
     """Build the usage from the output of ``usage_sections``."""
     names = dict(_pairs("container", lines))
     owners, cgroups = {}, {}
@@ -108,7 +108,7 @@ def parse_usage(lines: Sequence[str]) -> Usage:
         elif units:
             owners[match[1]] = units[-1]
     devices, peers = hardware_devices(lines), dict(_outgoing_connections(lines))
-    held: defaultdict[str, Held] = defaultdict(Held)
+    held: defaultdict[str, OpenResources] = defaultdict(OpenResources)
     sockets: dict[str, str] = {}
     listening = _listening_sockets(lines)
     for path, target in _pairs("link", lines):
@@ -116,14 +116,16 @@ def parse_usage(lines: Sequence[str]) -> Usage:
             continue
         if target in devices:
             aliases = (it for it, number in devices.items() if number == devices[target])
-            held[holder] |= Held(devices=frozenset(aliases))
+            held[holder] |= OpenResources(devices=frozenset(aliases))
         elif target in peers:
-            held[holder] |= Held(peers=frozenset({peers[target]}))
+            held[holder] |= OpenResources(peers=frozenset({peers[target]}))
         elif target in listening and holder.endswith(".service"):
             sockets |= dict.fromkeys(listening[target], holder)
         elif not target.startswith(("/dev/", "socket:")):
-            held[holder] |= Held(files=frozenset({target}))
-    return Usage(dict(held), cgroups, devices, frozenset(with_prefix("entry", lines)), sockets)
+            held[holder] |= OpenResources(files=frozenset({target}))
+    return HostResourcesInUse(
+        dict(held), cgroups, devices, frozenset(with_prefix("entry", lines)), sockets
+    )
 
 
 def with_prefix(word: str, lines: Iterable[str]) -> Iterator[str]:
@@ -160,7 +162,7 @@ def _pairs(word: str, lines: Iterable[str]) -> Iterator[tuple[str, str]]:
     return (it.partition(" ")[::2] for it in with_prefix(word, lines))
 
 
-def _outgoing_connections(lines: Sequence[str]) -> Iterator[tuple[str, Peer]]:
+def _outgoing_connections(lines: Sequence[str]) -> Iterator[tuple[str, PeerAddress]]:
     """Yield each connected socket that was not accepted from a listener, with its peer."""
     for table in "\n".join(lines).split("\nnamespace\n"):
         rows = [it.groups() for it in map(_SOCKET.fullmatch, table.splitlines()) if it]
@@ -170,10 +172,10 @@ def _outgoing_connections(lines: Sequence[str]) -> Iterator[tuple[str, Peer]]:
                 words = (bytes.fromhex(it)[::-1] for it in re.findall(".{8}", address))
                 peer = ip_address(b"".join(words))
                 peer = getattr(peer, "ipv4_mapped", None) or peer
-                yield f"socket:[{inode}]", Peer(str(peer), int(port, 16))
+                yield f"socket:[{inode}]", PeerAddress(str(peer), int(port, 16))
 
 
-def lookup_sections(names: Iterable[str]) -> list[sections.Section]:
+def lookup_sections(names: Iterable[str]) -> list[sections.ScriptSection]:
     """Return a command for each name that prints its addresses."""
     return [
         sections.program_section(f"name{n}", 20, "getent", "ahosts", "--", it, statuses=(0, 2))

@@ -9,10 +9,10 @@ from dataclasses import replace
 
 from blackstart.copies.twin import judge
 from blackstart.copies.twin.blame.examiner import clean
-from blackstart.copies.twin.change.model import APPLIES, LOGIN, VARIABLE, Change
-from blackstart.copies.twin.change.runs import Run
-from blackstart.copies.twin.loss import SLOW, Lack, Loss
-from blackstart.copies.twin.upgrade.session import Session
+from blackstart.copies.twin.change.model import APPLIES, LOGIN, VARIABLE, ChangeCommand
+from blackstart.copies.twin.change.runs import RunningChange
+from blackstart.copies.twin.loss import SLOW, TwinLimitation, TwinRegression
+from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.copies.twin.upgrade.transport import NOT_A_SOURCE
 from blackstart.drivers.sections import ShellFile
 from blackstart.drivers.ssh.connection import ConnectTimeout
@@ -34,12 +34,14 @@ _NO_CONNECTION = re.compile(r"Connection refused|Timeout when waiting for|Could(
 _ANSIBLE_ERROR = re.compile(r'^(?:fatal|failed): \[.*?"(?:msg|stderr)": "((?:\\.|[^"])+)"')
 
 
-def lines_of(run: Run) -> list[str]:
+def lines_of(run: RunningChange) -> list[str]:
     """Return a change's output, without sudo's complaints about the missing DNS."""
     return [it for it in run.output if it.strip() and not it.startswith("sudo: unable to resolve")]
 
 
-def failure_of(run: Run, change: Change, name: str, new_ports: Collection[int]) -> Loss | None:
+def failure_of(
+    run: RunningChange, change: ChangeCommand, name: str, new_ports: Collection[int]
+) -> TwinRegression | None:
     """Return why a change that has ended was not applied completely, or ``None`` if it was.
 
     ``new_ports`` are the twin's TCP ports that the command could not reach.
@@ -58,10 +60,12 @@ def failure_of(run: Run, change: Change, name: str, new_ports: Collection[int]) 
         text, lack = f"{what} was not tested completely", _lack(cause, change, ())
     if not run.has_reached_twin:
         text = text if run.exit_code else f"{what} changed nothing"
-        lack = Lack(f"it never connected to the twin; address the host as {name} or by its IP")
+        lack = TwinLimitation(
+            f"it never connected to the twin; address the host as {name} or by its IP"
+        )
     if not run.exit_code and lack is None:
         return None
-    return Loss(APPLIES, "change", text, cause=clean(cause), evidence=evidence, lack=lack)
+    return TwinRegression(APPLIES, "change", text, cause=clean(cause), evidence=evidence, lack=lack)
 
 
 def _is_offline(text: str) -> bool:
@@ -70,8 +74,8 @@ def _is_offline(text: str) -> bool:
 
 
 def _lack(
-    output: str, change: Change, new_ports: Collection[int], *, is_observed: bool = False
-) -> Lack | None:
+    output: str, change: ChangeCommand, new_ports: Collection[int], *, is_observed: bool = False
+) -> TwinLimitation | None:
     is_offline = job_log.NO_NETWORK.search(output)
     ports = [it for it in sorted(new_ports) if re.search(rf"\b{it}\b", output)]
     limit = f"; limit Ansible with --limit ${VARIABLE}" * ("UNREACHABLE!" in output)
@@ -98,7 +102,7 @@ def _lack(
             f"the command cannot reach a new port; add --change-port {min(ports, default=0)}",
         ),
     )
-    return next((Lack(reason) for applies, reason in rules if applies), None)
+    return next((TwinLimitation(reason) for applies, reason in rules if applies), None)
 
 
 def _cause(lines: Sequence[str]) -> str:
@@ -112,7 +116,7 @@ def _cause(lines: Sequence[str]) -> str:
     return cause or best_line(lines[::-1][:5]) or "".join(lines[-1:])
 
 
-def lockout(address: str, port: int, error: DriverError) -> Loss:
+def lockout(address: str, port: int, error: DriverError) -> TwinRegression:
     """Return the loss of a running twin whose login fails with this error."""
     refusal = clean(re.sub(r"^\S+( \(\S+\))?: ", "", str(error)))
     if isinstance(error, ConnectTimeout):
@@ -121,7 +125,7 @@ def lockout(address: str, port: int, error: DriverError) -> Loss:
     return judge.no_login(LOGIN, text, SLOW if isinstance(error, TimedOut) else None)
 
 
-def with_sshd_log(loss: Loss, session: Session, since: int) -> Loss:
+def with_sshd_log(loss: TwinRegression, session: TwinSshSession, since: int) -> TwinRegression:
     """Add sshd's messages to a lockout, if a connection from before the change is still open."""
     lines = []
     with suppress(DriverError, Unproven):

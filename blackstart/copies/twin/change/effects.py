@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from blackstart.copies.twin.upgrade.session import Session
+from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.changes import StateChanges, join_first_names
 from blackstart.observe.hoststate.compare import compare
@@ -18,7 +18,7 @@ PARTS = ("system", "packages", "files", "units", "ports", "containers", "podman"
 
 
 @dataclass(frozen=True, slots=True)
-class Effects:
+class ChangeEffects:
     """The differences between a twin before and after its change."""
 
     changes: StateChanges
@@ -44,12 +44,12 @@ class Effects:
         yield from (it.text for it in self.changes.unread)
 
 
-def read(session: Session) -> HostState:
+def read(session: TwinSshSession) -> HostState:
     """Read the parts of a twin's state that ``between`` needs. Raises ``DriverError``."""
     return StateReader(session.runner, session.name, parts=PARTS).read()
 
 
-def between(before: HostState, after: HostState) -> Effects:
+def between(before: HostState, after: HostState) -> ChangeEffects:
     """Return what differs between two results of ``read``."""
     units: list[str] = []
     if before.units.value is not None and after.units.value is not None:
@@ -58,4 +58,4 @@ def between(before: HostState, after: HostState) -> Effects:
         units = sorted(it for it in started if should_stay_active(it, new))
     mounts = {*(after.mounts.value or ())} - {*(before.mounts.value or after.mounts.value or ())}
     changes = compare(before, after).model_copy(update={"warnings": ()})
-    return Effects(changes, tuple(units), tuple(sorted(mounts)))
+    return ChangeEffects(changes, tuple(units), tuple(sorted(mounts)))

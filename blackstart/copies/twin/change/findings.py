@@ -10,7 +10,7 @@ from blackstart.copies.twin.change.model import APPLIES, CLAIMS
 from blackstart.copies.twin.change.trial import ChangeTrial
 from blackstart.copies.twin.coverage import assess_modified_twin, coverage_document, describe_counts
 from blackstart.copies.twin.findings import FindingFactory
-from blackstart.copies.twin.loss import Loss
+from blackstart.copies.twin.loss import TwinRegression
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.changes import join_first_names
@@ -31,7 +31,7 @@ def findings(trial: ChangeTrial, command: str) -> Iterator[Finding]:
     yield from report.passes()
 
 
-def _fix(loss: Loss, trial: ChangeTrial, command: str) -> str:
+def _fix(loss: TwinRegression, trial: ChangeTrial, command: str) -> str:
     if loss.fix:
         return f"add to the change: {loss.fix}"
     if trial.last.logged_in:

@@ -49,7 +49,7 @@ def enter() -> None:
     temporary = ("/tmp", "/var/tmp", tempfile.gettempdir())  # noqa: S108
     writable = {Path(it).resolve() for it in (*temporary, Path.home(), working)} - {root}
     mount("none", root, None, MS_REC | MS_PRIVATE)
-    mirror = _Mirror(needed=(working, Path("/etc"), Path("/usr")))
+    mirror = _DirectoryMirror(needed=(working, Path("/etc"), Path("/usr")))
     mount("tmpfs", PRIVATE, b"tmpfs", 0)
     _ROOT.mkdir()
     mirror.rebuild(root)
@@ -77,7 +77,7 @@ def _inside(path: Path) -> Path:
     return _ROOT / path.relative_to("/")
 
 
-class _Mirror:
+class _DirectoryMirror:
     """Builds the mirror. A directory that cannot be mirrored stays empty, unless it is needed."""
 
     def __init__(self, needed: Collection[Path]) -> None:

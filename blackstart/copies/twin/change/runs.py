@@ -15,14 +15,14 @@ from functools import partial
 from pathlib import Path
 from typing import IO
 
-from blackstart.copies.twin.boot import Expected
+from blackstart.copies.twin.boot import TwinBootExpectations
 from blackstart.copies.twin.change import client_files, sandbox
 from blackstart.copies.twin.change.model import VARIABLE
-from blackstart.copies.twin.link import Link
-from blackstart.copies.twin.upgrade.session import Session
+from blackstart.copies.twin.link import TwinNetworkLink
+from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.drivers.sections import ShellFile
 from blackstart.pace import paced
-from blackstart.predict.upgrades.file_transfer import Parcel
+from blackstart.predict.upgrades.file_transfer import FileBundle
 from blackstart.predict.upgrades.jobs import SHELL
 
 SH = ShellFile(__file__)
@@ -32,7 +32,7 @@ MOST_LINES, LONGEST_LINE = 5000, 16 << 10
 
 
 @dataclass
-class Run:
+class RunningChange:
     """A change that has been started.
 
     Attributes:
@@ -50,8 +50,8 @@ class Run:
         raise NotImplementedError
 
 
-class _ScriptRun(Run):
-    def __init__(self, session: Session) -> None:
+class _ScriptRun(RunningChange):
+    def __init__(self, session: TwinSshSession) -> None:
         super().__init__(has_reached_twin=True)
         self._session, self._last = session, ""
 
@@ -67,9 +67,11 @@ class _ScriptRun(Run):
 
 
 @contextmanager
-def script(file: Path, session: Session, echo: Callable[[str], None]) -> Iterator[Run]:
+def script(
+    file: Path, session: TwinSshSession, echo: Callable[[str], None]
+) -> Iterator[RunningChange]:
     """Start a script as root in the twin. It does not depend on the ssh connection."""
-    with closing(Parcel()) as parcel, file.open("rb") as content:
+    with closing(FileBundle()) as parcel, file.open("rb") as content:
         parcel.add("script", content)
         parcel.add_job_and_digests(SHELL("prologue") + SH("job", NAME=shlex.quote(session.name)))
         session.transfer(parcel, DIRECTORY, "the script")
@@ -82,7 +84,7 @@ def script(file: Path, session: Session, echo: Callable[[str], None]) -> Iterato
             echo(line)
 
 
-class _CommandRun(Run):
+class _CommandRun(RunningChange):
     process: subprocess.Popen[bytes]
 
     def has_ended(self) -> bool:
@@ -92,8 +94,12 @@ class _CommandRun(Run):
 
 @contextmanager
 def command(
-    text: str, network: Link, twin: Expected, ports: Collection[int], echo: Callable[[str], None]
-) -> Iterator[Run]:
+    text: str,
+    network: TwinNetworkLink,
+    twin: TwinBootExpectations,
+    ports: Collection[int],
+    echo: Callable[[str], None],
+) -> Iterator[RunningChange]:
     """Start a command in the sandbox, where the host's addresses lead to these ports of its twin.
 
     The run's output is complete once the block has ended.
@@ -118,7 +124,7 @@ def command(
     routes |= {(target.address, port): (twin.address, port) for port in ports}
     routes[target.address, target.port] = twin.address, twin.port
     agents = (os.environ.get("SSH_AUTH_SOCK"), target.agent)
-    access = sandbox.Access(
+    access = sandbox.SandboxAccess(
         ports={outside: partial(connect, *inside) for outside, inside in routes.items()},
         agents=[*dict.fromkeys(str(it) for it in agents if it)],
         files=client_files.files_for(client_files.names_of(twin.name, target), target),

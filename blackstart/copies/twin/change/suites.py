@@ -8,7 +8,7 @@ from blackstart.copies.twin.findings import FindingFactory
 from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.suites.model import Outcome, SuiteRun
+from blackstart.observe.suites.model import SuiteRun, SuiteTestOutcome
 from blackstart.predict.upgrades.job_log import NO_NETWORK
 
 CHECK = "twin_tests_pass"
@@ -32,20 +32,20 @@ def findings(trial: ModifyingTrial, command: str, harms: tuple[str, ...] = ()) -
     elif problems := [it for pair in runs for it in _problems(*pair, trial.BOOT_KIND)]:
         yield from (finding(*it) for it in problems)
     else:
-        totals = (f"{it.suite}: {it.count(Outcome.PASSED)} passed" for _, it in runs)
+        totals = (f"{it.suite}: {it.count(SuiteTestOutcome.PASSED)} passed" for _, it in runs)
         yield finding(Verdict.PASS, evidence=tuple(totals))
 
 
 def _problems(first: SuiteRun, last: SuiteRun, kind: str) -> Iterator[tuple[Verdict, str]]:
     """Compare a suite's runs before and after the modification; without one they are the same."""
-    passed = {it.test for it in first.results if it.outcome is Outcome.PASSED}
-    failed = {it.test for it in first.results if it.outcome is Outcome.FAILED}
+    passed = {it.test for it in first.results if it.outcome is SuiteTestOutcome.PASSED}
+    failed = {it.test for it in first.results if it.outcome is SuiteTestOutcome.FAILED}
     if last.error:
         yield Verdict.UNPROVEN, f"{last.suite}: {last.error}"
-    elif all(it.outcome is Outcome.SKIPPED for it in last.results):
+    elif all(it.outcome is SuiteTestOutcome.SKIPPED for it in last.results):
         yield Verdict.UNPROVEN, f"{last.suite} has no test that was run"
     for it in last.results:
-        if it.outcome is Outcome.FAILED:
+        if it.outcome is SuiteTestOutcome.FAILED:
             when = "in the twin" if first is last else f"after the {kind}"
             when += ", as it did before" * (first is not last and it.test in failed)
             text = f"{it.test} fails {when}: {it.message}"
@@ -53,7 +53,7 @@ def _problems(first: SuiteRun, last: SuiteRun, kind: str) -> Iterator[tuple[Verd
                 yield Verdict.UNPROVEN, f"{text}; unproven, because the twin has no network"
             else:
                 yield Verdict.FAIL, text
-        elif it.outcome is Outcome.UNPROVEN:
+        elif it.outcome is SuiteTestOutcome.UNPROVEN:
             yield Verdict.UNPROVEN, f"{it.test} has no result: {it.message}"
-        elif it.outcome is Outcome.SKIPPED and it.test in passed:
+        elif it.outcome is SuiteTestOutcome.SKIPPED and it.test in passed:
             yield Verdict.UNPROVEN, f"{it.test} passed before the {kind}, and is now skipped"

@@ -10,23 +10,23 @@ from dataclasses import replace
 
 from blackstart.copies.twin import boot, judge
 from blackstart.copies.twin.blame.examiner import clean
-from blackstart.copies.twin.boot import Outcome, Stuck, twin_target
+from blackstart.copies.twin.boot import Stuck, TwinBootResult, twin_target
 from blackstart.copies.twin.change import diagnosis, downloads, effects, runs
-from blackstart.copies.twin.change.model import APPLIES, BOOTS, KEEPS, LOGIN, Change
-from blackstart.copies.twin.loss import RESEMBLES, Lack, Loss
-from blackstart.copies.twin.states import States
-from blackstart.copies.twin.trial import Settings, boot_until_confirmed
+from blackstart.copies.twin.change.model import APPLIES, BOOTS, KEEPS, LOGIN, ChangeCommand
+from blackstart.copies.twin.loss import RESEMBLES, TwinLimitation, TwinRegression
+from blackstart.copies.twin.states import BootStateReader
+from blackstart.copies.twin.trial import TwinRunSettings, boot_until_confirmed
 from blackstart.copies.twin.upgrade import attribution
 from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
-from blackstart.copies.twin.upgrade.session import Session
-from blackstart.copies.twin.upgrade.transport import Transport
+from blackstart.copies.twin.upgrade.session import TwinSshSession
+from blackstart.copies.twin.upgrade.transport import AptTransportServer
 from blackstart.drivers.ssh.connection import LoginRefused, SshTarget
 from blackstart.drivers.ssh.link import REFUSED_PAUSE_S
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, Unproven
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.outside import Outside
+from blackstart.observe.hoststate.outside import ExternalAccess
 from blackstart.observe.hoststate.read import NEEDS_NETWORK, RUNNING, StateReader
 from blackstart.pace import paced
 
@@ -35,7 +35,9 @@ REFUSAL_S, LOCKOUT_S = paced(120.0), 2 * judge.IDLE_S
 """How long sshd may refuse the login, and how long it may be gone, as during a slow shutdown."""
 POLL_S = paced(1.0)
 MOST_COMPARISONS = 3
-ALREADY_LOST = Lack("the twin also had this loss before the change, perhaps for another reason")
+ALREADY_LOST = TwinLimitation(
+    "the twin also had this loss before the change, perhaps for another reason"
+)
 
 
 class ChangeTrial(ModifyingTrial):
@@ -55,15 +57,15 @@ class ChangeTrial(ModifyingTrial):
         name: str,
         target: SshTarget,
         runner: SshRunner,
-        settings: Settings,
+        settings: TwinRunSettings,
         *,
-        change: Change,
+        change: ChangeCommand,
         echo: Callable[[str], None],
     ) -> None:
         super().__init__(name, target, runner, settings)
         self.change, self._echo = change, echo
-        self.run_of_change: runs.Run | None = None
-        self.effects: effects.Effects | None = None
+        self.run_of_change: runs.RunningChange | None = None
+        self.effects: effects.ChangeEffects | None = None
         self.warnings: tuple[str, ...] = ()
         self.downloaded: list[str] = []
         self._check = ""
@@ -81,14 +83,14 @@ class ChangeTrial(ModifyingTrial):
         try:
             self._change_and_compare(earlier)
         except (Unproven, DriverError, OSError) as error:
-            lack = Lack(str(error).removeprefix(f"{self.name}: "))
+            lack = TwinLimitation(str(error).removeprefix(f"{self.name}: "))
             text = "the change's test did not finish"
-            self.losses.append(Loss(self._check, "trial", text, lack=lack))
+            self.losses.append(TwinRegression(self._check, "trial", text, lack=lack))
         finally:
             self.expected, self._check = expected, ""
         return self.compared >= {APPLIES, BOOTS}
 
-    def _change_and_compare(self, earlier: Sequence[Loss]) -> None:
+    def _change_and_compare(self, earlier: Sequence[TwinRegression]) -> None:
         # This login stays open, so that it can still find the cause if new ones are refused.
         with self.session() as session:
             apt = self._download(session)
@@ -119,13 +121,15 @@ class ChangeTrial(ModifyingTrial):
 
     # --- Applying the change.
 
-    def _download(self, session: Session) -> Transport | None:
+    def _download(self, session: TwinSshSession) -> AptTransportServer | None:
         for number, image in enumerate(self.change.images):
             downloads.load_image(session, image, number, TIMEOUT_S * session.slowness)
             self.downloaded.append(image)
         return downloads.offer_packages(session) if self.change.packages else None
 
-    def _start(self, session: Session, before: HostState) -> AbstractContextManager[runs.Run]:
+    def _start(
+        self, session: TwinSshSession, before: HostState
+    ) -> AbstractContextManager[runs.RunningChange]:
         def echo(line: str) -> None:
             if line := clean(line):
                 self._echo(f"change    {self.name}: {line}")
@@ -135,7 +139,9 @@ class ChangeTrial(ModifyingTrial):
         ports = {*_tcp_ports(before), *self.change.ports}
         return runs.command(self.change.command, self.machine.network, self.expected, ports, echo)
 
-    def _apply(self, session: Session, before: HostState, apt: Transport | None) -> None:
+    def _apply(
+        self, session: TwinSshSession, before: HostState, apt: AptTransportServer | None
+    ) -> None:
         """Run the change to its end. Raises ``Stuck`` if the twin is lost meanwhile."""
         timeout_s = self.change.timeout_s or TIMEOUT_S * session.slowness
         with self._start(session, before) as run:
@@ -157,7 +163,9 @@ class ChangeTrial(ModifyingTrial):
                 )
         self.downloaded += (it for it in (apt.fetched if apt else ()) if it.endswith(".deb"))
 
-    def _judge_run(self, earlier: Sequence[Loss], before: HostState, dropped: Counter[str]) -> bool:
+    def _judge_run(
+        self, earlier: Sequence[TwinRegression], before: HostState, dropped: Counter[str]
+    ) -> bool:
         """Record whether the change succeeded, and report whether it has touched the twin.
 
         ``dropped`` has the addresses that the twin tried in vain to reach during the change.
@@ -176,7 +184,7 @@ class ChangeTrial(ModifyingTrial):
         self.losses.append(replace(loss, lack=lack))
         return run.has_reached_twin
 
-    def _read_effects(self, session: Session, before: HostState) -> None:
+    def _read_effects(self, session: TwinSshSession, before: HostState) -> None:
         self._latest = effects.read(session)
         self.effects = effects.between(before, self._latest)
 
@@ -228,7 +236,7 @@ class ChangeTrial(ModifyingTrial):
         if result.stdout.split()[-1:] != ["0"]:
             raise LoginRefused(f"{self.name}: the login no longer gets a root shell")
 
-    def _compare_running(self) -> Outcome:
+    def _compare_running(self) -> TwinBootResult:
         """Compare the twin with its host. The change may still reboot it, or cut ssh off."""
         for _ in range(MOST_COMPARISONS):
             if (outcome := self.new_boot().follow()).logged_in:
@@ -236,8 +244,10 @@ class ChangeTrial(ModifyingTrial):
             self._await_login()
         raise Unproven("the changed twin keeps losing its ssh login")
 
-    def _report_no_login(self, loss: Loss, session: Session, before: HostState) -> None:
-        self.last = Outcome((loss,), logged_in=False)
+    def _report_no_login(
+        self, loss: TwinRegression, session: TwinSshSession, before: HostState
+    ) -> None:
+        self.last = TwinBootResult((loss,), logged_in=False)
         if loss.check != LOGIN:  # the change's own reboot failed, which a second boot confirms
             self._check, self._rebooting = BOOTS, True
             first = [self.last]
@@ -252,7 +262,7 @@ class ChangeTrial(ModifyingTrial):
 
     # --- The reboot.
 
-    def _expect_changed_state(self, session: Session) -> None:
+    def _expect_changed_state(self, session: TwinSshSession) -> None:
         """Make the changed twin the baseline, so that what the change added must come back too."""
         self.stage = "reading the changed twin"
         expected, baseline = self.expected, self.expected.baseline
@@ -262,17 +272,19 @@ class ChangeTrial(ModifyingTrial):
             self.name,
             baseline.inventory.compare,
             RUNNING - NEEDS_NETWORK,
-            outside=Outside(self.machine.network, expected.address),
+            outside=ExternalAccess(self.machine.network, expected.address),
             slowness=boot.REQUEST_FACTOR_KVM if is_kvm else boot.REQUEST_FACTOR_EMULATED,
         )
         reader.hold_refusals(baseline.state)
-        self._expect(States(reader).read_baseline())
+        self._expect(BootStateReader(reader).read_baseline())
 
-    def _reboot_and_compare(self, earlier: Sequence[Loss], running: Outcome) -> None:
+    def _reboot_and_compare(
+        self, earlier: Sequence[TwinRegression], running: TwinBootResult
+    ) -> None:
         seen = {loss.key for loss in running.losses}
         reported = {loss.key for loss in running.losses if loss.lack is None}
 
-        def reboot() -> Outcome:
+        def reboot() -> TwinBootResult:
             outcome = self.reboot()
             seen.update(loss.key for loss in outcome.losses)
             new = (it for it in self._new(outcome.losses, earlier) if it.key not in reported)
@@ -294,13 +306,15 @@ class ChangeTrial(ModifyingTrial):
             raise Unproven("the changed twin accepts no login, as in a boot before the change")
 
     @staticmethod
-    def _new(losses: Sequence[Loss], earlier: Sequence[Loss]) -> list[Loss]:
+    def _new(
+        losses: Sequence[TwinRegression], earlier: Sequence[TwinRegression]
+    ) -> list[TwinRegression]:
         return [
             replace(it, lack=ALREADY_LOST) if it.lack == attribution.ALREADY_LOST else it
             for it in attribution.new_losses(losses, earlier)
         ]
 
-    def _add_losses(self, losses: Sequence[Loss], when: str) -> None:
+    def _add_losses(self, losses: Sequence[TwinRegression], when: str) -> None:
         for loss in losses:
             moved = replace(loss, check=KEEPS, text=f"{when}, {loss.text}")
             if loss.lack is not None and loss.lack.minor:
@@ -309,7 +323,7 @@ class ChangeTrial(ModifyingTrial):
                 moved = self._with_access_files(replace(moved, check=BOOTS))
             self.losses.append(moved)
 
-    def _with_access_files(self, loss: Loss) -> Loss:
+    def _with_access_files(self, loss: TwinRegression) -> TwinRegression:
         files = self.effects.access_files if self.effects else []
         edited = [f"the change edited {clean(join_first_names(files, 3))}"] if files else []
         return replace(loss, cause="; ".join(filter(None, (loss.cause, *edited))))

@@ -9,8 +9,8 @@ read from elsewhere. ``disks.py`` serves those regions. ``steps.py`` has the com
 the host, and ``change.py`` runs them under the journal and the dead-man timer.
 """
 
-from blackstart.copies.twin.frozen.disks import Disks
+from blackstart.copies.twin.frozen.disks import SnapshotDiskReader
 from blackstart.copies.twin.frozen.holding import hold
 from blackstart.copies.twin.frozen.planning import CONSENT, SnapshotPlan, plan
 
-__all__ = ["CONSENT", "Disks", "SnapshotPlan", "hold", "plan"]
+__all__ = ["CONSENT", "SnapshotDiskReader", "SnapshotPlan", "hold", "plan"]

@@ -9,9 +9,9 @@ from pathlib import PurePosixPath
 
 from blackstart.copies.twin.frozen.btrfs_trees import MOST_BYTES, copy_unshared
 from blackstart.copies.twin.frozen.disks import Region
-from blackstart.copies.twin.frozen.layout import Layout, Place, Query, Unsupported
+from blackstart.copies.twin.frozen.layout import BlockDeviceLayout, DiskExtent, Query, Unsupported
 from blackstart.copies.twin.frozen.steps import TakeBtrfsSnapshots, script
-from blackstart.copies.twin.reader import Reader
+from blackstart.copies.twin.reader import RemoteDiskReader
 
 MOST_SUBVOLUMES = 16
 MOST_DATA = MOST_BYTES * 512
@@ -21,12 +21,12 @@ Mount = Mapping[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class FileSystem:
+class BtrfsFilesystem:
     """A mounted btrfs, with the places of its devices."""
 
     change: TakeBtrfsSnapshots
     devices: Sequence[str]
-    places: Sequence[Place]
+    places: Sequence[DiskExtent]
 
     @property
     def title(self) -> str:
@@ -49,13 +49,15 @@ class FileSystem:
         """A command that prints each subvolume's id, and its snapshot's id and generation."""
         return script("btrfs_status", directory=self.change.directory)
 
-    def freeze(self, reader: Reader, take: Callable[[], str], _: Query) -> Sequence[Region]:
+    def freeze(
+        self, reader: RemoteDiskReader, take: Callable[[], str], _: Query
+    ) -> Sequence[Region]:
         """Take the snapshots, and then copy what they do not keep."""
         rows = (line.split() for line in take().splitlines())
         return copy_unshared(reader, self.places, {int(row[0]): int(row[1]) for row in rows})
 
 
-def find(layout: Layout, name: str) -> Iterator[FileSystem | str]:
+def find(layout: BlockDeviceLayout, name: str) -> Iterator[BtrfsFilesystem | str]:
     """Yield each btrfs that can be snapshotted, and a line for each other one."""
     found: list[Fields] = []
     for line in layout.answers["btrfs"].output():
@@ -71,7 +73,7 @@ def find(layout: Layout, name: str) -> Iterator[FileSystem | str]:
             yield f"no snapshot of btrfs on {where}: {reason}"
 
 
-def _file_system(layout: Layout, name: str, fields: Fields) -> FileSystem:
+def _file_system(layout: BlockDeviceLayout, name: str, fields: Fields) -> BtrfsFilesystem:
     if "member" not in fields:
         raise Unsupported("the command btrfs is not installed")
     places = [layout.place(member) for member in fields["member"]]
@@ -102,7 +104,7 @@ def _file_system(layout: Layout, name: str, fields: Fields) -> FileSystem:
     if home is None:
         raise Unsupported("no writable subvolume is mounted")
     change = TakeBtrfsSnapshots(mount=home, name=name, subvolumes=tuple(subvolumes.items()))
-    return FileSystem(change, fields["member"], places)
+    return BtrfsFilesystem(change, fields["member"], places)
 
 
 def _read_only(fields: Fields) -> Sequence[str]:

@@ -15,9 +15,9 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from blackstart.copies.twin.frozen.disks import Saved
-from blackstart.copies.twin.frozen.layout import Place
-from blackstart.copies.twin.reader import LARGEST_READ, Reader
+from blackstart.copies.twin.frozen.disks import InMemoryRegion
+from blackstart.copies.twin.frozen.layout import DiskExtent
+from blackstart.copies.twin.reader import LARGEST_READ, RemoteDiskReader
 from blackstart.errors import Unproven
 
 MOST_BYTES = 256 << 20
@@ -50,8 +50,8 @@ class _Chunk(NamedTuple):
 
 
 def copy_unshared(
-    reader: Reader, places: Sequence[Place], snapshots: Mapping[int, int]
-) -> list[Saved]:
+    reader: RemoteDiskReader, places: Sequence[DiskExtent], snapshots: Mapping[int, int]
+) -> list[InMemoryRegion]:
     """Return what is needed, besides the snapshots, to show the file system at one transaction.
 
     ``snapshots`` maps the id of each subvolume to that of its snapshot. Raises ``Unproven``.
@@ -59,7 +59,7 @@ def copy_unshared(
     nodes: dict[_Pointer, bytes] = {}
     for _ in range(ATTEMPTS):
         try:
-            return _Transaction(reader, places, nodes).copy(snapshots)
+            return _TransactionCopier(reader, places, nodes).copy(snapshots)
         except _Superseded:
             continue
         except (struct.error, LookupError) as error:
@@ -67,11 +67,11 @@ def copy_unshared(
     raise Unproven("btrfs commits transactions faster than its metadata can be copied")
 
 
-class _Transaction:
+class _TransactionCopier:
     """One attempt to copy the latest committed transaction. ``nodes`` outlives it."""
 
     def __init__(
-        self, reader: Reader, places: Sequence[Place], nodes: dict[_Pointer, bytes]
+        self, reader: RemoteDiskReader, places: Sequence[DiskExtent], nodes: dict[_Pointer, bytes]
     ) -> None:
         self._reader, self._nodes = reader, nodes
         self._superblocks = {place: self._read_superblock(place) for place in places}
@@ -87,7 +87,7 @@ class _Transaction:
         self._chunks = sorted(_system_chunks(self._super))
         self._needed: set[_Pointer] = set()
 
-    def copy(self, snapshots: Mapping[int, int]) -> list[Saved]:
+    def copy(self, snapshots: Mapping[int, int]) -> list[InMemoryRegion]:
         """Return the saved regions. Raises ``_Superseded`` or ``Unproven``."""
         block = self._super
         leaves = self._walk([_Pointer(_u64(block, 88), _u64(block, 164), block[199])])
@@ -111,7 +111,9 @@ class _Transaction:
         self._require_room(len(self._needed) * self._node_size + sum(size for _, size in data))
         copies = [(it.address, self._nodes[it]) for it in self._needed]
         copies += zip((address for address, _ in data), self._read(data), strict=True)
-        regions = [Saved(*at, copy) for address, copy in copies for at in self._locate(address)]
+        regions = [
+            InMemoryRegion(*at, copy) for address, copy in copies for at in self._locate(address)
+        ]
         return [*regions, *self._superblock_copies()]
 
     def _walk(self, pointers: Sequence[_Pointer]) -> list[bytes]:
@@ -183,10 +185,10 @@ class _Transaction:
         places = ((self._devices[device], offset) for device, offset in chunk.copies)
         return [(it.disk, it.start + offset + address - chunk.address) for it, offset in places]
 
-    def _read_superblock(self, place: Place) -> bytes:
+    def _read_superblock(self, place: DiskExtent) -> bytes:
         return self._reader.read(place.disk, place.start + SUPERBLOCKS[0], SUPERBLOCK_SIZE).result()
 
-    def _superblock_copies(self) -> Iterator[Saved]:
+    def _superblock_copies(self) -> Iterator[InMemoryRegion]:
         """Yield every copy, since GRUB takes the newest, without the log of later fsync calls."""
         for place, original in self._superblocks.items():
             for offset in SUPERBLOCKS:
@@ -195,7 +197,7 @@ class _Transaction:
                     struct.pack_into("<Q", block, 48, offset)
                     block[96:104], block[200] = bytes(8), 0  # log_root and its level
                     block[:4] = _checksum(block)
-                    yield Saved(place.disk, place.start + offset, bytes(block))
+                    yield InMemoryRegion(place.disk, place.start + offset, bytes(block))
 
     def _require_room(self, size: int) -> None:
         if size > MOST_BYTES:

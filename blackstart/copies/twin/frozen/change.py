@@ -11,7 +11,7 @@ from typing import ClassVar
 
 from blackstart.copies.twin.frozen.planning import CONSENT
 from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility, manual_command
-from blackstart.drills.safety.deadman import DeadMen, Renewal
+from blackstart.drills.safety.deadman import DeadManRenewer, DeadManTimers
 from blackstart.drills.safety.journal import Journal
 from blackstart.drills.safety.open_drills import read_open_drills, register_open_drill
 from blackstart.drills.safety.open_faults import CLOSED, PLANNED, unregister_closed_drills
@@ -20,8 +20,8 @@ from blackstart.drills.safety.state_directory import machine_directory, user_at_
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.time import SystemClock, every
 from blackstart.errors import DriverError, Refusal, Rejected, Unproven
-from blackstart.model.faults.deadman import FIRED, DeadMan
-from blackstart.model.faults.steps import Change
+from blackstart.model.faults.deadman import FIRED, DeadManTimer
+from blackstart.model.faults.steps import FaultStep
 from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command, inventory_file
@@ -72,12 +72,12 @@ class GuardedHost:
         self,
         runner: CommandRunner,
         inventory: Inventory,
-        deadman: DeadMan,
-        changes: Sequence[Change],
+        deadman: DeadManTimer,
+        changes: Sequence[FaultStep],
     ) -> None:
         self._runner, self._inventory, self._deadman = runner, inventory, deadman
-        self._deadmen = DeadMen(runner)
-        self._renewal: Renewal | None = None
+        self._deadmen = DeadManTimers(runner)
+        self._renewal: DeadManRenewer | None = None
         undo = tuple(action for change in reversed(changes) for action in change.undo())
         self._plan = FaultPlan(
             fault=CONSENT,
@@ -115,7 +115,7 @@ class GuardedHost:
             try:
                 register_open_drill(state, site, journal.path, [self._plan])
                 self._deadmen.arm(self._deadman, self._plan.undo)
-                self._renewal = Renewal(self._deadmen, self._deadman, clock, lambda: False)
+                self._renewal = DeadManRenewer(self._deadmen, self._deadman, clock, lambda: False)
                 with every(self._renewal.period_s, self._renewal.renew):
                     yield
             finally:
@@ -139,7 +139,7 @@ class GuardedHost:
             raise Rejected(" ".join(result.stderr.split()) or f"exit {result.exit_code}")
         return result.stdout
 
-    def apply(self, change: Change) -> None:
+    def apply(self, change: FaultStep) -> None:
         """Make one change while the timer is armed. Raises ``DriverError``."""
         # A slow change may end after the timer has found nothing to undo, and removed itself.
         undo = "; ".join(action.command() for action in change.undo())

@@ -9,14 +9,14 @@ from concurrent.futures import Future
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from blackstart.copies.twin.reader import CHUNK, OpenStream, Reader, digest
+from blackstart.copies.twin.reader import CHUNK, OpenStream, RemoteDiskReader, digest
 from blackstart.errors import Unproven
 
 PROBE = 4096
 
 
 @dataclass(frozen=True, slots=True)
-class Saved:
+class InMemoryRegion:
     """A region of a disk that is served from a copy in memory."""
 
     disk: int
@@ -30,7 +30,7 @@ class Saved:
 
 
 @dataclass(frozen=True, slots=True)
-class Redirected:
+class SnapshotRegion:
     """A region of a disk that is read from ``offset`` in the snapshot device ``path``."""
 
     disk: int
@@ -40,17 +40,17 @@ class Redirected:
     offset: int
 
 
-Region = Saved | Redirected
+Region = InMemoryRegion | SnapshotRegion
 
 
-class _Range(NamedTuple):
+class _ByteRange(NamedTuple):
     device: int
     offset: int
     length: int
 
 
-class Disks(Reader):
-    """A ``Reader`` whose regions, which must not overlap, replace those of the disks.
+class SnapshotDiskReader(RemoteDiskReader):
+    """A ``RemoteDiskReader`` whose regions, which must not overlap, replace those of the disks.
 
     ``trouble`` returns why the snapshots can no longer be trusted, if so; every read then fails.
 
@@ -67,7 +67,7 @@ class Disks(Reader):
         regions: Sequence[Region] = (),
         trouble: Callable[[], str | None] = lambda: None,
     ) -> None:
-        snapshots = sorted({it.path for it in regions if isinstance(it, Redirected)})
+        snapshots = sorted({it.path for it in regions if isinstance(it, SnapshotRegion)})
         super().__init__(open_stream, [*paths, *snapshots])
         self.lines, self.is_frozen = tuple(lines), bool(regions)
         self._disk_count, self._trouble = len(paths), trouble
@@ -84,11 +84,11 @@ class Disks(Reader):
         if not self.is_frozen:
             return super().digests(disk, offset, length)
         pieces = list(self._split(disk, offset, length))
-        if len(pieces) == 1 and isinstance(pieces[0], _Range):
+        if len(pieces) == 1 and isinstance(pieces[0], _ByteRange):
             return self._request(pieces, super().digests, b"".join)
         return self._request(pieces, super().read, _digests_of)
 
-    def _split(self, disk: int, offset: int, length: int) -> Iterator[bytes | _Range]:
+    def _split(self, disk: int, offset: int, length: int) -> Iterator[bytes | _ByteRange]:
         """Yield the saved data and the ranges of devices that make up a range of a disk."""
         end = offset + length
         for index in range(bisect_right(self._ends, (disk, offset)), len(self._regions)):
@@ -96,20 +96,20 @@ class Disks(Reader):
             if region.disk != disk or region.start >= end:
                 break
             if region.start > offset:
-                yield _Range(disk, offset, region.start - offset)
+                yield _ByteRange(disk, offset, region.start - offset)
                 offset = region.start
             skip, size = offset - region.start, min(end, self._ends[index][1]) - offset
-            if isinstance(region, Saved):
+            if isinstance(region, InMemoryRegion):
                 yield region.data[skip : skip + size]
             else:
-                yield _Range(self._devices[region.path], region.offset + skip, size)
+                yield _ByteRange(self._devices[region.path], region.offset + skip, size)
             offset += size
         if offset < end:
-            yield _Range(disk, offset, end - offset)
+            yield _ByteRange(disk, offset, end - offset)
 
     def _request(
         self,
-        pieces: Sequence[bytes | _Range],
+        pieces: Sequence[bytes | _ByteRange],
         fetch: Callable[[int, int, int], Future[bytes]],
         combine: Callable[[Iterable[bytes]], bytes],
     ) -> Future[bytes]:
@@ -117,9 +117,9 @@ class Disks(Reader):
         # A read that is under way while a snapshot overflows may get newer data. Every later read
         # fails, so one more that succeeds proves the earlier ones.
         probes = [
-            Reader.read(self, it.device, it.offset, min(it.length, PROBE))
+            RemoteDiskReader.read(self, it.device, it.offset, min(it.length, PROBE))
             for it in pieces
-            if isinstance(it, _Range) and it.device >= self._disk_count
+            if isinstance(it, _ByteRange) and it.device >= self._disk_count
         ]
         result: Future[bytes] = Future()
 

@@ -9,17 +9,17 @@ from functools import partial
 from pathlib import Path
 
 from blackstart.copies.twin.frozen.change import GuardedHost, SiteLock
-from blackstart.copies.twin.frozen.disks import Disks, Region
-from blackstart.copies.twin.frozen.layout import Source
+from blackstart.copies.twin.frozen.disks import Region, SnapshotDiskReader
+from blackstart.copies.twin.frozen.layout import SnapshotSource
 from blackstart.copies.twin.frozen.planning import plan
-from blackstart.copies.twin.host import Host
-from blackstart.copies.twin.reader import OpenStream, Reader
+from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.reader import OpenStream, RemoteDiskReader
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.time import every
 from blackstart.errors import BlackstartError, DriverError, Rejected, Unproven
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.site.inventory import Inventory
 
 JOURNALS = Path("reports/twin-snapshots")
@@ -29,8 +29,12 @@ WATCH_S = 15.0
 
 @contextmanager
 def hold(
-    runner: CommandRunner, inventory: Inventory, name: str, host: Host, open_stream: OpenStream
-) -> Iterator[Disks]:
+    runner: CommandRunner,
+    inventory: Inventory,
+    name: str,
+    host: HostProfile,
+    open_stream: OpenStream,
+) -> Iterator[SnapshotDiskReader]:
     """Yield a host's disks, read from snapshots as far as its owner and its storage allow.
 
     If there can be no snapshot, the disks are those of the running host, and their ``lines`` say
@@ -45,7 +49,9 @@ def hold(
     paths = [f"/dev/{disk.name}" for disk in host.disks]
     lines = planned.lines
     if planned.sources:
-        deadman = DeadMan(planned.name.removeprefix("blackstart-"), name, round(inventory.dead_man))
+        deadman = DeadManTimer(
+            planned.name.removeprefix("blackstart-"), name, round(inventory.dead_man)
+        )
         changes = [change for source in planned.sources for change in source.changes]
         guarded = GuardedHost(runner, inventory, deadman, changes)
         snapshots = _Snapshots(guarded, inventory.site, name)
@@ -53,17 +59,17 @@ def hold(
             try:
                 stack.enter_context(SiteLock.share(inventory.site))
                 stack.enter_context(guarded.armed(JOURNALS / deadman.id))
-                with closing(Reader(open_stream, paths)) as reader:
+                with closing(RemoteDiskReader(open_stream, paths)) as reader:
                     regions = snapshots.take(planned.sources, reader)
             except BlackstartError as error:
                 lines = (f"no snapshot: {error}",)
             else:
-                disks = Disks(open_stream, paths, lines, regions, snapshots.trouble)
+                disks = SnapshotDiskReader(open_stream, paths, lines, regions, snapshots.trouble)
                 with closing(disks), every(WATCH_S, snapshots.watch):
                     yield disks
                 snapshots.require_intact()
                 return
-    with closing(Disks(open_stream, paths, lines)) as disks:
+    with closing(SnapshotDiskReader(open_stream, paths, lines)) as disks:
         yield disks
 
 
@@ -72,12 +78,12 @@ class _Snapshots:
 
     def __init__(self, host: GuardedHost, site: str, name: str) -> None:
         self._host, self._site, self._name = host, site, name
-        self._statuses: list[tuple[Source, str]] = []
+        self._statuses: list[tuple[SnapshotSource, str]] = []
         self._lost: str | None = None
         self._checking = threading.Lock()
         self._has_ended = False
 
-    def take(self, sources: Sequence[Source], reader: Reader) -> list[Region]:
+    def take(self, sources: Sequence[SnapshotSource], reader: RemoteDiskReader) -> list[Region]:
         """Take the snapshots and return their regions. Raises ``DriverError`` or ``Unproven``."""
         self._host.query("sync")  # for what no snapshot covers, and to keep each freeze short
         return [
@@ -86,7 +92,7 @@ class _Snapshots:
             for region in source.freeze(reader, partial(self._take, source), self._host.query)
         ]
 
-    def _take(self, source: Source) -> str:
+    def _take(self, source: SnapshotSource) -> str:
         try:
             self._host.query(" && ".join(dict.fromkeys(it.possible() for it in source.changes)))
         except Rejected as error:

@@ -9,8 +9,8 @@ from typing import Any, NamedTuple, Protocol
 
 from blackstart.copies.twin.frozen.disks import Region
 from blackstart.copies.twin.frozen.steps import TakeSnapshot
-from blackstart.copies.twin.host import SECTOR, Host
-from blackstart.copies.twin.reader import Reader
+from blackstart.copies.twin.host import SECTOR, HostProfile
+from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
@@ -45,7 +45,7 @@ class Unsupported(Exception):
     """Something cannot be snapshotted; the message says why."""
 
 
-class Place(NamedTuple):
+class DiskExtent(NamedTuple):
     """Where a disk or partition lies: the index of its disk, and a range of bytes."""
 
     disk: int
@@ -54,17 +54,17 @@ class Place(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Device:
+class HostBlockDevice:
     """A block device. ``mounts`` includes those of the devices on top of it."""
 
     name: str
     number: str
     type: str
     mounts: tuple[str, ...]
-    place: Place | None
+    place: DiskExtent | None
 
 
-class Source(Protocol):
+class SnapshotSource(Protocol):
     """A volume group, pool or file system that can be snapshotted."""
 
     @property
@@ -87,7 +87,9 @@ class Source(Protocol):
     def status(self) -> str:
         """A command that succeeds, with unchanging output, while the snapshots are intact."""
 
-    def freeze(self, reader: Reader, take: Callable[[], str], query: Query) -> Sequence[Region]:
+    def freeze(
+        self, reader: RemoteDiskReader, take: Callable[[], str], query: Query
+    ) -> Sequence[Region]:
         """Call ``take``, and return the regions that show the disks as they were at that moment.
 
         ``take`` makes the changes and returns the output of ``status``. Raises ``Unproven`` or
@@ -96,20 +98,20 @@ class Source(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Layout:
+class BlockDeviceLayout:
     """A host's block devices by kernel name, and the output of the other ``SECTIONS``."""
 
-    devices: Mapping[str, Device]
+    devices: Mapping[str, HostBlockDevice]
     answers: Mapping[str, sections.SectionOutput]
 
-    def place(self, name: str) -> Place:
+    def place(self, name: str) -> DiskExtent:
         """Locate a disk or partition. Raises ``Unsupported`` for any other device."""
         device = self.devices.get(name.removeprefix("/dev/"))
         if device is None or device.place is None:
             raise Unsupported(f"{name} is not a local disk or partition")
         return device.place
 
-    def numbered(self, major: str, minor: str) -> Device | None:
+    def numbered(self, major: str, minor: str) -> HostBlockDevice | None:
         """Return the device with this device number."""
         return next((it for it in self.devices.values() if it.number == f"{major}:{minor}"), None)
 
@@ -118,31 +120,35 @@ class Layout:
         return json.loads("\n".join(self.answers[section].output()) or "null")
 
 
-def read_layout(runner: CommandRunner, name: str, host: Host) -> Layout:
+def read_layout(runner: CommandRunner, name: str, host: HostProfile) -> BlockDeviceLayout:
     """Read a host's storage without changing it. Raises ``DriverError``."""
     timeout_s = sections.max_duration_s(SECTIONS)
     return parse(sections.run(runner, name, SECTIONS, timeout_s=timeout_s), host)
 
 
-def parse(answers: Mapping[str, sections.SectionOutput], host: Host) -> Layout:
+def parse(answers: Mapping[str, sections.SectionOutput], host: HostProfile) -> BlockDeviceLayout:
     """Build the layout from the output of ``SECTIONS``."""
     starts = {
         line.split("/")[-2]: int(line.rpartition(":")[2]) * SECTOR
         for line in answers["starts"].output()
     }
     indexes = {disk.name: index for index, disk in enumerate(host.disks)}
-    devices: dict[str, Device] = {}
+    devices: dict[str, HostBlockDevice] = {}
 
     def add(entry: Mapping[str, Any], disk: int | None, start: int | None) -> None:
-        place = None if disk is None or start is None else Place(disk, start, int(entry["size"]))
+        place = (
+            None if disk is None or start is None else DiskExtent(disk, start, int(entry["size"]))
+        )
         name, mounts = entry["kname"], tuple(_mount_points(entry))
-        devices[name] = Device(name, entry["maj:min"], entry["fstype"] or "", mounts, place)
+        devices[name] = HostBlockDevice(
+            name, entry["maj:min"], entry["fstype"] or "", mounts, place
+        )
         for child in entry.get("children", ()):
             add(child, disk if name in indexes else None, starts.get(child["kname"]))
 
     for entry in json.loads("\n".join(answers["blocks"].output()))["blockdevices"]:
         add(entry, indexes.get(entry["kname"]), 0)
-    return Layout(devices, answers)
+    return BlockDeviceLayout(devices, answers)
 
 
 def _mount_points(entry: Mapping[str, Any]) -> Iterator[str]:

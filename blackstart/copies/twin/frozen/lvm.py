@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from blackstart.copies.twin.frozen.disks import Redirected, Region, Saved
-from blackstart.copies.twin.frozen.layout import Layout, Place, Query, Unsupported
+from blackstart.copies.twin.frozen.disks import InMemoryRegion, Region, SnapshotRegion
+from blackstart.copies.twin.frozen.layout import BlockDeviceLayout, DiskExtent, Query, Unsupported
 from blackstart.copies.twin.frozen.steps import TakeLvmSnapshot, script
-from blackstart.copies.twin.reader import LARGEST_READ, Reader
+from blackstart.copies.twin.reader import LARGEST_READ, RemoteDiskReader
 
 MIB = 1 << 20
 SMALLEST, LARGEST = 64 * MIB, 8192 * MIB
@@ -20,15 +20,15 @@ Row = Mapping[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class Group:
+class VolumeGroup:
     """A volume group. ``metadata`` is what lies before and after the extents of its disks."""
 
     title: str
     lines: Sequence[str]
     devices: Sequence[str]
     changes: Sequence[TakeLvmSnapshot]
-    metadata: Sequence[Place]
-    extents: Sequence[Redirected]
+    metadata: Sequence[DiskExtent]
+    extents: Sequence[SnapshotRegion]
 
     @property
     def status(self) -> str:
@@ -36,10 +36,14 @@ class Group:
         paths = (f"/dev/{it.group}/{it.name}" for it in self.changes)
         return " && ".join(script("lvm_status", device=path) for path in paths)
 
-    def freeze(self, reader: Reader, take: Callable[[], str], _: Query) -> Sequence[Region]:
+    def freeze(
+        self, reader: RemoteDiskReader, take: Callable[[], str], _: Query
+    ) -> Sequence[Region]:
         """Save the metadata first, so that the twin knows nothing of the snapshots."""
         saved = [
-            Saved(disk, at, reader.read(disk, at, min(LARGEST_READ, start + size - at)).result())
+            InMemoryRegion(
+                disk, at, reader.read(disk, at, min(LARGEST_READ, start + size - at)).result()
+            )
             for disk, start, size in self.metadata
             for at in range(start, start + size, LARGEST_READ)
         ]
@@ -47,7 +51,7 @@ class Group:
         return [*saved, *self.extents]
 
 
-def find(layout: Layout, name: str) -> Iterator[Group | str]:
+def find(layout: BlockDeviceLayout, name: str) -> Iterator[VolumeGroup | str]:
     """Yield each volume group that can be snapshotted, and a line for what cannot."""
     groups: dict[str, list[Row]] = {}
     for report in (layout.document("extents") or {}).get("report", ()):
@@ -61,7 +65,7 @@ def find(layout: Layout, name: str) -> Iterator[Group | str]:
             yield f"no snapshot of LVM group {group}: {reason}"
 
 
-def _group(layout: Layout, name: str, group: str, rows: Sequence[Row]) -> Group:
+def _group(layout: BlockDeviceLayout, name: str, group: str, rows: Sequence[Row]) -> VolumeGroup:
     places = _physical_volumes(layout, rows)
     extent, free = int(rows[0]["vg_extent_size"]), int(rows[0]["vg_free"])
     volumes, lines = _choose_volumes(layout, group, rows)
@@ -90,14 +94,14 @@ def _group(layout: Layout, name: str, group: str, rows: Sequence[Row]) -> Group:
             disk, start, _ = places[run["pv_name"]]
             start += int(run["pe_start"]) + int(run["pvseg_start"]) * extent
             length, path = int(run["pvseg_size"]) * extent, f"/dev/{group}/{change.name}"
-            extents.append(Redirected(disk, start, length, path, int(run["seg_start"])))
+            extents.append(SnapshotRegion(disk, start, length, path, int(run["seg_start"])))
     metadata = list(dict.fromkeys(it for row in rows for it in _metadata(row, places)))
     if sum(it.size for it in metadata) > MOST_METADATA:
         raise Unsupported("its metadata areas are too large to copy")
-    return Group(f"LVM group {group}", lines, devices, changes, metadata, extents)
+    return VolumeGroup(f"LVM group {group}", lines, devices, changes, metadata, extents)
 
 
-def _physical_volumes(layout: Layout, rows: Sequence[Row]) -> dict[str, Place]:
+def _physical_volumes(layout: BlockDeviceLayout, rows: Sequence[Row]) -> dict[str, DiskExtent]:
     attributes = rows[0]["vg_attr"]
     if attributes[0] != "w" or attributes[2:4] != "--" or attributes[5] != "-":
         raise Unsupported("it is read-only, exported, incomplete or shared")
@@ -109,7 +113,7 @@ def _physical_volumes(layout: Layout, rows: Sequence[Row]) -> dict[str, Place]:
 
 
 def _choose_volumes(
-    layout: Layout, group: str, rows: Sequence[Row]
+    layout: BlockDeviceLayout, group: str, rows: Sequence[Row]
 ) -> tuple[dict[str, list[Row]], list[str]]:
     """Return the runs of each volume to snapshot, and a line for each other volume in use."""
     volumes: dict[str, list[Row]] = {}
@@ -137,10 +141,12 @@ def _choose_volumes(
     return chosen, lines
 
 
-def _metadata(row: Row, places: Mapping[str, Place]) -> Iterator[Place]:
+def _metadata(row: Row, places: Mapping[str, DiskExtent]) -> Iterator[DiskExtent]:
     disk, start, size = places[row["pv_name"]]
     head = int(row["pe_start"])
     end = head + int(row["pv_pe_count"]) * int(row["vg_extent_size"])
-    yield Place(disk, start, head)
+    yield DiskExtent(disk, start, head)
     # A second copy may follow the extents. Much more than that is space that LVM does not use.
-    yield Place(disk, start + end, min(max(size - end, 0), int(row["vg_extent_size"]) + 2 * head))
+    yield DiskExtent(
+        disk, start + end, min(max(size - end, 0), int(row["vg_extent_size"]) + 2 * head)
+    )

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from blackstart.copies.twin.frozen import btrfs, lvm, zfs
-from blackstart.copies.twin.frozen.layout import Layout, Source, read_layout
-from blackstart.copies.twin.host import Host
+from blackstart.copies.twin.frozen.layout import BlockDeviceLayout, SnapshotSource, read_layout
+from blackstart.copies.twin.host import HostProfile
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.base import CommandRunner
@@ -32,11 +32,11 @@ class SnapshotPlan:
     """
 
     lines: tuple[str, ...]
-    sources: tuple[Source, ...] = ()
+    sources: tuple[SnapshotSource, ...] = ()
     name: str = ""
 
 
-def plan(runner: CommandRunner, inventory: Inventory, name: str, host: Host) -> SnapshotPlan:
+def plan(runner: CommandRunner, inventory: Inventory, name: str, host: HostProfile) -> SnapshotPlan:
     """Plan the snapshots of a host. Without consent, no command runs on it.
 
     Raises ``Unreachable`` if the host does not answer.
@@ -51,10 +51,10 @@ def plan(runner: CommandRunner, inventory: Inventory, name: str, host: Host) -> 
         return SnapshotPlan((f"no snapshot: could not read the storage layout: {error}",))
 
 
-def plan_layout(layout: Layout) -> SnapshotPlan:
+def plan_layout(layout: BlockDeviceLayout) -> SnapshotPlan:
     """Plan the snapshots of everything in a layout that supports them."""
     name = f"blackstart-twin-{secrets.token_hex(6)}"
-    found: list[Source | str] = [
+    found: list[SnapshotSource | str] = [
         *lvm.find(layout, name),
         *zfs.find(layout, name),
         *btrfs.find(layout, name),
@@ -71,7 +71,7 @@ def plan_layout(layout: Layout) -> SnapshotPlan:
     return SnapshotPlan(tuple(lines), sources, name)
 
 
-def _mounts(layout: Layout, name: str) -> tuple[str, ...]:
+def _mounts(layout: BlockDeviceLayout, name: str) -> tuple[str, ...]:
     return layout.devices[name].mounts
 
 

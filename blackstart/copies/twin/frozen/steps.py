@@ -9,7 +9,7 @@ from pydantic import Field
 
 from blackstart.drivers.sections import ShellFile
 from blackstart.model.faults.deadman import HOME
-from blackstart.model.faults.steps import Change, Undo
+from blackstart.model.faults.steps import FaultStep, UndoStep
 from blackstart.pace import paced_seconds
 
 _SH = ShellFile(__file__)
@@ -28,14 +28,14 @@ def script(part: str, **values: object) -> str:
     return f"({_SH('prologue')}{_SH(part, **quoted)})"
 
 
-class TakeSnapshot(Change):
+class TakeSnapshot(FaultStep):
     """Base of the changes that take a snapshot."""
 
     def cuts_network(self) -> bool:
         return False
 
 
-class RemoveLvmSnapshot(Undo):
+class RemoveLvmSnapshot(UndoStep):
     """Undo step: remove an LVM snapshot, after ending any disk reader that keeps it open."""
 
     kind: Literal["remove-lvm-snapshot"] = "remove-lvm-snapshot"
@@ -71,7 +71,7 @@ class TakeLvmSnapshot(TakeSnapshot):
             "lvm_create", group=self.group, volume=self.volume, name=self.name, size=self.size
         )
 
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         return (RemoveLvmSnapshot(group=self.group, name=self.name),)
 
 
@@ -87,7 +87,7 @@ def _checkpoint_script(part: str, pool: str, name: str) -> str:
     return f"({_SH('prologue')}{shared}{_SH(part)})"
 
 
-class DiscardZfsCheckpoint(Undo):
+class DiscardZfsCheckpoint(UndoStep):
     """Undo step: discard a pool's checkpoint if it is the one that this run created.
 
     The undo is confirmed only if ``zpool`` shows no checkpoint, or one that is known to be another.
@@ -121,11 +121,11 @@ class TakeZfsCheckpoint(TakeSnapshot):
     def command(self) -> str:
         return _checkpoint_script("zfs_create", self.pool, self.name)
 
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         return (DiscardZfsCheckpoint(pool=self.pool, name=self.name),)
 
 
-class RemoveBtrfsSnapshots(Undo):
+class RemoveBtrfsSnapshots(UndoStep):
     """Undo step: delete blackstart's directory below a mount point, with the snapshots in it."""
 
     kind: Literal["remove-btrfs-snapshots"] = "remove-btrfs-snapshots"
@@ -171,5 +171,5 @@ class TakeBtrfsSnapshots(TakeSnapshot):
             commands.append(script("btrfs_create", path=path, target=f"{self.directory}/{number}"))
         return " && ".join([*commands, script("btrfs_sync", directory=self.directory)])
 
-    def undo(self) -> tuple[Undo, ...]:
+    def undo(self) -> tuple[UndoStep, ...]:
         return (RemoveBtrfsSnapshots(mount=self.mount, name=self.name),)

@@ -16,10 +16,10 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from blackstart.copies.twin.frozen.disks import Region, Saved
-from blackstart.copies.twin.frozen.layout import Layout, Place, Query, Unsupported
+from blackstart.copies.twin.frozen.disks import InMemoryRegion, Region
+from blackstart.copies.twin.frozen.layout import BlockDeviceLayout, DiskExtent, Query, Unsupported
 from blackstart.copies.twin.frozen.steps import TakeZfsCheckpoint, script
-from blackstart.copies.twin.reader import Reader
+from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.errors import Unproven
 
 FULLEST_PERCENT = 80
@@ -39,12 +39,12 @@ class _Uberblock(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Pool:
+class ZfsPoolLayout:
     """A pool, with the places of its devices."""
 
     change: TakeZfsCheckpoint
     devices: Sequence[str]
-    places: Sequence[Place]
+    places: Sequence[DiskExtent]
 
     @property
     def title(self) -> str:
@@ -69,7 +69,9 @@ class Pool:
         """A command that fails if the checkpoint is gone, or if the pool needs it gone."""
         return script("zfs_status", pool=self.change.pool, full=RELEASE_PERCENT)
 
-    def freeze(self, reader: Reader, take: Callable[[], str], query: Query) -> Sequence[Region]:
+    def freeze(
+        self, reader: RemoteDiskReader, take: Callable[[], str], query: Query
+    ) -> Sequence[Region]:
         """Save the labels at once, while their rings still have the checkpoint's uberblock."""
         earlier = self._read_labels(reader)
         take()
@@ -82,9 +84,12 @@ class Pool:
             last, labels = last_of_idle_pool(before, after, int(txg)), earlier
         if last is None:
             raise Unproven(f"{self.title} overwrote the uberblock of its checkpoint too quickly")
-        return [Saved(it.disk, it.start + at, rewind(label, at, last)) for it, at, label in labels]
+        return [
+            InMemoryRegion(it.disk, it.start + at, rewind(label, at, last))
+            for it, at, label in labels
+        ]
 
-    def _read_labels(self, reader: Reader) -> list[tuple[Place, int, bytes]]:
+    def _read_labels(self, reader: RemoteDiskReader) -> list[tuple[DiskExtent, int, bytes]]:
         reads = [
             (place, at, reader.read(place.disk, place.start + at, LABEL))
             for place in self.places
@@ -161,7 +166,7 @@ def with_checksum(slot: bytes | bytearray, offset: int) -> bytes:
     return body + struct.pack("<4Q", *words)
 
 
-def find(layout: Layout, name: str) -> Iterator[Pool | str]:
+def find(layout: BlockDeviceLayout, name: str) -> Iterator[ZfsPoolLayout | str]:
     """Yield each pool that can be checkpointed, and a line for each other one."""
     pools: list[tuple[list[str], list[str]]] = []
     for line in layout.answers["pools"].output():
@@ -174,7 +179,7 @@ def find(layout: Layout, name: str) -> Iterator[Pool | str]:
         try:
             _require_suitable(properties)
             places = [layout.place(member) for member in dict.fromkeys(members)]
-            yield Pool(TakeZfsCheckpoint(pool=pool, name=name), members, places)
+            yield ZfsPoolLayout(TakeZfsCheckpoint(pool=pool, name=name), members, places)
         except Unsupported as reason:
             yield f"no checkpoint of ZFS pool {pool}: {reason}"
 

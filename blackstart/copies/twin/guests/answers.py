@@ -12,10 +12,10 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.copies.twin.guests.libvirt import VIRSH
-from blackstart.copies.twin.guests.model import Vm
+from blackstart.copies.twin.guests.model import RunningVm
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import Section, SectionOutput, program_section, shell_section
+from blackstart.drivers.sections import ScriptSection, SectionOutput, program_section, shell_section
 from blackstart.model.site.compare_options import Comparing
 
 PORTS = (22, 80, 443, 445, 3389, 8123)
@@ -33,7 +33,7 @@ _GONE = {"FAILED", "INCOMPLETE", "PROBE"}
 
 
 @dataclass(frozen=True, slots=True)
-class Presence:
+class LiveVmAddress:
     """One address of a live virtual machine.
 
     Attributes:
@@ -48,29 +48,29 @@ class Presence:
 
 
 @dataclass(frozen=True, slots=True)
-class Answers:
+class LiveVmResponses:
     """What a live virtual machine shows to the outside.
 
     One of ``presences`` must come back; the others may be virtual addresses of a cluster.
     """
 
-    presences: tuple[Presence, ...] = ()
+    presences: tuple[LiveVmAddress, ...] = ()
     agent_runs: bool = False
 
 
 def read(
     runner: CommandRunner,
     host: str,
-    vms: Sequence[Vm],
+    vms: Sequence[RunningVm],
     declared: Mapping[str, str],
     options: Comparing,
-) -> dict[str, Answers]:
-    """Return the answers by ``Vm.id``. Raises ``DriverError``.
+) -> dict[str, LiveVmResponses]:
+    """Return the answers by ``RunningVm.id``. Raises ``DriverError``.
 
     ``declared`` has the inventory's address for each MAC address.
     """
 
-    def run(wanted: Sequence[Section]) -> Mapping[str, SectionOutput]:
+    def run(wanted: Sequence[ScriptSection]) -> Mapping[str, SectionOutput]:
         return sections.run(runner, host, wanted, timeout_s=sections.max_duration_s(wanted))
 
     agents = {f"agent{n}": it for n, it in enumerate(vms) if it.has_agent and options.enter_guests}
@@ -95,7 +95,7 @@ def read(
     second = run([connect, _NEIGHBOURS])
     alive = {*_neighbours(second["neighbours"])}
     return {
-        vm.id: Answers(
+        vm.id: LiveVmResponses(
             tuple(
                 _confirmed(
                     candidates[vm.id], second["connect"].lines, alive, reports.get(vm.id), own
@@ -107,7 +107,7 @@ def read(
     }
 
 
-def _agent_section(key: str, vm: Vm) -> Section:
+def _agent_section(key: str, vm: RunningVm) -> ScriptSection:
     if vm.manager == "proxmox":
         return program_section(key, 60, "qm", "guest", "cmd", vm.id, "network-get-interfaces")
     if not vm.agent_runs:
@@ -154,7 +154,7 @@ def _own_neighbours() -> list[tuple[str, str]]:
 
 
 def _candidates(
-    vm: Vm,
+    vm: RunningVm,
     reported: Sequence[tuple[str, str]],
     known: Sequence[tuple[str, str]],
     own: Sequence[IPv4Interface],
@@ -181,7 +181,7 @@ def _confirmed(
     alive: Collection[tuple[str, str]],
     reported: Sequence[tuple[str, str]] | None,
     own: Sequence[IPv4Interface],
-) -> Iterator[Presence]:
+) -> Iterator[LiveVmAddress]:
     """Yield the addresses that the machine has now, those with the most open ports first."""
     found = []
     for mac, address in candidates:
@@ -189,5 +189,5 @@ def _confirmed(
         client = next((str(it.ip) for it in own if address.ip in it.network), "")
         is_reported = any(it == str(address) for _, it in reported or ())
         if is_reported or ((mac, str(address.ip)) in alive if client else ports):
-            found.append(Presence(mac, address, ports, client))
+            found.append(LiveVmAddress(mac, address, ports, client))
     yield from sorted(found, key=lambda it: -len(it.ports))

@@ -7,14 +7,14 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from blackstart.copies.twin import judge, probes
-from blackstart.copies.twin.blame.examiner import Examiner, clean
-from blackstart.copies.twin.boot import LOADER_BYTES, MOST_RESETS, Outcome
-from blackstart.copies.twin.console import LOGIN_PROMPT, Console
-from blackstart.copies.twin.guests.answers import Answers, Presence
-from blackstart.copies.twin.guests.model import AGENT, Vm
-from blackstart.copies.twin.judge import Appliance
-from blackstart.copies.twin.loss import Loss
-from blackstart.copies.twin.machine import Machine
+from blackstart.copies.twin.blame.examiner import FailureDiagnoser, clean
+from blackstart.copies.twin.boot import LOADER_BYTES, MOST_RESETS, TwinBootResult
+from blackstart.copies.twin.console import LOGIN_PROMPT, TwinConsole
+from blackstart.copies.twin.guests.answers import LiveVmAddress, LiveVmResponses
+from blackstart.copies.twin.guests.model import AGENT, RunningVm
+from blackstart.copies.twin.judge import ApplianceObservation
+from blackstart.copies.twin.loss import TwinRegression
+from blackstart.copies.twin.machine import TwinVm
 from blackstart.copies.twin.stuck import with_console
 from blackstart.observe.hoststate.model import HostState
 from blackstart.pace import paced
@@ -25,7 +25,7 @@ MOST_HOLD_S = 15.0
 """Guests boot in turn, so each is watched for less than a host."""
 
 
-class Watch:
+class ApplianceBootWatcher:
     """One boot of a guest's twin.
 
     Args:
@@ -34,39 +34,39 @@ class Watch:
 
     def __init__(
         self,
-        machine: Machine,
-        vm: Vm,
-        answers: Answers,
-        declared: Sequence[probes.Probe],
+        machine: TwinVm,
+        vm: RunningVm,
+        answers: LiveVmResponses,
+        declared: Sequence[probes.TwinProbe],
         report: Callable[[str], None],
     ) -> None:
         self._machine, self._vm, self._answers = machine, vm, answers
         self._declared, self._report = declared, report
-        self._console = Console(machine)
+        self._console = TwinConsole(machine)
         self._read_before = machine.bytes_read()
         self._prompt_since: float | None = None
         self._resets = 0
 
-    def follow(self, hold_s: float, timeout_s: float) -> Outcome:
+    def follow(self, hold_s: float, timeout_s: float) -> TwinBootResult:
         """Return once the guest has served for the hold time, or will not. Raises ``Unproven``."""
         deadline, up_since = time.monotonic() + timeout_s, None
         while True:
             now = time.monotonic()
             seen = self._observe(timed_out=now > deadline)
             if (loss := judge.classify_appliance(seen, self._vm.omitted)) is not None:
-                return Outcome((self._explain(loss),), False, self._console.screenshot)
+                return TwinBootResult((self._explain(loss),), False, self._console.screenshot)
             up_since = (up_since or now) if seen.is_up else None
             if up_since is not None and time.monotonic() - up_since >= min(hold_s, MOST_HOLD_S):
-                return Outcome()
+                return TwinBootResult()
             stage = "booting" if seen.has_kernel else "firmware and boot loader"
             self._report("watching it" if seen.is_up else stage)
             time.sleep(POLL_S)
 
-    def _explain(self, loss: Loss) -> Loss:
-        examiner = Examiner(self._machine, HostState())
+    def _explain(self, loss: TwinRegression) -> TwinRegression:
+        examiner = FailureDiagnoser(self._machine, HostState())
         return with_console(loss, self._machine, self._console, examiner)
 
-    def _observe(self, *, timed_out: bool) -> Appliance:
+    def _observe(self, *, timed_out: bool) -> ApplianceObservation:
         machine, console, stopped = self._machine, self._console, ""
         if machine.has_stopped():
             console.read()
@@ -87,7 +87,7 @@ class Watch:
             missing.append("its guest agent does not start")
         read = machine.bytes_read() - self._read_before
         prompt = console.passphrase_prompt()
-        return Appliance(
+        return ApplianceObservation(
             stopped=stopped,
             dead_end=console.dead_end(),
             passphrase=clean(prompt[0]) if prompt else "",
@@ -119,7 +119,7 @@ class Watch:
         texts = [f"port {port} of {best.address.ip} does not answer" for port in closed]
         return "", answered, [*texts, *failed]
 
-    def _closed(self, presence: Presence) -> list[int]:
+    def _closed(self, presence: LiveVmAddress) -> list[int]:
         closed = [*presence.ports]
         for port in presence.ports:
             with suppress(OSError):

@@ -7,18 +7,18 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from ipaddress import IPv4Interface, ip_interface
 
-from blackstart.copies.twin.blame.examiner import Examiner, clean
+from blackstart.copies.twin.blame.examiner import FailureDiagnoser, clean
 from blackstart.copies.twin.blame.live import LiveHost
 from blackstart.copies.twin.blame.missing_resources import remote_mounts
 from blackstart.copies.twin.blame.usage import read_usage, resolve
-from blackstart.copies.twin.comparison import NOT_COMPARED, Baseline
-from blackstart.copies.twin.host import Host
-from blackstart.copies.twin.loss import GUESTS, Loss
-from blackstart.copies.twin.machine import Machine
-from blackstart.copies.twin.segments import Segment
+from blackstart.copies.twin.comparison import NOT_COMPARED, MachineBaseline
+from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.loss import GUESTS, TwinRegression
+from blackstart.copies.twin.machine import TwinVm
+from blackstart.copies.twin.segments import NetworkSegment
 from blackstart.copies.twin.states import TWIN_PARTS
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.guest_shell import GuestRunner
+from blackstart.drivers.guest_shell import GuestCommandRunner
 from blackstart.errors import DriverError
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import StateReader
@@ -38,7 +38,7 @@ def running(state: HostState) -> list[str]:
 
 
 @dataclass(frozen=True, slots=True)
-class Container:
+class LiveContainer:
     """A live container.
 
     Attributes:
@@ -48,8 +48,8 @@ class Container:
 
     tool: str
     node: str
-    baseline: Baseline
-    segments: tuple[Segment, ...]
+    baseline: MachineBaseline
+    segments: tuple[NetworkSegment, ...]
     live: LiveHost
     uncompared: list[str] = field(default_factory=list, compare=False)
 
@@ -58,10 +58,10 @@ class Container:
         """Its name on the hypervisor."""
         return self.baseline.name
 
-    def _inside(self, runner: CommandRunner) -> GuestRunner:
-        return GuestRunner(runner, self.node, self.name, self.tool)
+    def _inside(self, runner: CommandRunner) -> GuestCommandRunner:
+        return GuestCommandRunner(runner, self.node, self.name, self.tool)
 
-    def compare(self, runner: CommandRunner, slowness: float) -> list[Loss]:
+    def compare(self, runner: CommandRunner, slowness: float) -> list[TwinRegression]:
         """Return what it has lost in the twin that ``runner`` reaches."""
         options = self.baseline.inventory.compare
         reader = StateReader(self._inside(runner), self.name, options, _PARTS, None, slowness)
@@ -69,19 +69,19 @@ class Container:
             state = reader.read(self.baseline.state)
         except DriverError as error:
             text = f"it could not be read in the twin: {clean(str(error))}"
-            return [Loss(GUESTS, "state", text, pending=True, lack=NOT_COMPARED)]
+            return [TwinRegression(GUESTS, "state", text, pending=True, lack=NOT_COMPARED)]
         losses, result = self.baseline.compare(state)
         self.uncompared[:] = result.changes.uncompared
         return losses
 
     def explain(
-        self, losses: Sequence[Loss], runner: CommandRunner, machine: Machine
-    ) -> list[Loss]:
+        self, losses: Sequence[TwinRegression], runner: CommandRunner, machine: TwinVm
+    ) -> list[TwinRegression]:
         """Add the causes from the container's own logs."""
-        examiner = Examiner(machine, self.baseline.state, self.live)
+        examiner = FailureDiagnoser(machine, self.baseline.state, self.live)
         return examiner.explain(losses, self._inside(runner), self.name)
 
-    def qualify(self, loss: Loss) -> Loss:
+    def qualify(self, loss: TwinRegression) -> TwinRegression:
         """Return one of its losses as the host reports it."""
         return replace(
             loss,
@@ -91,9 +91,9 @@ class Container:
         )
 
 
-def read(runner: CommandRunner, node: Baseline, tool: str, name: str) -> Container:
+def read(runner: CommandRunner, node: MachineBaseline, tool: str, name: str) -> LiveContainer:
     """Read a live container through its hypervisor. Raises ``DriverError``."""
-    inside = GuestRunner(runner, node.name, name, tool)
+    inside = GuestCommandRunner(runner, node.name, name, tool)
     state = GuestReader(inside, name, node.inventory.compare, _PARTS).read_baseline()
     listed = inside.run(name, "grep . /sys/class/net/*/address /dev/null", timeout_s=COMMAND_S)
     macs = {line.split("/")[4]: line[-17:] for line in listed.stdout.split() if line.count("/") > 4}
@@ -104,14 +104,14 @@ def read(runner: CommandRunner, node: Baseline, tool: str, name: str) -> Contain
     is_known = all(it.network in subnets for it in on_nics)
     omit = _OF_THE_HOST | (set() if is_known else {"addresses", "routes"})
     leases = [(IPv4Interface(it), macs.get(nic, "")) for it, nic in on_nics.items()]
-    baseline = Baseline(name, state, node.host, node.inventory, omit)
+    baseline = MachineBaseline(name, state, node.host, node.inventory, omit)
     live = LiveHost(read_usage(inside, name, remote_mounts(state)), partial(resolve, inside, name))
-    return Container(tool, node.name, baseline, tuple(_segments(name, leases, node.host)), live)
+    return LiveContainer(tool, node.name, baseline, tuple(_segments(name, leases, node.host)), live)
 
 
 def _segments(
-    name: str, leases: Collection[tuple[IPv4Interface, str]], host: Host
-) -> Iterator[Segment]:
+    name: str, leases: Collection[tuple[IPv4Interface, str]], host: HostProfile
+) -> Iterator[NetworkSegment]:
     for address, mac in leases:
         for shared in host.segments:
             if any(address.ip in it.network for it in shared.addresses):

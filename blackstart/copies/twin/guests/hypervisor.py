@@ -9,15 +9,15 @@ from dataclasses import replace
 
 from blackstart.copies.twin.blame.examiner import clean
 from blackstart.copies.twin.blame.missing_resources import remote_mounts
-from blackstart.copies.twin.comparison import Baseline
+from blackstart.copies.twin.comparison import MachineBaseline
 from blackstart.copies.twin.emulator import X86
 from blackstart.copies.twin.guests import containers, images, starts, survey
-from blackstart.copies.twin.guests.containers import Container
-from blackstart.copies.twin.guests.model import Vm
-from blackstart.copies.twin.guests.sibling import Sibling
-from blackstart.copies.twin.loss import GUESTS, RESEMBLES, Lack, Loss
-from blackstart.copies.twin.machine import Machine
-from blackstart.copies.twin.segments import Segment
+from blackstart.copies.twin.guests.containers import LiveContainer
+from blackstart.copies.twin.guests.model import RunningVm
+from blackstart.copies.twin.guests.sibling import VmWithDisks
+from blackstart.copies.twin.loss import GUESTS, RESEMBLES, TwinLimitation, TwinRegression
+from blackstart.copies.twin.machine import TwinVm
+from blackstart.copies.twin.segments import NetworkSegment
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unproven
 from blackstart.observe.hoststate.agent.mounts import is_below
@@ -25,42 +25,45 @@ from blackstart.observe.hoststate.guests.model import VIRTUAL_MACHINE
 from blackstart.observe.hoststate.model import HostState
 
 QUORUM_ATTEMPTS = 5
-NO_HA = Lack("the HA manager starts it, and that needs the other nodes of the cluster")
-NO_HOST = Lack("the twin of its host accepted no login", transient=True)
-NOT_APPLIED = Lack("a twin cannot apply them")
-OTHER_MANAGER = Lack("a twin tests only the virtual machines of Proxmox VE and of qemu:///system")
+NO_HA = TwinLimitation("the HA manager starts it, and that needs the other nodes of the cluster")
+NO_HOST = TwinLimitation("the twin of its host accepted no login", transient=True)
+NOT_APPLIED = TwinLimitation("a twin cannot apply them")
+OTHER_MANAGER = TwinLimitation(
+    "a twin tests only the virtual machines of Proxmox VE and of qemu:///system"
+)
 
 
-class Hypervisor:
+class LiveHypervisor:
     """A host's running guests. Creating it reads the live host, and raises ``DriverError``.
 
     Attributes:
-        siblings: The disks of each virtual machine, or why it cannot have a twin, by ``Vm.id``.
+        siblings: The disks of each virtual machine, or why it cannot have a twin, by
+            ``RunningVm.id``.
     """
 
-    def __init__(self, runner: CommandRunner, baseline: Baseline) -> None:
+    def __init__(self, runner: CommandRunner, baseline: MachineBaseline) -> None:
         self._name, self._baseline = baseline.name, baseline
         guests = baseline.state.guests.value or ()
         self._survey = (
             survey.read(runner, self._name)
             if guests or _runs_corosync(baseline.state)
-            else survey.Survey()
+            else survey.DiscoveredVms()
         )
         self.vms = self._survey.vms if baseline.host.architecture == X86 else ()
-        self.siblings: dict[str, Sibling | Unproven] = {}
-        self._lacks: dict[str, Lack] = {}
+        self.siblings: dict[str, VmWithDisks | Unproven] = {}
+        self._lacks: dict[str, TwinLimitation] = {}
         for vm in self.vms:
             self._find_disks(runner, vm)
-        self._containers: list[Container] = []
+        self._containers: list[LiveContainer] = []
         self._unread: dict[str, str] = {}
         for name in containers.running(baseline.state):
             self._read_container(runner, name)
-        self._machine: Machine | None = None
-        self._starts: starts.Starts | None = None
+        self._machine: TwinVm | None = None
+        self._starts: starts.NestedVmStarts | None = None
         self._has_quorum = False
-        self._inner: dict[tuple[str, str], tuple[Container, Loss]] = {}
+        self._inner: dict[tuple[str, str], tuple[LiveContainer, TwinRegression]] = {}
 
-    def _find_disks(self, runner: CommandRunner, vm: Vm) -> None:
+    def _find_disks(self, runner: CommandRunner, vm: RunningVm) -> None:
         try:
             if vm.obstacle:
                 raise (images.Remote if vm.has_remote_disk else Unproven)(vm.obstacle)
@@ -68,13 +71,15 @@ class Hypervisor:
         except Unproven as error:
             self.siblings[vm.id] = error
             if isinstance(error, images.Remote):
-                self._lacks[vm.id] = Lack("the twin cannot reach the server of its disks")
+                self._lacks[vm.id] = TwinLimitation("the twin cannot reach the server of its disks")
             return
-        self.siblings[vm.id] = Sibling(vm, found)
+        self.siblings[vm.id] = VmWithDisks(vm, found)
         mounts = remote_mounts(self._baseline.state)
         for layer in (it for image in found.values() for it in image):
             if layer.is_on_san or any(is_below(layer.path, it) for it in mounts):
-                self._lacks[vm.id] = Lack(f"the twin cannot reach the server of {layer.path}")
+                self._lacks[vm.id] = TwinLimitation(
+                    f"the twin cannot reach the server of {layer.path}"
+                )
 
     def _read_container(self, runner: CommandRunner, name: str) -> None:
         tool = self._survey.container_tool
@@ -89,7 +94,7 @@ class Hypervisor:
                 self._unread[name] = clean(str(error).removeprefix(f"{name}: "))
 
     @property
-    def segments(self) -> tuple[Segment, ...]:
+    def segments(self) -> tuple[NetworkSegment, ...]:
         """The containers' addresses on the host's wires."""
         return tuple(it for container in self._containers for it in container.segments)
 
@@ -100,7 +105,7 @@ class Hypervisor:
         if self._survey.is_clustered and not self._has_quorum:
             self._has_quorum = starts.grant_quorum(runner, self._name)
 
-    def start(self, runner: CommandRunner, machine: Machine) -> None:
+    def start(self, runner: CommandRunner, machine: TwinVm) -> None:
         """Start the virtual machines that this boot cannot. Raises ``DriverError``."""
         for _ in range(QUORUM_ATTEMPTS if self._survey.is_clustered else 0):
             self.release(runner)
@@ -112,7 +117,7 @@ class Hypervisor:
             if vms:
                 is_emulated = not machine.plan.emulator.kvm
                 restored = self._survey.restored
-                self._starts = starts.Starts(
+                self._starts = starts.NestedVmStarts(
                     self._name, vms, self._lacks, restored, is_emulated=is_emulated
                 )
         if self._starts is not None:
@@ -126,7 +131,7 @@ class Hypervisor:
 
     def compare(
         self, runner: CommandRunner, twin: HostState, *, is_early: bool, slowness: float
-    ) -> list[Loss]:
+    ) -> list[TwinRegression]:
         """Return the stopped virtual machines, and what is lost inside the running containers."""
         losses = self._starts.missing(runner, is_early=is_early) if self._starts else []
         for container in self._containers:
@@ -136,14 +141,14 @@ class Hypervisor:
                     self._inner[qualified.key] = container, loss
         return losses
 
-    def owns(self, loss: Loss) -> bool:
+    def owns(self, loss: TwinRegression) -> bool:
         """Report whether ``explain`` is responsible for a loss."""
         is_known = loss.subject in (*self.siblings, *self._survey.highly_available)
         return loss.key in self._inner or (loss.check == GUESTS and is_known)
 
     def explain(
-        self, losses: Sequence[Loss], runner: CommandRunner, machine: Machine
-    ) -> list[Loss]:
+        self, losses: Sequence[TwinRegression], runner: CommandRunner, machine: TwinVm
+    ) -> list[TwinRegression]:
         """Add the causes to the losses inside containers; the others have theirs already."""
         managed = self._survey.highly_available
         explained = [
@@ -159,15 +164,17 @@ class Hypervisor:
 
     # --- After the twin.
 
-    def gaps(self, losses: Sequence[Loss]) -> Iterator[Loss]:
+    def gaps(self, losses: Sequence[TwinRegression]) -> Iterator[TwinRegression]:
         """Yield what the host's twin has not shown about the guests, given its losses."""
 
-        def untested(name: str, lack: Lack, label: str = "") -> Loss:
+        def untested(name: str, lack: TwinLimitation, label: str = "") -> TwinRegression:
             text = f"the start of the {VIRTUAL_MACHINE}{label or name} was not tested"
-            return Loss(GUESTS, name, text, lack=lack)
+            return TwinRegression(GUESTS, name, text, lack=lack)
 
-        def note(what: str, reason: str) -> Loss:
-            return Loss(RESEMBLES, what, f"{what} was not tested", lack=Lack(reason, minor=True))
+        def note(what: str, reason: str) -> TwinRegression:
+            return TwinRegression(
+                RESEMBLES, what, f"{what} was not tested", lack=TwinLimitation(reason, minor=True)
+            )
 
         known = replace(self._survey, vms=self.vms)
         yield from (
@@ -181,7 +188,7 @@ class Hypervisor:
                 yield untested(vm.id, NO_HOST, vm.label)
             elif vm.id in self._survey.restored:
                 text = f"the {VIRTUAL_MACHINE}{vm.label} is not set to start at boot"
-                yield Loss(
+                yield TwinRegression(
                     GUESTS, vm.id, text, fix=starts.autostart_command(vm), power_cut_only=True
                 )
             if vm.pending:
@@ -190,7 +197,7 @@ class Hypervisor:
                     f"({clean(', '.join(vm.pending))})"
                 )
                 fix = f"shut down and start {vm.label} while you can watch it, or undo the change"
-                yield Loss(GUESTS, vm.id, text, fix=fix, lack=NOT_APPLIED)
+                yield TwinRegression(GUESTS, vm.id, text, fix=fix, lack=NOT_APPLIED)
             if vm.omitted.pci or vm.omitted.usb:
                 yield note(f"the passthrough of devices to {vm.label}", "a twin has none of them")
         if (
@@ -198,9 +205,11 @@ class Hypervisor:
             and not self._starts.has_tested_order
             and {*self.siblings} - lost
         ):
-            lack = Lack("the twin's other failures ended the test before its clean reboot")
+            lack = TwinLimitation(
+                "the twin's other failures ended the test before its clean reboot"
+            )
             text = "whether the virtual machines start by themselves at boot was not tested"
-            yield Loss(GUESTS, "autostart", text, lack=lack)
+            yield TwinRegression(GUESTS, "autostart", text, lack=lack)
         for name, reason in self._unread.items():
             yield note(f"what runs inside the container {name}", reason)
 

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from blackstart.copies.twin.guests.model import Drive, Vm
+from blackstart.copies.twin.guests.model import RunningVm, VmDrive
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import Unproven
@@ -18,7 +18,7 @@ _GIB = 1 << 30
 
 
 @dataclass(frozen=True, slots=True)
-class Layer:
+class ImageLayer:
     """One file of an image. The guest sees ``size`` bytes, and the file has at most ``extent``."""
 
     path: str
@@ -32,11 +32,11 @@ class Remote(Unproven):
     """A drive is on a storage server to which QEMU connects by itself, as with Ceph."""
 
 
-Image = tuple[Layer, ...]
+Image = tuple[ImageLayer, ...]
 """A file, followed by its backing files."""
 
 
-def resolve(runner: CommandRunner, host: str, vm: Vm) -> dict[Drive, Image]:
+def resolve(runner: CommandRunner, host: str, vm: RunningVm) -> dict[VmDrive, Image]:
     """Return the image of each drive. Raises ``Unproven`` and ``DriverError``.
 
     A missing CD is left out, and so are libvirt's UEFI variables, which it would create again.
@@ -71,7 +71,7 @@ def resolve(runner: CommandRunner, host: str, vm: Vm) -> dict[Drive, Image]:
     return images
 
 
-def parse(drive: Drive, lines: Sequence[str]) -> Image:
+def parse(drive: VmDrive, lines: Sequence[str]) -> Image:
     """Build an image from the output of ``qemu-img info``. Raises ``Unproven``."""
     is_on_san = "san" in lines[:1]
     try:
@@ -83,15 +83,15 @@ def parse(drive: Drive, lines: Sequence[str]) -> Image:
         ) from None
 
 
-def _layer(info: Mapping[str, Any]) -> Layer:
+def _layer(info: Mapping[str, Any]) -> ImageLayer:
     path, kind, size = str(info["filename"]), info["format"], int(info["virtual-size"])
     # QEMU would open the extents of a VMDK or a qcow2 data file by name, on this computer.
     has_other_files = "data-file" in info.get("format-specific", {}).get("data", {})
     if kind not in ("raw", "qcow2") or has_other_files or info.get("encrypted") or path[:1] != "/":
         raise Unproven(f"{path} is not a raw image or a plain qcow2 image")
     if kind == "raw":
-        return Layer(path, kind, size, size)
+        return ImageLayer(path, kind, size, size)
     # The file grows while it is read, and each internal snapshot may hold a whole disk.
     # The bound stays the same from run to run, because it identifies the cached blocks.
     copies = 2 + len(info.get("snapshots", ()))
-    return Layer(path, kind, size, (size // _GIB + 1) * _GIB * copies)
+    return ImageLayer(path, kind, size, (size // _GIB + 1) * _GIB * copies)

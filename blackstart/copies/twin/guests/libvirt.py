@@ -9,15 +9,15 @@ from xml.etree.ElementTree import Element, ParseError, SubElement, fromstring, t
 
 from blackstart.copies.twin.guests.model import (
     PARKED_MIB,
-    Drive,
+    RunningVm,
     Unsupported,
-    Vm,
+    VmDrive,
     agent_devices,
     nic_device,
 )
 from blackstart.copies.twin.hardware import escape
-from blackstart.copies.twin.host import Nic
-from blackstart.copies.twin.judge import Omitted
+from blackstart.copies.twin.host import HostNic
+from blackstart.copies.twin.judge import OmittedDevices
 
 VIRSH = ("virsh", "-c", "qemu:///system")
 _QEMU = "{http://libvirt.org/schemas/domain/qemu/1.0}"
@@ -57,15 +57,15 @@ _BYTES = {"b": 1, "bytes": 1} | {
 _DMI = {"manufacturer": "sys_vendor", "product": "product_name", "serial": "product_serial"}
 
 
-def parse(name: str, saved: str, running: str) -> Vm:
+def parse(name: str, saved: str, running: str) -> RunningVm:
     """Build a virtual machine from its file in /etc/libvirt/qemu and that in /run/libvirt/qemu."""
-    vm = Vm("libvirt", name, name)
+    vm = RunningVm("libvirt", name, name)
     if not saved.strip():
         return replace(vm, obstacle="libvirt has no saved definition of it")
     try:
         domain = _xml(saved)
         vm = replace(vm, has_remote_disk=domain.find("devices/disk[@type='network']") is not None)
-        return _Domain(domain, _xml(running).find("domain")).describe(vm)
+        return _DomainDeviceMapper(domain, _xml(running).find("domain")).describe(vm)
     except Unsupported as error:
         return replace(vm, obstacle=str(error))
     except (ParseError, ValueError, LookupError) as error:
@@ -110,17 +110,17 @@ def _get(element: Element | None, path: str, key: str, default: str = "") -> str
     return default if found is None else found.get(key, default)
 
 
-class _Domain:
+class _DomainDeviceMapper:
     """Gives each device its PCI address, which decides NIC names and UEFI boot entries."""
 
     def __init__(self, saved: Element, running: Element | None) -> None:
         self._saved, self._running = saved, running
         self._machine = _get(saved, "os/type", "machine", "pc")
         self._is_q35 = "q35" in self._machine
-        self._drives: list[Drive] = []
+        self._drives: list[VmDrive] = []
         self._controllers: dict[str, str] = {}
 
-    def describe(self, vm: Vm) -> Vm:
+    def describe(self, vm: RunningVm) -> RunningVm:
         saved = self._saved
         if (architecture := _get(saved, "os/type", "arch", "x86_64")) not in ("x86_64", "i686"):
             raise Unsupported(f"its architecture is {architecture}")
@@ -183,12 +183,12 @@ class _Domain:
             elif index:
                 raise Unsupported(f"it has the PCI controller {model}")
 
-    def _nic(self, index: int, interface: Element) -> tuple[Nic, str]:
+    def _nic(self, index: int, interface: Element) -> tuple[HostNic, str]:
         model, mac = _get(interface, "model", "type", "rtl8139"), _get(interface, "mac", "address")
         if not re.fullmatch(r"(\w\w:){5}\w\w", mac):
             raise Unsupported("one of its NICs has no saved MAC address")
         model = model if model in _NICS else "virtio-net-pci"
-        nic = Nic(f"nic{index}", mac.lower(), model, _get(interface, "link", "state") != "down")
+        nic = HostNic(f"nic{index}", mac.lower(), model, _get(interface, "link", "state") != "down")
         onboard = int(_get(interface, "acpi", "index", "0"))
         options = self._place(interface) + f",acpi-index={onboard}" * bool(onboard)
         return nic, nic_device(model, index, nic) + options
@@ -206,7 +206,7 @@ class _Domain:
                 continue
             is_cdrom, options = kind == "cdrom", f"drive=disk{len(self._drives)}"
             image_format = _get(disk, "driver", "type", "raw")
-            self._drives.append(Drive("cdrom" if is_cdrom else "disk", source, image_format))
+            self._drives.append(VmDrive("cdrom" if is_cdrom else "disk", source, image_format))
             position = int(_get(disk, "boot", "order", "0"))
             if (legacy := "cdrom" if is_cdrom else "hd") in order:  # only its first device boots
                 position = order.index(legacy) + 1
@@ -266,11 +266,11 @@ class _Domain:
             return self._running.find("os")
         return self._saved.find("os")
 
-    def _boot_files(self) -> Iterator[Drive]:
+    def _boot_files(self) -> Iterator[VmDrive]:
         if kernel := self._saved.findtext("os/kernel"):
-            yield Drive("kernel", kernel)
+            yield VmDrive("kernel", kernel)
         if initrd := self._saved.findtext("os/initrd"):
-            yield Drive("initrd", initrd)
+            yield VmDrive("initrd", initrd)
         firmware = self._firmware()
         code = "" if firmware is None else firmware.findtext("loader", "").strip()
         if firmware is None or not code:
@@ -280,14 +280,14 @@ class _Domain:
         if _get(firmware, "loader", "type") != "pflash":
             raise Unsupported(f"it has its own firmware, {code}")
         code_format = _get(firmware, "loader", "format", "raw")
-        yield Drive("firmware", code, code_format)
+        yield VmDrive("firmware", code, code_format)
         own = firmware.findtext("nvram", "").strip() or _get(firmware, "nvram/source", "file")
         if own:
-            yield Drive("variables", own, _get(firmware, "nvram", "format", "raw"))
+            yield VmDrive("variables", own, _get(firmware, "nvram", "format", "raw"))
         template = _get(firmware, "nvram", "template") or code.replace("CODE", "VARS")
-        yield Drive("template", template, _get(firmware, "nvram", "templateFormat", code_format))
+        yield VmDrive("template", template, _get(firmware, "nvram", "templateFormat", code_format))
 
-    def _omitted(self) -> Omitted:
+    def _omitted(self) -> OmittedDevices:
         saved = self._saved
         usb = self._all("hostdev[@type='usb']")
         others = [it for it in self._all("hostdev") if it not in usb]
@@ -298,7 +298,7 @@ class _Domain:
             or (first is not None and first.tag != "disk")
             or not (self._drives or saved.findtext("os/kernel"))
         )
-        return Omitted(
+        return OmittedDevices(
             boot_medium=has_other_medium,
             pci=bool(others),
             usb=bool(usb or self._all("serial[@type='dev']")),

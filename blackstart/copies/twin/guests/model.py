@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Literal
 
-from blackstart.copies.twin.host import Nic
-from blackstart.copies.twin.judge import Omitted
+from blackstart.copies.twin.host import HostNic
+from blackstart.copies.twin.judge import OmittedDevices
 
 Manager = Literal["libvirt", "proxmox"]
 Role = Literal["disk", "cdrom", "firmware", "variables", "template", "kernel", "initrd"]
@@ -17,7 +17,7 @@ AGENT = "agent"
 
 
 @dataclass(frozen=True, slots=True)
-class Drive:
+class VmDrive:
     """A file or volume that QEMU opens. ``template`` is the initial content of ``variables``.
 
     Attributes:
@@ -35,7 +35,7 @@ class Drive:
 
 
 @dataclass(frozen=True, slots=True)
-class Vm:
+class RunningVm:
     """A running virtual machine.
 
     Attributes:
@@ -61,11 +61,11 @@ class Vm:
     memory_mib: int = 512
     cpus: int = 1
     dmi: dict[str, str] = field(default_factory=dict)
-    drives: tuple[Drive, ...] = ()
-    nics: tuple[Nic, ...] = ()
+    drives: tuple[VmDrive, ...] = ()
+    nics: tuple[HostNic, ...] = ()
     devices: tuple[str, ...] = ()
     kernel_parameters: str = ""
-    omitted: Omitted = field(default_factory=Omitted)
+    omitted: OmittedDevices = field(default_factory=OmittedDevices)
     needs_smm: bool = False
     has_agent: bool = False
     agent_runs: bool = False
@@ -87,6 +87,6 @@ def agent_devices(place: str) -> list[str]:
     ]
 
 
-def nic_device(model: str, index: int, nic: Nic) -> str:
+def nic_device(model: str, index: int, nic: HostNic) -> str:
     """Return the device of a NIC. It has no boot ROM, because a twin has no PXE server."""
     return f"{model},netdev=net{index},id=nic{index},mac={nic.mac},romfile="

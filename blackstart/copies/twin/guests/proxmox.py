@@ -10,16 +10,16 @@ from itertools import count
 
 from blackstart.copies.twin.guests.model import (
     PARKED_MIB,
-    Drive,
     Role,
+    RunningVm,
     Unsupported,
-    Vm,
+    VmDrive,
     agent_devices,
     nic_device,
 )
 from blackstart.copies.twin.hardware import escape
-from blackstart.copies.twin.host import Nic
-from blackstart.copies.twin.judge import Omitted
+from blackstart.copies.twin.host import HostNic
+from blackstart.copies.twin.judge import OmittedDevices
 
 _FIRMWARE = "/usr/share/pve-edk2-firmware/OVMF"
 _DRIVE = re.compile(r"(ide|sata|scsi|virtio)(\d+)")
@@ -55,14 +55,14 @@ def next_config(text: str) -> dict[str, str]:
     return {key: value for key, value in config.items() if key not in deleted}
 
 
-def parse(vmid: str, text: str) -> Vm:
+def parse(vmid: str, text: str) -> RunningVm:
     """Build a virtual machine from its file in /etc/pve/qemu-server."""
     config = next_config(text)
-    vm = Vm("proxmox", vmid, f"{vmid} ({config['name']})" if "name" in config else vmid)
+    vm = RunningVm("proxmox", vmid, f"{vmid} ({config['name']})" if "name" in config else vmid)
     if not config:
         return replace(vm, obstacle="its configuration is missing")
     try:
-        return _Machine(config).describe(vm)
+        return _ProxmoxDeviceMapper(config).describe(vm)
     except Unsupported as error:
         return replace(vm, obstacle=str(error))
     except (ValueError, LookupError) as error:
@@ -100,13 +100,13 @@ def _place(bus: int, slot: int) -> str:
     return f",bus=pci.{bus},addr={slot:#x}"
 
 
-def _drive(role: Role, options: Mapping[str, str]) -> Drive:
+def _drive(role: Role, options: Mapping[str, str]) -> VmDrive:
     source = options.get("file") or options["volume"]
     suffix = re.search(r"\.(qcow2|vmdk)$", source)
-    return Drive(role, source, options.get("format", suffix[1] if suffix else "raw"))
+    return VmDrive(role, source, options.get("format", suffix[1] if suffix else "raw"))
 
 
-class _Machine:
+class _ProxmoxDeviceMapper:
     """Uses the PCI addresses of qemu-server, which decide NIC names and UEFI boot entries."""
 
     def __init__(self, config: Config) -> None:
@@ -123,7 +123,7 @@ class _Machine:
         self._order = self._boot_order()
         self._controllers: dict[str, None] = {}
 
-    def describe(self, vm: Vm) -> Vm:
+    def describe(self, vm: RunningVm) -> RunningVm:
         config = self._config
         if (architecture := config.get("arch", "x86_64")) != "x86_64":
             raise Unsupported(f"its architecture is {architecture}")
@@ -220,7 +220,7 @@ class _Machine:
         self._controllers[f"{model},id=scsi{controller}{place}"] = None
         return f"scsi-{medium},bus=scsi{controller}.0,{unit},device_id=drive-{key}"
 
-    def _nic(self, index: int, number: int) -> tuple[Nic, str]:
+    def _nic(self, index: int, number: int) -> tuple[HostNic, str]:
         options = _options(self._config[f"net{number}"], "model")
         macs = (it for it in options.items() if re.fullmatch(r"(\w\w:){5}\w\w", it[1]))
         model, mac = next(macs, ("", ""))
@@ -228,21 +228,21 @@ class _Machine:
             raise Unsupported(f"its NIC net{number} has no MAC address")
         model = options.get("model", model)
         model = model if model in _NICS else "virtio-net-pci"
-        nic = Nic(f"nic{index}", mac.lower(), model, options.get("link_down") != "1")
+        nic = HostNic(f"nic{index}", mac.lower(), model, options.get("link_down") != "1")
         place = _place(0, 18 + number) if number < 6 else _place(1, number - 5)
         return nic, nic_device(model, index, nic) + place
 
-    def _firmware(self) -> Iterator[Drive]:
+    def _firmware(self) -> Iterator[VmDrive]:
         if self._config.get("bios") != "ovmf":
             return
         disk = _options(self._config.get("efidisk0", ""), "file")
         size = "_4M" * (disk.get("efitype") == "4m")
-        yield Drive(
+        yield VmDrive(
             "firmware", f"{_FIRMWARE}_CODE{size}{'.secboot' * bool(size and self._is_q35)}.fd"
         )
         if disk:
             yield _drive("variables", disk)
-        yield Drive("template", f"{_FIRMWARE}_VARS{size}.fd")
+        yield VmDrive("template", f"{_FIRMWARE}_VARS{size}.fd")
 
     def _dmi(self) -> dict[str, str]:
         options = _options(self._config.get("smbios1", ""))
@@ -251,7 +251,7 @@ class _Machine:
             texts = {name: b64decode(it).decode(errors="replace") for name, it in texts.items()}
         return {"sys_vendor": "QEMU", **texts, "product_uuid": options.get("uuid", "")}
 
-    def _omitted(self) -> Omitted:
+    def _omitted(self) -> OmittedDevices:
         def has(pattern: str) -> bool:
             return any(re.match(pattern, f"{key}: {it}") for key, it in self._config.items())
 
@@ -260,7 +260,7 @@ class _Machine:
             for it in self._order
             if it in self._config and ",media=cdrom" not in self._config[it]
         ]
-        return Omitted(
+        return OmittedDevices(
             boot_medium=has("args:") or not (media[0] in self._drives if media else self._drives),
             pci=has(r"hostpci\d|args:"),
             usb=has(r"usb\d+: (?!spice)|serial\d+: /dev/"),

@@ -8,14 +8,14 @@ from dataclasses import dataclass, replace
 from ipaddress import IPv4Interface, ip_address
 
 from blackstart.copies.twin import hardware
-from blackstart.copies.twin.emulator import X86, Emulator, machine_types
-from blackstart.copies.twin.guests.answers import Answers, Presence
-from blackstart.copies.twin.guests.images import Image, Layer
-from blackstart.copies.twin.guests.model import AGENT, Drive, Role, Vm
-from blackstart.copies.twin.host import Disk, Host, Login
-from blackstart.copies.twin.machine import Plan
+from blackstart.copies.twin.emulator import X86, QemuBuild, machine_types
+from blackstart.copies.twin.guests.answers import LiveVmAddress, LiveVmResponses
+from blackstart.copies.twin.guests.images import Image, ImageLayer
+from blackstart.copies.twin.guests.model import AGENT, Role, RunningVm, VmDrive
+from blackstart.copies.twin.host import HostDisk, HostProfile, SshEndpoints
+from blackstart.copies.twin.machine import TwinVmSpec
 from blackstart.copies.twin.reader import MAY_GROW
-from blackstart.copies.twin.segments import Segment, Wire
+from blackstart.copies.twin.segments import NetworkSegment, NicVlan
 from blackstart.errors import Unproven
 
 _UNKNOWN_SUBNET = "198.18.{}.10/24"
@@ -23,14 +23,14 @@ _UNKNOWN_SUBNET = "198.18.{}.10/24"
 
 
 @dataclass(frozen=True, slots=True)
-class Sibling:
+class VmWithDisks:
     """A virtual machine whose disks have been found on its hypervisor."""
 
-    vm: Vm
-    images: Mapping[Drive, Image]
+    vm: RunningVm
+    images: Mapping[VmDrive, Image]
 
     @property
-    def _layers(self) -> list[Layer]:
+    def _layers(self) -> list[ImageLayer]:
         return [*dict.fromkeys(layer for image in self.images.values() for layer in image)]
 
     @property
@@ -39,11 +39,13 @@ class Sibling:
         return [MAY_GROW + it.path for it in self._layers]
 
     @property
-    def files(self) -> list[Disk]:
+    def files(self) -> list[HostDisk]:
         """The same files, for the cache."""
-        return [Disk(it.path, it.extent, "", serial=it.path) for it in self._layers]
+        return [HostDisk(it.path, it.extent, "", serial=it.path) for it in self._layers]
 
-    def plan(self, host: Host, emulator: Emulator, memory_mib: int, cpus: int) -> Plan:
+    def plan(
+        self, host: HostProfile, emulator: QemuBuild, memory_mib: int, cpus: int
+    ) -> TwinVmSpec:
         """Return what QEMU runs; ``host`` describes the guest. Raises ``Unproven``."""
         vm, attached = self.vm, [it for it in self.vm.drives if it.is_attached]
         nodes = {f"disk{n}": self.images[it] for n, it in enumerate(attached) if it in self.images}
@@ -62,10 +64,10 @@ class Sibling:
         layers, sizes = self._layers, {key: image[0].size for key, image in nodes.items()}
         if vm.manager == "proxmox" and (template := self._image("template")):
             sizes["variables"] = min(sizes["variables"], template[0].size)  # a volume is rounded up
-        return Plan(
-            host=replace(host, disks=tuple(Disk(key, size, "") for key, size in sizes.items())),
+        return TwinVmSpec(
+            host=replace(host, disks=tuple(HostDisk(key, size, "") for key, size in sizes.items())),
             emulator=emulator,
-            devices=hardware.Devices(
+            devices=hardware.QemuDevices(
                 [*arguments, *(it for own in devices for it in ("-device", own))]
             ),
             memory_mib=memory_mib,
@@ -95,7 +97,7 @@ class Sibling:
         return code, variables
 
 
-def _machine_type(wanted: str, emulator: Emulator) -> str:
+def _machine_type(wanted: str, emulator: QemuBuild) -> str:
     """Return the guest's machine type if this QEMU has it, or else the newest of its family."""
     if wanted in machine_types(emulator):
         return wanted
@@ -104,11 +106,11 @@ def _machine_type(wanted: str, emulator: Emulator) -> str:
     return "q35" if "q35" in wanted else "pc"
 
 
-def as_host(vm: Vm, answers: Answers, hypervisor: Host) -> Host:
+def as_host(vm: RunningVm, answers: LiveVmResponses, hypervisor: HostProfile) -> HostProfile:
     """Describe a guest without a login, and a network that offers it its present addresses."""
     first = next(iter(answers.presences), None)
     client = first and (first.client or _main_address(hypervisor))
-    return Host(
+    return HostProfile(
         architecture=X86,
         memory_mib=vm.memory_mib,
         used_mib=vm.memory_mib,
@@ -116,21 +118,23 @@ def as_host(vm: Vm, answers: Answers, hypervisor: Host) -> Host:
         disks=(),
         nics=vm.nics,
         segments=tuple(_segment(n, vm, answers, hypervisor) for n in range(len(vm.nics))),
-        login=Login(client, str(first.address.ip), 22) if first and client else None,
+        login=SshEndpoints(client, str(first.address.ip), 22) if first and client else None,
         name_servers=hypervisor.name_servers,
         kernel_parameters=tuple(vm.kernel_parameters.split()),
     )
 
 
-def _main_address(hypervisor: Host) -> str:
+def _main_address(hypervisor: HostProfile) -> str:
     addresses = (it for segment in hypervisor.segments for it in segment.addresses)
     return next((str(it.ip) for it in addresses if it.version == 4), "")
 
 
-def _segment(index: int, vm: Vm, answers: Answers, hypervisor: Host) -> Segment:
+def _segment(
+    index: int, vm: RunningVm, answers: LiveVmResponses, hypervisor: HostProfile
+) -> NetworkSegment:
     nic = vm.nics[index]
     own = [it for it in answers.presences if it.mac == nic.mac]
-    own = own or [Presence(nic.mac, IPv4Interface(_UNKNOWN_SUBNET.format(index)))]
+    own = own or [LiveVmAddress(nic.mac, IPv4Interface(_UNKNOWN_SUBNET.format(index)))]
     lease, addresses = own[0].address, tuple(it.address for it in own)
     shared = [
         it for it in hypervisor.segments if any(lease.ip in at.network for at in it.addresses)
@@ -141,11 +145,13 @@ def _segment(index: int, vm: Vm, answers: Answers, hypervisor: Host) -> Segment:
     gateways = tuple(it for it in routers if all(ip_address(it) != at.ip for at in addresses))
     # A router's guest may tag the hypervisor's VLAN itself.
     tags = sorted({0, *(wire.vlan for it in shared for wire in it.wires)})
-    wires = tuple(Wire(nic.name, tag) for tag in tags)
-    return Segment(nic.name, nic.mac, wires, addresses, gateways, next(iter(gateways), None), lease)
+    wires = tuple(NicVlan(nic.name, tag) for tag in tags)
+    return NetworkSegment(
+        nic.name, nic.mac, wires, addresses, gateways, next(iter(gateways), None), lease
+    )
 
 
-def with_own_nics(vm: Vm, host: Host) -> Host:
+def with_own_nics(vm: RunningVm, host: HostProfile) -> HostProfile:
     """Describe a guest with a login, whose NICs must be in the order of its configuration."""
     by_mac = {it.mac: it for it in host.nics}
     nics = tuple(replace(by_mac.get(it.mac, it), carrier=it.carrier) for it in vm.nics)

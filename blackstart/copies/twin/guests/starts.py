@@ -16,8 +16,8 @@ from dataclasses import replace
 
 from blackstart.copies.twin.blame.examiner import clean
 from blackstart.copies.twin.guests import libvirt, proxmox
-from blackstart.copies.twin.guests.model import Vm
-from blackstart.copies.twin.loss import GUESTS, NO_HARDWARE, SLOW, Lack, Loss
+from blackstart.copies.twin.guests.model import RunningVm
+from blackstart.copies.twin.loss import GUESTS, NO_HARDWARE, SLOW, TwinLimitation, TwinRegression
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import SectionOutput
@@ -26,7 +26,7 @@ from blackstart.errors import DriverError
 STEP_S = 660
 _SH = sections.ShellFile(__file__)
 _PARK = {"libvirt": libvirt.park, "proxmox": proxmox.park}
-_NOT_PARKED = Lack("the twin could not adapt its definition to run without KVM")
+_NOT_PARKED = TwinLimitation("the twin could not adapt its definition to run without KVM")
 
 
 def _run(runner: CommandRunner, host: str, scripts: Sequence[str]) -> list[SectionOutput]:
@@ -37,7 +37,7 @@ def _run(runner: CommandRunner, host: str, scripts: Sequence[str]) -> list[Secti
     return [answers[it.name] for it in wanted]
 
 
-def _script(vm: Vm, step: str, **values: str) -> str:
+def _script(vm: RunningVm, step: str, **values: str) -> str:
     quoted = {key: shlex.quote(it) for key, it in {"ID": vm.id, **values}.items()}
     return _SH(f"{vm.manager}_{step}", **quoted)
 
@@ -49,19 +49,19 @@ def grant_quorum(runner: CommandRunner, host: str) -> bool:
     return False
 
 
-class Starts:
+class NestedVmStarts:
     """The virtual machines in one twin, over all of its boots. Methods raise ``DriverError``.
 
     Args:
-        lacks: What a twin lacks to start some of the machines, by ``Vm.id``.
+        lacks: What a twin lacks to start some of the machines, by ``RunningVm.id``.
         restored: The machines that libvirt-guests starts after a clean reboot.
     """
 
     def __init__(
         self,
         host: str,
-        vms: Sequence[Vm],
-        lacks: Mapping[str, Lack],
+        vms: Sequence[RunningVm],
+        lacks: Mapping[str, TwinLimitation],
         restored: Collection[str] = (),
         *,
         is_emulated: bool,
@@ -69,8 +69,8 @@ class Starts:
         self._host, self._vms, self._lacks = host, vms, lacks
         self._restored, self._is_emulated = restored, is_emulated
         self._is_parked = False
-        self._unparked: dict[str, Loss] = {}
-        self._failed: dict[str, Loss] = {}
+        self._unparked: dict[str, TwinRegression] = {}
+        self._failed: dict[str, TwinRegression] = {}
         self._by_hand: set[str] = set()
 
     @property
@@ -90,8 +90,8 @@ class Starts:
         errors = ((vm, it.error) for vm, it in zip(vms, answers, strict=True) if it.error)
         self._failed = {vm.id: self._failure(vm, error) for vm, error in errors}
 
-    def _park(self, runner: CommandRunner) -> Iterator[Loss]:
-        scripts: list[tuple[Vm, str]] = []
+    def _park(self, runner: CommandRunner) -> Iterator[TwinRegression]:
+        scripts: list[tuple[RunningVm, str]] = []
         answers = _run(runner, self._host, [_script(it, "definition") for it in self._vms])
         for vm, answer in zip(self._vms, answers, strict=True):
             if answer.error is not None:
@@ -114,7 +114,7 @@ class Starts:
         """Switch the machines off. A shutdown would wait for them, because they run nothing."""
         _run(runner, self._host, [_script(it, "stop") for it in self._vms])
 
-    def missing(self, runner: CommandRunner, *, is_early: bool) -> list[Loss]:
+    def missing(self, runner: CommandRunner, *, is_early: bool) -> list[TwinRegression]:
         """Return a loss for each machine that does not run; ``is_early`` if it may still start."""
         ids = shlex.join(it.id for it in self._vms)
         (answer,) = _run(runner, self._host, [_SH("status", IDS=ids)])
@@ -122,7 +122,7 @@ class Starts:
         stopped = (it for it in self._vms if f"runs {it.id}" not in lines)
         return [self._stopped(it, lines, is_early=is_early) for it in stopped]
 
-    def _stopped(self, vm: Vm, lines: Sequence[str], *, is_early: bool) -> Loss:
+    def _stopped(self, vm: RunningVm, lines: Sequence[str], *, is_early: bool) -> TwinRegression:
         if known := self._unparked.get(vm.id) or self._failed.get(vm.id):
             return known
         if vm.id in self._by_hand:
@@ -135,9 +135,9 @@ class Starts:
             loss = self._failure(vm, "the hypervisor does not try to start it during the boot")
             return replace(loss, final=False, pending=is_early)
         text = f"the virtual machine {vm.label} runs, but is not set to start at boot"
-        return Loss(GUESTS, vm.id, text, fix=autostart_command(vm))
+        return TwinRegression(GUESTS, vm.id, text, fix=autostart_command(vm))
 
-    def _failure(self, vm: Vm, error: str) -> Loss:
+    def _failure(self, vm: RunningVm, error: str) -> TwinRegression:
         cause = re.sub(r"^exit \d+: |error: Failed to start domain '.*?'\W*|\berror: ", "", error)
         lack = self._lacks.get(vm.id)
         if vm.omitted.pci and "hook" in cause.lower():  # such hooks prepare the device
@@ -145,7 +145,7 @@ class Starts:
         if self._is_emulated and re.search("timeout|timed out", cause, re.IGNORECASE):
             lack = lack or SLOW
         inspect = ["qm", "config"] if vm.manager == "proxmox" else [*libvirt.VIRSH, "edit"]
-        return Loss(
+        return TwinRegression(
             GUESTS,
             vm.id,
             f"the virtual machine {vm.label} does not start",
@@ -156,7 +156,7 @@ class Starts:
         )
 
 
-def autostart_command(vm: Vm) -> str:
+def autostart_command(vm: RunningVm) -> str:
     """Return the command that makes a machine start at boot."""
     if vm.manager == "proxmox":
         return f"qm set {vm.id} --onboot 1"

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from blackstart.copies.twin.guests import libvirt, pending, proxmox
-from blackstart.copies.twin.guests.model import Vm
+from blackstart.copies.twin.guests.model import RunningVm
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.observe.hoststate.guests.model import VIRTUAL_MACHINE
@@ -22,17 +22,17 @@ _HEADING = re.compile(r"^@@ (libvirt|running|autostart|proxmox) (.+)$", re.MULTI
 
 
 @dataclass(frozen=True, slots=True)
-class Survey:
+class DiscoveredVms:
     """The virtual machines of libvirt and Proxmox VE that run on a host.
 
     Attributes:
         is_clustered: Whether the host is a member of a Proxmox VE cluster.
-        container_tool: ``lxc`` or ``incus`` if ``GuestRunner`` can enter its containers.
+        container_tool: ``lxc`` or ``incus`` if ``GuestCommandRunner`` can enter its containers.
         restored: The domains without autostart, if libvirt-guests starts them after a clean reboot.
         highly_available: The guests that the HA manager of Proxmox VE starts.
     """
 
-    vms: Sequence[Vm] = ()
+    vms: Sequence[RunningVm] = ()
     is_clustered: bool = False
     container_tool: str = ""
     restored: frozenset[str] = frozenset()
@@ -45,7 +45,7 @@ class Survey:
         return [name for it in running if (name := it.removeprefix(VIRTUAL_MACHINE)) not in known]
 
 
-def read(runner: CommandRunner, name: str) -> Survey:
+def read(runner: CommandRunner, name: str) -> DiscoveredVms:
     """Read a host's virtual machines. Raises ``DriverError``."""
     answers = sections.run(runner, name, SECTIONS, timeout_s=sections.max_duration_s(SECTIONS))
     for answer in answers.values():
@@ -53,13 +53,13 @@ def read(runner: CommandRunner, name: str) -> Survey:
     return parse(answers["machines"].lines, answers["facts"].lines)
 
 
-def _parse_machine(kind: str, name: str, saved: str, running: str) -> Vm:
+def _parse_machine(kind: str, name: str, saved: str, running: str) -> RunningVm:
     if kind == "proxmox":
         return replace(proxmox.parse(name, saved), pending=pending.of_proxmox(saved))
     return replace(libvirt.parse(name, saved, running), pending=pending.of_libvirt(saved, running))
 
 
-def parse(machines: Sequence[str], facts: Sequence[str]) -> Survey:
+def parse(machines: Sequence[str], facts: Sequence[str]) -> DiscoveredVms:
     """Build the survey from the output of ``SECTIONS``."""
     _, *parts = _HEADING.split("\n".join(machines))
     texts = dict(zip(zip(parts[::3], parts[1::3], strict=True), parts[2::3], strict=True))
@@ -69,7 +69,7 @@ def parse(machines: Sequence[str], facts: Sequence[str]) -> Survey:
         if kind in ("libvirt", "proxmox")
     ]
     manual = [it for kind, it in texts if kind == "libvirt" and ("autostart", it) not in texts]
-    return Survey(
+    return DiscoveredVms(
         vms=vms,
         is_clustered="cluster" in facts,
         container_tool="lxc" if "pct" in facts else "incus" if "incus" in facts else "",

@@ -11,23 +11,28 @@ from urllib.parse import quote
 
 from blackstart.copies.twin import probes
 from blackstart.copies.twin.blocks import BlockCache
-from blackstart.copies.twin.boot import Outcome
-from blackstart.copies.twin.emulator import Emulator
+from blackstart.copies.twin.boot import TwinBootResult
+from blackstart.copies.twin.emulator import QemuBuild
 from blackstart.copies.twin.guests import answers, sibling
-from blackstart.copies.twin.guests.appliance import Watch
-from blackstart.copies.twin.guests.model import Vm
-from blackstart.copies.twin.guests.sibling import Sibling
-from blackstart.copies.twin.host import Host, describe
-from blackstart.copies.twin.loss import BOOTS, GUESTS, RESEMBLES, Lack, Loss
-from blackstart.copies.twin.machine import Machine, Plan
-from blackstart.copies.twin.trial import EMULATION_FACTOR, LEAST_BOOT_S, Trial, boot_until_confirmed
+from blackstart.copies.twin.guests.appliance import ApplianceBootWatcher
+from blackstart.copies.twin.guests.model import RunningVm
+from blackstart.copies.twin.guests.sibling import VmWithDisks
+from blackstart.copies.twin.host import HostProfile, describe
+from blackstart.copies.twin.loss import BOOTS, GUESTS, RESEMBLES, TwinLimitation, TwinRegression
+from blackstart.copies.twin.machine import TwinVm, TwinVmSpec
+from blackstart.copies.twin.trial import (
+    EMULATION_FACTOR,
+    LEAST_BOOT_S,
+    TwinTrial,
+    boot_until_confirmed,
+)
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.errors import DriverError, Unproven
 from blackstart.observe.hoststate.guests.model import VIRTUAL_MACHINE
 from blackstart.pace import paced
 
 
-def boot_guests(node: Trial) -> Iterator[Loss]:
+def boot_guests(node: TwinTrial) -> Iterator[TwinRegression]:
     """Yield what the virtual machines lose in their own twins, after the twin of their node."""
     if node.guests is None:
         return
@@ -48,15 +53,15 @@ def boot_guests(node: Trial) -> Iterator[Loss]:
                 raise disks
             losses = _boot(node, disks, live()[vm.id])
         except (Unproven, DriverError, OSError) as error:
-            lack = Lack(str(error).removeprefix(f"{node.name}: "))
+            lack = TwinLimitation(str(error).removeprefix(f"{node.name}: "))
             text = f"the boot of the {VIRTUAL_MACHINE}{vm.label} was not tested"
-            yield Loss(GUESTS, vm.id, text, lack=lack)
+            yield TwinRegression(GUESTS, vm.id, text, lack=lack)
         else:
             node.booted_guests.append(vm.label)
             yield from (_as_loss_of_node(vm, it) for it in losses)
 
 
-def _as_loss_of_node(vm: Vm, loss: Loss) -> Loss:
+def _as_loss_of_node(vm: RunningVm, loss: TwinRegression) -> TwinRegression:
     """Report a guest's loss under the node, so that one name accepts all of a guest's lacks."""
     fix = f"in {vm.label}: {loss.fix}" if loss.fix else f"repair {vm.label} while it still runs"
     return replace(
@@ -70,11 +75,13 @@ def _as_loss_of_node(vm: Vm, loss: Loss) -> Loss:
     )
 
 
-def _boot(node: Trial, disks: Sibling, live: answers.Answers) -> Sequence[Loss]:
+def _boot(
+    node: TwinTrial, disks: VmWithDisks, live: answers.LiveVmResponses
+) -> Sequence[TwinRegression]:
     inventory = node.settings.inventory
     macs = {it.mac for it in disks.vm.nics}
     name = next((key for key, it in inventory.guests.items() if it.mac.lower() in macs), None)
-    unread: list[Loss] = []
+    unread: list[TwinRegression] = []
     if name is not None and inventory.ssh_of(name) is not None:
         trial = _TrialWithLogin(node, disks, name, node.runner.target(name))
         trial.run()
@@ -88,22 +95,22 @@ def _boot(node: Trial, disks: Sibling, live: answers.Answers) -> Sequence[Loss]:
     return [*_ApplianceTrial(node, disks, live).run(timeout_s), *unread]
 
 
-def _with_screenshot(loss: Loss, file: Path | None) -> Loss:
+def _with_screenshot(loss: TwinRegression, file: Path | None) -> TwinRegression:
     return replace(loss, evidence=(*loss.evidence, f"screenshot: {file}")) if file else loss
 
 
-def _record_name(node: Trial, vm: Vm) -> str:
+def _record_name(node: TwinTrial, vm: RunningVm) -> str:
     return f"{node.name}.{quote(vm.id, safe='')}"
 
 
-def _reporter(node: Trial, vm: Vm) -> Callable[[str], None]:
+def _reporter(node: TwinTrial, vm: RunningVm) -> Callable[[str], None]:
     return lambda stage: setattr(node, "stage", f"{VIRTUAL_MACHINE}{vm.label}: {stage}")
 
 
-class _TrialWithLogin(Trial):
+class _TrialWithLogin(TwinTrial):
     """A guest that is compared like a host. Its disks are read through its node."""
 
-    def __init__(self, node: Trial, disks: Sibling, name: str, target: SshTarget) -> None:
+    def __init__(self, node: TwinTrial, disks: VmWithDisks, name: str, target: SshTarget) -> None:
         super().__init__(name, target, node.runner, replace(node.settings, visit=None))
         self._node, self._disks = node, disks
 
@@ -111,28 +118,28 @@ class _TrialWithLogin(Trial):
         super()._report(stage)
         _reporter(self._node, self._disks.vm)(self.stage)
 
-    def _describe(self) -> Host:
+    def _describe(self) -> HostProfile:
         return sibling.with_own_nics(self._disks.vm, describe(self.runner, self.name))
 
-    def _open_disks(self, host: Host) -> BlockCache:  # noqa: ARG002
+    def _open_disks(self, host: HostProfile) -> BlockCache:  # noqa: ARG002
         self._sync()
         return self._node.open_files(self._disks.paths, self._disks.files, self.name)
 
-    def _plan_for(self, host: Host, qemu: Emulator, memory_mib: int) -> Plan:
+    def _plan_for(self, host: HostProfile, qemu: QemuBuild, memory_mib: int) -> TwinVmSpec:
         return self._disks.plan(host, qemu, memory_mib, self.settings.resources.cpus)
 
 
 class _ApplianceTrial:
     """A guest without a login. It boots as after a power cut, and again to confirm a failure."""
 
-    def __init__(self, node: Trial, disks: Sibling, live: answers.Answers) -> None:
+    def __init__(self, node: TwinTrial, disks: VmWithDisks, live: answers.LiveVmResponses) -> None:
         assert node.emulator is not None
         self._node, self._disks, self._live, self._qemu = node, disks, live, node.emulator
         self._host = sibling.as_host(disks.vm, live, node.expected.baseline.host)
         self._screenshot: Path | None = None
         self._boots = 0
 
-    def run(self, timeout_s: float) -> list[Loss]:
+    def run(self, timeout_s: float) -> list[TwinRegression]:
         node, disks, resources = self._node, self._disks, self._node.settings.resources
         memory_mib = resources.memory_for_guest(disks.vm.memory_mib)
         plan = disks.plan(self._host, self._qemu, memory_mib, resources.cpus)
@@ -146,19 +153,21 @@ class _ApplianceTrial:
             node.store_blocks(blocks, record)
         losses = [_with_screenshot(it, self._screenshot) for it in losses]
         if not self._live.presences and disks.vm.nics:
-            lack = Lack("its address is unknown; declare the guest in the inventory", minor=True)
-            losses.append(Loss(RESEMBLES, BOOTS, "the network was not tested", lack=lack))
+            lack = TwinLimitation(
+                "its address is unknown; declare the guest in the inventory", minor=True
+            )
+            losses.append(TwinRegression(RESEMBLES, BOOTS, "the network was not tested", lack=lack))
         return losses
 
-    def _power_on(self, plan: Plan, blocks: BlockCache, timeout_s: float) -> Outcome:
+    def _power_on(self, plan: TwinVmSpec, blocks: BlockCache, timeout_s: float) -> TwinBootResult:
         node, vm, settings = self._node, self._disks.vm, self._node.settings
         if self._boots:
             blocks.refresh()
         self._boots += 1
         addresses = [str(it.address.ip) for it in self._live.presences]
         declared = [*probes.declared(settings.inventory, addresses, settings.authorities)]
-        with Machine(plan, blocks) as machine:
-            watch = Watch(machine, vm, self._live, declared, _reporter(node, vm))
+        with TwinVm(plan, blocks) as machine:
+            watch = ApplianceBootWatcher(machine, vm, self._live, declared, _reporter(node, vm))
             outcome = watch.follow(settings.inventory.hold, timeout_s)
         self._screenshot = node.save_screenshot(outcome, _record_name(node, vm)) or self._screenshot
         return outcome

@@ -8,7 +8,12 @@ from pathlib import PurePosixPath
 from shlex import join, quote
 
 from blackstart.checking.fixes import DAEMON_RELOAD_COMMAND
-from blackstart.copies.twin.races.model import Failure, Fix, Kind, Topology
+from blackstart.copies.twin.races.model import (
+    ConsumerFailure,
+    ProviderKind,
+    RaceFix,
+    ServiceDependencyGraph,
+)
 from blackstart.model.hosts.races import NETWORK
 
 UNITS = "/etc/systemd/system"
@@ -17,8 +22,8 @@ TARGET = "multi-user.target"
 
 
 def propose_fixes(
-    topology: Topology, consumer: str, provider: str, failure: Failure
-) -> tuple[Fix, ...]:
+    topology: ServiceDependencyGraph, consumer: str, provider: str, failure: ConsumerFailure
+) -> tuple[RaceFix, ...]:
     """Return the fixes to try, the best first."""
     unit = topology.managers.get(consumer, consumer)
     earlier = topology.predecessors(_unit_of(topology, provider))
@@ -44,7 +49,7 @@ def address_test(address: str) -> str:
     return f"ip -o address show to {address} -tentative | grep -q ."
 
 
-def _order(topology: Topology, consumer: str, provider: str) -> Fix:
+def _order(topology: ServiceDependencyGraph, consumer: str, provider: str) -> RaceFix:
     unit, awaited = topology.managers.get(consumer, consumer), _unit_of(topology, provider)
     files = {}
     if _ready_test(topology, consumer, provider):
@@ -53,7 +58,7 @@ def _order(topology: Topology, consumer: str, provider: str) -> Fix:
         awaited = waiting_unit(address or provider)
         files[f"{UNITS}/{awaited}"] = _wait(topology, consumer, provider)
     # One missing disk must not stop all containers.
-    is_essential = topology.providers[provider].kind is Kind.MOUNT and unit == consumer
+    is_essential = topology.providers[provider].kind is ProviderKind.MOUNT and unit == consumer
     settings = [
         "[Unit]",
         f"{'Requires' if is_essential else 'Wants'}={awaited}",
@@ -61,17 +66,17 @@ def _order(topology: Topology, consumer: str, provider: str) -> Fix:
     ]
     files[f"{UNITS}/{unit}.d/after-{_slug(awaited).removeprefix('wait-for-')}.conf"] = settings
     orderings = ((unit, provider), (unit, _unit_of(topology, provider)))
-    return Fix(f"{_write(files)} && {DAEMON_RELOAD_COMMAND}", tuple(files), orderings)
+    return RaceFix(f"{_write(files)} && {DAEMON_RELOAD_COMMAND}", tuple(files), orderings)
 
 
-def _restart_on_exit(topology: Topology, unit: str) -> Fix:
+def _restart_on_exit(topology: ServiceDependencyGraph, unit: str) -> RaceFix:
     policy = "on-failure" if unit in topology.oneshots else "always"
     settings = ["[Unit]", "StartLimitIntervalSec=0", "[Service]", f"Restart={policy}"]
     files = {f"{UNITS}/{unit}.d/keep-restarting.conf": [*settings, "RestartSec=15"]}
-    return Fix(f"{_write(files)} && {DAEMON_RELOAD_COMMAND}", tuple(files))
+    return RaceFix(f"{_write(files)} && {DAEMON_RELOAD_COMMAND}", tuple(files))
 
 
-def _restart_once_ready(topology: Topology, consumer: str, provider: str) -> Fix:
+def _restart_once_ready(topology: ServiceDependencyGraph, consumer: str, provider: str) -> RaceFix:
     name = f"restart-{_slug(consumer)}-after-{_slug(provider)}.service"
     separator = "-- " if consumer.startswith("-") else ""
     command = f"systemctl --no-block restart {separator}" + consumer.replace("\\", "\\\\")
@@ -80,10 +85,10 @@ def _restart_once_ready(topology: Topology, consumer: str, provider: str) -> Fix
     lines = _wait(topology, consumer, provider, topology.managers.get(consumer, consumer))
     files = {f"{UNITS}/{name}": [*lines, f"ExecStart={command}", "[Install]", f"WantedBy={TARGET}"]}
     link = f"{UNITS}/{TARGET}.wants/{name}"
-    return Fix(f"{_write(files)} && systemctl enable {name}", (*files, link))
+    return RaceFix(f"{_write(files)} && systemctl enable {name}", (*files, link))
 
 
-def _wait(topology: Topology, consumer: str, provider: str, *after: str) -> list[str]:
+def _wait(topology: ServiceDependencyGraph, consumer: str, provider: str, *after: str) -> list[str]:
     """Return the lines of a one-shot unit that waits until a provider is usable."""
     unit = _unit_of(topology, provider)
     lines = ["[Unit]", f"Wants={unit}", f"After={' '.join(dict.fromkeys((unit, *after)))}"]
@@ -93,13 +98,13 @@ def _wait(topology: Topology, consumer: str, provider: str, *after: str) -> list
     return lines
 
 
-def _ready_test(topology: Topology, consumer: str, provider: str) -> str:
+def _ready_test(topology: ServiceDependencyGraph, consumer: str, provider: str) -> str:
     if provider == NETWORK and consumer in topology.addresses:
         return address_test(topology.addresses[consumer])
     return topology.providers[provider].ready_test
 
 
-def _unit_of(topology: Topology, provider: str) -> str:
+def _unit_of(topology: ServiceDependencyGraph, provider: str) -> str:
     return ONLINE if provider == NETWORK else topology.managers.get(provider, provider)
 
 

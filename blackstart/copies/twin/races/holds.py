@@ -10,13 +10,18 @@ import shlex
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from blackstart.copies.twin.races.model import DELAY_S, Fix, Round, Topology
-from blackstart.copies.twin.upgrade.session import Session
+from blackstart.copies.twin.races.model import (
+    DELAY_S,
+    DelayedBootPlan,
+    RaceFix,
+    ServiceDependencyGraph,
+)
+from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
 from blackstart.model.hosts.races import NETWORK
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.startup.timeline import Timeline, read_timeline
+from blackstart.observe.hoststate.startup.timeline import BootTimeline, read_timeline
 
 SH = ShellFile(__file__)
 SIGNAL = "blackstart: providers released"
@@ -34,7 +39,12 @@ _WAIT_ONLINE = tuple(
 _MARK = re.compile(r"^\[ *([\d.]+)\] .*?blackstart-races\S*: (\w+) ?(\S*)$", re.MULTILINE)
 
 
-def install(session: Session, topology: Topology, plan: Round, nics: Sequence[str]) -> None:
+def install(
+    session: TwinSshSession,
+    topology: ServiceDependencyGraph,
+    plan: DelayedBootPlan,
+    nics: Sequence[str],
+) -> None:
     """Prepare the hold of the twin's next boot. Raises ``Unproven``."""
     containers = topology.containers
     units = sorted(plan.held - {NETWORK, *containers})
@@ -62,7 +72,9 @@ def install(session: Session, topology: Topology, plan: Round, nics: Sequence[st
     )
 
 
-def replace_fixes(session: Session, old: Collection[Fix], new: Collection[Fix]) -> None:
+def replace_fixes(
+    session: TwinSshSession, old: Collection[RaceFix], new: Collection[RaceFix]
+) -> None:
     """Undo the fixes that are no longer wanted, and run the new ones as they are printed."""
     kept = {file for fix in new for file in fix.files}
     if files := sorted({file for fix in old for file in fix.files} - kept):
@@ -73,21 +85,25 @@ def replace_fixes(session: Session, old: Collection[Fix], new: Collection[Fix]) 
 
 
 @dataclass(frozen=True, slots=True)
-class Journal:
+class BootEventLog:
     """The order of one boot. ``marks`` has the first time of each event that ``holds.sh`` logs."""
 
-    topology: Topology
-    timeline: Timeline
+    topology: ServiceDependencyGraph
+    timeline: BootTimeline
     marks: Mapping[tuple[str, str], float]
 
     @classmethod
-    def read(cls, session: Session, topology: Topology, state: HostState) -> Journal:
+    def read(
+        cls, session: TwinSshSession, topology: ServiceDependencyGraph, state: HostState
+    ) -> BootEventLog:
         """Read the twin's present boot. Raises ``Unproven`` or ``DriverError``."""
         timeline = read_timeline(session.runner, session.name, state)
         return cls.parse(topology, timeline, session.run(SH("marks")))
 
     @classmethod
-    def parse(cls, topology: Topology, timeline: Timeline, text: str) -> Journal:
+    def parse(
+        cls, topology: ServiceDependencyGraph, timeline: BootTimeline, text: str
+    ) -> BootEventLog:
         """Parse the marks. Raises ``Unproven`` if the journal lacks the hold or the starts."""
         marks = {(event, name): float(at) for at, event, name in reversed(_MARK.findall(text))}
         if ("released", "") not in marks or not timeline.attempts:

@@ -14,7 +14,7 @@ Pair = tuple[str, str]
 """A consumer and a provider."""
 
 
-class Kind(Enum):
+class ProviderKind(Enum):
     """What a provider offers, which determines who may use it without leaving a trace."""
 
     NETWORK = auto()
@@ -31,19 +31,19 @@ class Kind(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Provider:
+class DelayableProvider:
     """Something that can be held back.
 
     Attributes:
         ready_test: A shell command that succeeds once it is usable, if systemd does not know that.
     """
 
-    kind: Kind
+    kind: ProviderKind
     ready_test: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class Topology:
+class ServiceDependencyGraph:
     """The services of a host, and what they use and wait for.
 
     Attributes:
@@ -59,7 +59,7 @@ class Topology:
             in every boot, but none is planned for them.
     """
 
-    providers: Mapping[str, Provider]
+    providers: Mapping[str, DelayableProvider]
     consumers: tuple[str, ...]
     uses: frozenset[Pair] = frozenset()
     after: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -93,7 +93,7 @@ class Topology:
         """Return the providers that a consumer is known to use."""
         return frozenset(name for name in self.providers if (consumer, name) in self.uses)
 
-    def with_orderings(self, orderings: Iterable[Pair]) -> Topology:
+    def with_orderings(self, orderings: Iterable[Pair]) -> ServiceDependencyGraph:
         """Return the topology in which the first of each pair also waits for the second."""
         after = dict(self.after)
         for later, earlier in orderings:
@@ -102,7 +102,7 @@ class Topology:
 
 
 @dataclass(frozen=True, slots=True)
-class Fix:
+class RaceFix:
     """A shell command that should end a race. It creates ``files`` and adds ``orderings``."""
 
     command: str
@@ -111,7 +111,7 @@ class Fix:
 
 
 @dataclass(frozen=True, slots=True)
-class Round:
+class DelayedBootPlan:
     """The plan of one boot.
 
     Attributes:
@@ -123,11 +123,11 @@ class Round:
     held: frozenset[str]
     awaited: frozenset[str] = frozenset()
     timed: frozenset[str] = frozenset()
-    fixes: tuple[Fix, ...] = ()
+    fixes: tuple[RaceFix, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class ConsumerFailure:
     """A consumer that did not recover.
 
     Attributes:
@@ -156,7 +156,7 @@ class Failure:
 
 
 @dataclass(frozen=True, slots=True)
-class Observation:
+class DelayedBootResult:
     """The result of one boot. The order comes from the twin's journal.
 
     Attributes:
@@ -170,6 +170,6 @@ class Observation:
     late: frozenset[str]
     early: frozenset[str]
     waiting: frozenset[str] = frozenset()
-    failures: Mapping[str, Failure] = field(default_factory=dict)
+    failures: Mapping[str, ConsumerFailure] = field(default_factory=dict)
     affected: frozenset[str] = frozenset()
     other_losses: tuple[str, ...] = ()

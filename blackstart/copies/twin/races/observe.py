@@ -6,14 +6,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from blackstart.copies.twin.blame.examiner import clean
-from blackstart.copies.twin.comparison import Baseline
-from blackstart.copies.twin.loss import GUESTS, RESEMBLES, Lack, Loss
-from blackstart.copies.twin.races.holds import Journal
-from blackstart.copies.twin.races.model import Failure, Observation, Round
+from blackstart.copies.twin.comparison import MachineBaseline
+from blackstart.copies.twin.loss import GUESTS, RESEMBLES, TwinLimitation, TwinRegression
+from blackstart.copies.twin.races.holds import BootEventLog
+from blackstart.copies.twin.races.model import ConsumerFailure, DelayedBootPlan, DelayedBootResult
 from blackstart.model.hosts.races import NAMES
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate import logs
-from blackstart.observe.hoststate.assessment import EVIDENCE_LINES, Assessment
+from blackstart.observe.hoststate.assessment import EVIDENCE_LINES, RecoveryAssessment
 from blackstart.observe.hoststate.behaviour.errors import new_errors
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import ANY_CONTAINER, join_first_names
@@ -22,11 +22,13 @@ from blackstart.observe.hoststate.startup.dependencies import mount_holding, nam
 from blackstart.observe.hoststate.startup.symptoms import suspects_of
 
 _STARTED_PARTS = ("units", "user_units", "containers", "podman")
-_STILL_RUNS = Lack("the service still runs, and may or may not have recovered", minor=True)
+_STILL_RUNS = TwinLimitation(
+    "the service still runs, and may or may not have recovered", minor=True
+)
 
 
 @dataclass(frozen=True, slots=True)
-class Control:
+class ControlBoot:
     """A twin's last boot without a delay. What that has lost is not the result of a race.
 
     Attributes:
@@ -35,13 +37,15 @@ class Control:
         stopped: The units and containers that did not run.
     """
 
-    baseline: Baseline
+    baseline: MachineBaseline
     known: frozenset[tuple[str, str]]
     stopped: frozenset[str]
     warnings: frozenset[str]
 
     @classmethod
-    def of(cls, baseline: Baseline, twin: HostState, losses: Iterable[Loss]) -> Control:
+    def of(
+        cls, baseline: MachineBaseline, twin: HostState, losses: Iterable[TwinRegression]
+    ) -> ControlBoot:
         """Describe the boot that led to the state ``twin``, and to these losses."""
         # What the shutdown has killed is a result of the previous round.
         # A delayed boot does not read the kernel modules.
@@ -67,34 +71,36 @@ class Control:
             baseline, frozenset(loss.key for loss in known), frozenset(stopped - {""}), warnings
         )
 
-    def is_new(self, loss: Loss) -> bool:
+    def is_new(self, loss: TwinRegression) -> bool:
         """Return whether a delay may have caused a loss."""
         is_minor = loss.lack is not None and loss.lack.minor
         return not (is_minor or loss.key in self.known or consumer_of(loss) in self.stopped)
 
-    def suspicions(self, plan: Round, result: Assessment) -> Iterator[Loss]:
+    def suspicions(
+        self, plan: DelayedBootPlan, result: RecoveryAssessment
+    ) -> Iterator[TwinRegression]:
         """Yield a non-blocking result for each behaviour warning that only a delayed boot has."""
         held = join_first_names(sorted(plan.held))
         for problem in result.warnings:
             if problem.part == "behaviour" and problem.key not in self.warnings:
                 text = logs.explain(problem, (), result.before, result.after)
                 text = f"in a boot that delayed {held}, {text}"
-                yield Loss(RESEMBLES, owner_of(problem), text, lack=_STILL_RUNS)
+                yield TwinRegression(RESEMBLES, owner_of(problem), text, lack=_STILL_RUNS)
 
 
-def consumer_of(loss: Loss) -> str:
+def consumer_of(loss: TwinRegression) -> str:
     """Return the unit or container that has a loss, if there is one."""
     owner = owner_of(loss.problem) if loss.problem and loss.check != GUESTS else ""
     return "" if owner == ANY_CONTAINER else owner
 
 
 def observe(
-    plan: Round,
-    journal: Journal,
-    losses: Sequence[Loss],
+    plan: DelayedBootPlan,
+    journal: BootEventLog,
+    losses: Sequence[TwinRegression],
     log: Mapping[str, Sequence[str]],
     state: HostState,
-) -> Observation:
+) -> DelayedBootResult:
     """Combine the order of a boot with its new losses; ``log`` has the lost consumers' messages."""
     topology, failures = journal.topology, {}
     lost = {unit: (f"{unit} has failed", False) for unit in journal.marked("rescued")}
@@ -103,7 +109,7 @@ def observe(
             lost.setdefault(consumer, (clean(loss.text), loss.lack is not None))
     for consumer, (text, is_inconclusive) in lost.items():
         lines = [*map(clean, log.get(consumer, ()))]
-        failures[consumer] = Failure(
+        failures[consumer] = ConsumerFailure(
             ": ".join(filter(None, (text, logs.best_line(lines)))),
             tuple(lines[-EVIDENCE_LINES:]),
             journal.gave_up_s(consumer),
@@ -115,7 +121,7 @@ def observe(
         )
     names = {*topology.consumers, *journal.timeline.attempts, *failures}
     affected = {owner_of(problem) for loss in losses for problem in loss.consequences}
-    return Observation(
+    return DelayedBootResult(
         late=frozenset(filter(journal.is_late, topology.delayed_by(plan.held))),
         early=frozenset(name for name in names if journal.is_early(name, is_lost=name in failures)),
         waiting=frozenset(filter(journal.is_waiting, names)),
@@ -125,7 +131,7 @@ def observe(
     )
 
 
-def _needed(loss: Loss, state: HostState) -> Iterator[str]:
+def _needed(loss: TwinRegression, state: HostState) -> Iterator[str]:
     """Yield the peers and mounts that a loss is about."""
     for need in loss.problem.needs if loss.problem else ():
         point = mount_holding(need.removeprefix("path "), state) if need.startswith("path ") else ""

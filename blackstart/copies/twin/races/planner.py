@@ -8,15 +8,20 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
-from blackstart.copies.twin.races.model import Kind, Pair, Round, Topology
+from blackstart.copies.twin.races.model import (
+    DelayedBootPlan,
+    Pair,
+    ProviderKind,
+    ServiceDependencyGraph,
+)
 
-_USED_BY_ALL = (Kind.NETWORK, Kind.DNS)
+_USED_BY_ALL = (ProviderKind.NETWORK, ProviderKind.DNS)
 """These get boots of their own, because no observation could attribute a loss to them."""
-_INFRASTRUCTURE = (Kind.DNS, Kind.ADDRESS, Kind.DATABASE)
+_INFRASTRUCTURE = (ProviderKind.DNS, ProviderKind.ADDRESS, ProviderKind.DATABASE)
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class DelayRequest:
     """What a boot must hold, and leave ``free``, to answer one question about a consumer."""
 
     consumer: str
@@ -25,7 +30,7 @@ class Request:
     is_timed: bool = False
 
 
-def pairs_to_test(topology: Topology) -> Iterator[Pair]:
+def pairs_to_test(topology: ServiceDependencyGraph) -> Iterator[Pair]:
     """Yield the known dependencies, and those that could exist without leaving a trace."""
     providers = topology.providers
     for name in sorted(providers, key=lambda name: (providers[name].kind.value, name)):
@@ -39,28 +44,30 @@ def pairs_to_test(topology: Topology) -> Iterator[Pair]:
                 yield consumer, name
 
 
-def precedes_all_services(topology: Topology, provider: str) -> bool:
+def precedes_all_services(topology: ServiceDependencyGraph, provider: str) -> bool:
     """Return whether the whole boot waits for a provider, as for a mount without ``nofail``."""
-    is_network = topology.providers[provider].kind is Kind.NETWORK
+    is_network = topology.providers[provider].kind is ProviderKind.NETWORK
     return not is_network and provider in topology.predecessors("basic.target")
 
 
-def _may_use(topology: Topology, consumer: str, provider: Kind) -> bool:
+def _may_use(topology: ServiceDependencyGraph, consumer: str, provider: ProviderKind) -> bool:
     own = topology.providers[consumer].kind if consumer in topology.providers else None
     if provider in _USED_BY_ALL:
         return own is not provider
-    if provider is Kind.SETUP:
+    if provider is ProviderKind.SETUP:
         return True
     is_application = own not in _INFRASTRUCTURE and consumer not in topology.helpers
-    return is_application and provider is not Kind.SERVICE
+    return is_application and provider is not ProviderKind.SERVICE
 
 
-def is_required(topology: Topology, pair: Pair) -> bool:
+def is_required(topology: ServiceDependencyGraph, pair: Pair) -> bool:
     """Return whether a pair is tested however many boots that takes."""
     return pair in topology.uses or topology.providers[pair[1]].kind in _USED_BY_ALL
 
 
-def request_pair(topology: Topology, pair: Pair, *, alone: bool = False) -> Request:
+def request_pair(
+    topology: ServiceDependencyGraph, pair: Pair, *, alone: bool = False
+) -> DelayRequest:
     """Return the request that tests a pair."""
     consumer, name = pair
     blockers, kind = topology.blockers(consumer), topology.providers[name].kind
@@ -69,10 +76,12 @@ def request_pair(topology: Topology, pair: Pair, *, alone: bool = False) -> Requ
         free.update(topology.providers)
     elif kind in _USED_BY_ALL:
         free.update(key for key, other in topology.providers.items() if other.kind is not kind)
-    return Request(consumer, frozenset({name}), frozenset(free - {name}))
+    return DelayRequest(consumer, frozenset({name}), frozenset(free - {name}))
 
 
-def split(topology: Topology, suspects: frozenset[str], likely: Collection[str]) -> frozenset[str]:
+def split(
+    topology: ServiceDependencyGraph, suspects: frozenset[str], likely: Collection[str]
+) -> frozenset[str]:
     """Return the suspects to hold next: a part of them that leaves the others on time."""
     # A provider has more blockers than any that it waits for.
     ordered = sorted(suspects, key=lambda name: (-len(topology.blockers(name)), name))
@@ -83,7 +92,9 @@ def split(topology: Topology, suspects: frozenset[str], likely: Collection[str])
     return frozenset(ordered[: max(len(ordered) // 2, 1)])
 
 
-def pack(topology: Topology, requests: Iterable[Request]) -> tuple[Round, set[Request]]:
+def pack(
+    topology: ServiceDependencyGraph, requests: Iterable[DelayRequest]
+) -> tuple[DelayedBootPlan, set[DelayRequest]]:
     """Return a boot that grants the first request and each later one that fits, and those."""
     held: set[str] = set()
     free: set[str] = set()
@@ -96,4 +107,4 @@ def pack(topology: Topology, requests: Iterable[Request]) -> tuple[Round, set[Re
     consumers = {request.consumer for request in granted}
     awaited = frozenset(name for name in consumers if held.isdisjoint(topology.blockers(name)))
     timed = frozenset(request.consumer for request in granted if request.is_timed)
-    return Round(frozenset(held), awaited, timed), granted
+    return DelayedBootPlan(frozenset(held), awaited, timed), granted

@@ -6,21 +6,24 @@ from collections.abc import Iterable, Iterator
 
 from blackstart.copies.twin.races.model import DELAY_S, Pair
 from blackstart.copies.twin.races.planner import precedes_all_services
-from blackstart.copies.twin.races.search import Case, Search
+from blackstart.copies.twin.races.search import RaceInvestigation, RaceSearch
 from blackstart.copies.twin.races.survey import ENGINES
-from blackstart.model.hosts.races import NETWORK, ConfirmedRace, Race, RaceTest
+from blackstart.model.hosts.races import NETWORK, ConfirmedRace, RaceTestResult, StartupRace
 from blackstart.model.results.coverage import count_items
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.dependencies import address_providers
-from blackstart.observe.hoststate.startup.timeline import Timeline
+from blackstart.observe.hoststate.startup.timeline import BootTimeline
 
 NOT_TESTED = "not tested for races: "
 
 
 def build(
-    empty: RaceTest, search: Search, real_boot: Timeline, suspected: Iterable[str] = ()
-) -> RaceTest:
+    empty: RaceTestResult,
+    search: RaceSearch,
+    real_boot: BootTimeline,
+    suspected: Iterable[str] = (),
+) -> RaceTestResult:
     """Fill in a result. Its evidence is a summary, followed by each thing that was not tested."""
     topology = search.topology
     # Such a provider needs no boot. Listing it closes a race that was fixed by removing `nofail`.
@@ -41,7 +44,7 @@ def build(
     return empty.model_copy(update=fields)
 
 
-def summary_lines(test: RaceTest) -> Iterator[str]:
+def summary_lines(test: RaceTestResult) -> Iterator[str]:
     """Yield what was tested and what was not, for the verdict."""
     yield from test.evidence[:1]
     if names := join_first_names(test.only_suspected):
@@ -58,14 +61,16 @@ def remote_name_servers(servers: Iterable[str], state: HostState) -> Iterator[st
         yield f"name servers on other machines ({', '.join(remote)})"
 
 
-def _confirmed(host: str, case: Case, real_boot: Timeline) -> ConfirmedRace:
+def _confirmed(host: str, case: RaceInvestigation, real_boot: BootTimeline) -> ConfirmedRace:
     # network-online.target does not show when the link or the lease really came.
     margin_s = (
         None if case.provider == NETWORK else real_boot.margin_s(case.consumer, case.provider)
     )
     failure = case.failure
     delay_s = DELAY_S if failure.is_prompt else max(DELAY_S, round(failure.lead_s))
-    race = Race(consumer=case.consumer, provider=case.provider, delay_s=delay_s, margin_s=margin_s)
+    race = StartupRace(
+        consumer=case.consumer, provider=case.provider, delay_s=delay_s, margin_s=margin_s
+    )
     fix = f"make {case.consumer} retry until {case.provider} is available"
     if case.fix is not None:
         fix, outcome = f"on {host}: {case.fix.command}", "the fix could not be tested"
@@ -84,7 +89,7 @@ def _confirmed(host: str, case: Case, real_boot: Timeline) -> ConfirmedRace:
     return ConfirmedRace(race=race, fix=fix, outcome=outcome, evidence=evidence)
 
 
-def _summary(host: str, search: Search) -> str:
+def _summary(host: str, search: RaceSearch) -> str:
     held = sorted({name for plan in search.rounds for name in plan.held})
     if not held:
         return f"no provider of {host} was delayed"
@@ -95,7 +100,7 @@ def _summary(host: str, search: Search) -> str:
     )
 
 
-def _gaps(search: Search) -> Iterator[str]:
+def _gaps(search: RaceSearch) -> Iterator[str]:
     yield from search.topology.gaps
     for provider, consumers in _by_provider(search.untested).items():
         yield f"{', '.join(consumers)} before {provider}"

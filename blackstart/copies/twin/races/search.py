@@ -10,8 +10,15 @@ from dataclasses import dataclass, field, replace
 
 from blackstart.copies.twin.races import planner
 from blackstart.copies.twin.races.fixes import propose_fixes
-from blackstart.copies.twin.races.model import Failure, Fix, Observation, Pair, Round, Topology
-from blackstart.copies.twin.races.planner import Request
+from blackstart.copies.twin.races.model import (
+    ConsumerFailure,
+    DelayedBootPlan,
+    DelayedBootResult,
+    Pair,
+    RaceFix,
+    ServiceDependencyGraph,
+)
+from blackstart.copies.twin.races.planner import DelayRequest
 from blackstart.observe.hoststate.changes import join_first_names
 
 SPARE_ROUNDS = 3
@@ -22,7 +29,7 @@ MOST_ATTEMPTS = 2
 
 
 @dataclass(slots=True)
-class Case:
+class RaceInvestigation:
     """A lost consumer, from its first failure to the test of its fix.
 
     Attributes:
@@ -36,12 +43,12 @@ class Case:
     """
 
     consumer: str
-    failure: Failure
+    failure: ConsumerFailure
     suspects: frozenset[str]
     suspended: set[str] = field(default_factory=set)
     is_confirmed: bool = False
     provider: str = ""
-    fixes: tuple[Fix, ...] = ()
+    fixes: tuple[RaceFix, ...] = ()
     failed_fixes: int = 0
     is_fixed: bool = False
     is_isolated: bool = False
@@ -49,12 +56,12 @@ class Case:
     attempts: int = 0
 
     @property
-    def fix(self) -> Fix | None:
+    def fix(self) -> RaceFix | None:
         """The fix that has helped, or is tried next."""
         return next(iter(self.fixes[self.failed_fixes :]), None)
 
 
-class Search:
+class RaceSearch:
     """The state of one host's test. Call ``next_round`` and ``record`` in turn.
 
     Attributes:
@@ -64,11 +71,11 @@ class Search:
         unproven: The reasons why the result is incomplete.
     """
 
-    def __init__(self, topology: Topology) -> None:
+    def __init__(self, topology: ServiceDependencyGraph) -> None:
         self._original = self.topology = topology
         self.pairs = tuple(planner.pairs_to_test(topology))
-        self.rounds: list[Round] = []
-        self.races: list[Case] = []
+        self.rounds: list[DelayedBootPlan] = []
+        self.races: list[RaceInvestigation] = []
         self.survived: set[Pair] = set()
         self.unproven: list[str] = []
         self._passed: set[Pair] = set()
@@ -77,13 +84,13 @@ class Search:
         self._recovered: set[str] = set()
         self._abandoned: set[str] = set()
         self._attempts: Counter[Pair] = Counter()
-        self._cases: dict[str, Case] = {}
+        self._cases: dict[str, RaceInvestigation] = {}
         self._deferred: dict[Pair, frozenset[str]] = {}
         self._asked_pairs: list[Pair] = []
         self._asked_cases: set[str] = set()
 
     @property
-    def confirmed(self) -> list[Case]:
+    def confirmed(self) -> list[RaceInvestigation]:
         """The races that the test of their fix can no longer attribute to another provider."""
         return [
             race
@@ -105,7 +112,7 @@ class Search:
 
     # --- Planning.
 
-    def next_round(self) -> Round | None:
+    def next_round(self) -> DelayedBootPlan | None:
         """Return the next boot, or ``None`` if the test is complete."""
         topology = self.topology
         pairs = {
@@ -145,7 +152,7 @@ class Search:
         limit = MOST_ATTEMPTS if is_retried else 1
         return consumer not in self._abandoned and self._attempts[pair] < limit
 
-    def _request(self, case: Case) -> Request:
+    def _request(self, case: RaceInvestigation) -> DelayRequest:
         topology, consumer = self.topology, case.consumer
         if case.provider:
             held, free = frozenset({case.provider}), topology.used_by(consumer)
@@ -160,18 +167,18 @@ class Search:
             on_time = topology.providers.keys() - cleared - topology.delayed_by(held)
             free = frozenset(name for other in on_time for name in topology.blockers(other))
         free |= frozenset(topology.providers) if case.is_isolated else topology.blockers(consumer)
-        return Request(consumer, held, free - held, case.failure.may_be_timeout)
+        return DelayRequest(consumer, held, free - held, case.failure.may_be_timeout)
 
-    def _likely(self, case: Case) -> frozenset[str]:
+    def _likely(self, case: RaceInvestigation) -> frozenset[str]:
         """Return the suspects that a consumer is known to use, or that its log mentions."""
         return (self.topology.used_by(case.consumer) | case.failure.mentions) & case.suspects
 
-    def _fixes(self) -> tuple[Fix, ...]:
+    def _fixes(self) -> tuple[RaceFix, ...]:
         return tuple(dict.fromkeys(race.fix for race in self.races if race.fix))
 
     # --- Results.
 
-    def record(self, boot: Observation) -> None:
+    def record(self, boot: DelayedBootResult) -> None:
         """Take the result of the latest round."""
         plan = self.rounds[-1]
         # A consumer of a lost service is judged once that service has its fix.
@@ -231,7 +238,7 @@ class Search:
         if is_missing and self._attempts[pair] == MOST_ATTEMPTS:
             self.unproven.append(f"no boot showed whether {pair[0]} recovers if {pair[1]} is late")
 
-    def _record_recovery(self, consumer: str, boot: Observation) -> None:
+    def _record_recovery(self, consumer: str, boot: DelayedBootResult) -> None:
         topology, held = self.topology, self.rounds[-1].held
         self._recovered.add(consumer)
         tested = boot.late if consumer in boot.early else boot.late & topology.blockers(consumer)
@@ -254,10 +261,12 @@ class Search:
     def _uncleared(self, consumer: str, providers: frozenset[str]) -> frozenset[str]:
         return frozenset(name for name in providers if (consumer, name) not in self._passed)
 
-    def _record_failure(self, consumer: str, failure: Failure, boot: Observation) -> None:
+    def _record_failure(
+        self, consumer: str, failure: ConsumerFailure, boot: DelayedBootResult
+    ) -> None:
         plan, is_repeated = self.rounds[-1], consumer in self._cases
         suspects = self._uncleared(consumer, boot.late - {consumer})
-        case = self._cases.setdefault(consumer, Case(consumer, failure, suspects))
+        case = self._cases.setdefault(consumer, RaceInvestigation(consumer, failure, suspects))
         case.suspended |= boot.late
         if not suspects:
             case.failure, case.suspended = failure, set(plan.held)
@@ -282,7 +291,7 @@ class Search:
         else:
             self._conclude(case)
 
-    def _eliminate_suspects(self, case: Case) -> None:
+    def _eliminate_suspects(self, case: RaceInvestigation) -> None:
         remaining = self._uncleared(case.consumer, case.suspects)
         if remaining == case.suspects and case.consumer in self._asked_cases:
             case.attempts += 1
@@ -291,7 +300,7 @@ class Search:
         case.suspects = remaining
         self._conclude(case)
 
-    def _conclude(self, case: Case) -> None:
+    def _conclude(self, case: RaceInvestigation) -> None:
         is_excused = case.is_masked or (case.failure.may_be_timeout and not case.is_confirmed)
         if case.is_confirmed and len(case.suspects) == 1:
             self._attribute(case, *case.suspects)
@@ -302,13 +311,13 @@ class Search:
         elif case.attempts >= MOST_ATTEMPTS:
             self._abandon(case, "further boots did not prove that the order is the cause")
 
-    def _attribute(self, case: Case, provider: str) -> None:
+    def _attribute(self, case: RaceInvestigation, provider: str) -> None:
         case.provider, case.attempts = provider, 0
         case.fixes = propose_fixes(self.topology, case.consumer, provider, case.failure)
         self.races.append(case)
         self._update_fixes(case)
 
-    def _judge_fix(self, case: Case, boot: Observation) -> None:
+    def _judge_fix(self, case: RaceInvestigation, boot: DelayedBootResult) -> None:
         consumer = case.consumer
         if consumer not in self._asked_cases:
             return
@@ -330,7 +339,7 @@ class Search:
         else:
             self._abandon(case)
 
-    def _update_fixes(self, case: Case) -> None:
+    def _update_fixes(self, case: RaceInvestigation) -> None:
         """Adopt the next fix of a case, or close the case if none is left."""
         if case.failed_fixes and case.fix is None and case.consumer not in self._recovered:
             self.races.remove(case)
@@ -340,7 +349,7 @@ class Search:
         if case.fix is None:
             self._abandon(case, "it failed in every later boot too, whatever the order")
 
-    def _abandon(self, case: Case, reason: str = "") -> None:
+    def _abandon(self, case: RaceInvestigation, reason: str = "") -> None:
         """Stop testing a consumer. Its failure is unproven, unless the provider is known."""
         del self._cases[case.consumer]
         self._abandoned.add(case.consumer)

@@ -8,19 +8,24 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from blackstart.copies.twin.races.fixes import ONLINE, address_test, waiting_unit
-from blackstart.copies.twin.races.model import Kind, Pair, Provider, Topology
-from blackstart.copies.twin.upgrade.session import Session
+from blackstart.copies.twin.races.model import (
+    DelayableProvider,
+    Pair,
+    ProviderKind,
+    ServiceDependencyGraph,
+)
+from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
 from blackstart.linux.mounts import is_remote as is_remote_type
-from blackstart.model.hosts.races import NETWORK, Dependency, Use
+from blackstart.model.hosts.races import NETWORK, DependencyKind, ObservedDependency
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.behaviour.blame import peers_of
 from blackstart.observe.hoststate.behaviour.connections import is_remote
-from blackstart.observe.hoststate.behaviour.model import Service
-from blackstart.observe.hoststate.model import HostState, Unit
+from blackstart.observe.hoststate.behaviour.model import ServiceBehaviour
+from blackstart.observe.hoststate.model import HostState, SystemdUnit
 from blackstart.observe.hoststate.startup import dependencies
-from blackstart.observe.hoststate.startup.ordering import Ordering, read_ordering
+from blackstart.observe.hoststate.startup.ordering import UnitOrdering, read_ordering
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 from blackstart.observe.hoststate.subjects.units import should_stay_active
 
@@ -37,7 +42,9 @@ References = Mapping[tuple[str, str], Sequence[str]]
 """The words of each line that ``survey.sh`` prints, by its first two."""
 
 
-def read_topology(session: Session, state: HostState, lost: Collection[str]) -> Topology:
+def read_topology(
+    session: TwinSshSession, state: HostState, lost: Collection[str]
+) -> ServiceDependencyGraph:
     """Read a twin's ordering and settings. ``state`` is its host's, and the twin has ``lost`` some.
 
     Raises ``Unproven`` or ``DriverError``.
@@ -56,19 +63,19 @@ def read_topology(session: Session, state: HostState, lost: Collection[str]) -> 
         output += session.run(functions + SH("containers"), "\n".join([*names, *services]), *names)
     rows = (line.split() for line in output.splitlines())
     references = {(row[0], row[1]): row[2:] for row in rows if len(row) > 1}
-    return Survey(state, ordering, references, lost).topology()
+    return RaceHostFacts(state, ordering, references, lost).topology()
 
 
 @dataclass(frozen=True)
-class Survey:
+class RaceHostFacts:
     """What is known about a host. The ``lost`` units and containers do not run in its twin."""
 
     state: HostState
-    ordering: Ordering
+    ordering: UnitOrdering
     references: References
     lost: Collection[str] = ()
 
-    def topology(self) -> Topology:
+    def topology(self) -> ServiceDependencyGraph:
         """Return the providers, the consumers, and the relations between them."""
         consumers = sorted(set(self._consumers()) - set(self.lost))
         uses = {
@@ -76,17 +83,17 @@ class Survey:
             for consumer, provider in self._uses()
             if consumer in consumers and consumer not in (provider, self._holder(provider))
         }
-        kinds = {provider: Kind.SERVICE for _, provider in uses} | dict(self._kinds())
+        kinds = {provider: ProviderKind.SERVICE for _, provider in uses} | dict(self._kinds())
         kinds = {name: kind for name, kind in kinds.items() if not _SYSTEM.fullmatch(name)}
         providers = {
-            name: Provider(kind, self._ready_test(name, kind))
+            name: DelayableProvider(kind, self._ready_test(name, kind))
             for name, kind in sorted(kinds.items())
             if self._can_hold(name)
         }
         units, unheld = self._units, kinds.keys() - providers.keys()
         oneshots = frozenset(name for name, unit in units.items() if unit.type == "oneshot")
         active = {name for name, unit in units.items() if unit.is_up and unit.type}
-        topology = Topology(
+        topology = ServiceDependencyGraph(
             providers=providers,
             consumers=tuple(consumers),
             uses=frozenset(pair for pair in uses if pair[1] in providers),
@@ -104,15 +111,15 @@ class Survey:
         return topology.with_orderings(self._implied_orderings(providers))
 
     @cached_property
-    def _units(self) -> Mapping[str, Unit]:
+    def _units(self) -> Mapping[str, SystemdUnit]:
         return self.state.units.value.units if self.state.units.value else {}
 
     @cached_property
-    def _services(self) -> Mapping[str, Service]:
+    def _services(self) -> Mapping[str, ServiceBehaviour]:
         return self.state.behaviour.value.services if self.state.behaviour.value else {}
 
     @cached_property
-    def _observed(self) -> list[Dependency]:
+    def _observed(self) -> list[ObservedDependency]:
         return dependencies.dependencies_of(self.state)
 
     @cached_property
@@ -170,25 +177,27 @@ class Survey:
                 if other in named or alias in words:
                     yield name, other
 
-    def _kinds(self) -> Iterator[tuple[str, Kind]]:
+    def _kinds(self) -> Iterator[tuple[str, ProviderKind]]:
         """Yield the providers that may have unknown consumers. A later kind replaces an earlier."""
         state, early = self.state, self.ordering.predecessors("network.target")
         for name, unit in self._units.items():
             is_setup = unit.local and unit.sub == "exited" and name not in early
             if is_setup and ("starter", name) not in self.references:
-                yield name, Kind.SETUP
+                yield name, ProviderKind.SETUP
         databases = [server.owner for server in (state.databases.value or {}).values()]
         databases += (name for name in self._services if _DATABASE_PORTS & {*self._listeners(name)})
-        yield from ((self._holder(name), Kind.DATABASE) for name in databases if name)
+        yield from ((self._holder(name), ProviderKind.DATABASE) for name in databases if name)
         for point in state.mounts.value or {}:
             unit_name = mount_unit(point)
             is_data = dependencies.mount_holding(point, state) and not point.startswith("/boot")
             if is_data and unit_name in self._units and self._units[unit_name].file:
-                yield unit_name, Kind.MOUNT
+                yield unit_name, ProviderKind.MOUNT
         creators = dependencies.address_providers(state).values()
-        yield from ((name, Kind.ADDRESS) for name in creators if name not in ENGINES)
-        yield from ((self._holder(name), Kind.DNS) for name in dependencies.name_servers(state))
-        yield NETWORK, Kind.NETWORK
+        yield from ((name, ProviderKind.ADDRESS) for name in creators if name not in ENGINES)
+        yield from (
+            (self._holder(name), ProviderKind.DNS) for name in dependencies.name_servers(state)
+        )
+        yield NETWORK, ProviderKind.NETWORK
 
     def _can_hold(self, name: str) -> bool:
         if name in self.lost:
@@ -209,7 +218,7 @@ class Survey:
         used = {
             re.sub(r"^port (\d+)", r"\1/tcp", use.detail)
             for use in self._observed
-            if use.provider == name and use.use is Use.CONNECTION
+            if use.provider == name and use.use is DependencyKind.CONNECTION
         }
         plain = (key for key in listeners if re.fullmatch(r"\d+/(tcp|udp)|/[\w./-]+", key))
         return sorted(plain, key=lambda key: (key not in used, key[0] == "/", len(key), key))
@@ -218,11 +227,11 @@ class Survey:
         creators = dependencies.address_providers(self.state)
         return [address for address, creator in creators.items() if creator == name]
 
-    def _ready_test(self, name: str, kind: Kind) -> str:
-        if kind is Kind.NETWORK and any("." in own for own in self.state.uplink_addresses):
+    def _ready_test(self, name: str, kind: ProviderKind) -> str:
+        if kind is ProviderKind.NETWORK and any("." in own for own in self.state.uplink_addresses):
             return "ip route show default | grep -qv linkdown"
         unit_type = self._units[name].type if name in self._units else ""
-        if kind in (Kind.NETWORK, Kind.ADDRESS) and unit_type != "oneshot":
+        if kind in (ProviderKind.NETWORK, ProviderKind.ADDRESS) and unit_type != "oneshot":
             return next(map(address_test, self._addresses(name)), "")
         if unit_type in _REPORTS_READINESS:
             return ""
@@ -236,7 +245,9 @@ class Survey:
         pid = f"$(docker inspect -f {{{{.State.Pid}}}} {container.name})"
         return f"nsenter -n -t {pid} {test or 'true'}"
 
-    def _weak_orderings(self, uses: set[Pair], providers: Mapping[str, Provider]) -> Iterator[str]:
+    def _weak_orderings(
+        self, uses: set[Pair], providers: Mapping[str, DelayableProvider]
+    ) -> Iterator[str]:
         """Yield the pairs whose ``After=`` waits for a provider's start, and not for its port."""
         for consumer, name in sorted(uses):
             earlier = self.ordering.predecessors(consumer)

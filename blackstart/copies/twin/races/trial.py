@@ -8,25 +8,36 @@ from contextlib import suppress
 from dataclasses import replace
 
 from blackstart.copies.twin import judge
-from blackstart.copies.twin.boot import COMMAND_S, POLL_S, Boot, Expected, Outcome
-from blackstart.copies.twin.loss import Loss
+from blackstart.copies.twin.boot import (
+    COMMAND_S,
+    POLL_S,
+    TwinBoot,
+    TwinBootExpectations,
+    TwinBootResult,
+)
+from blackstart.copies.twin.loss import TwinRegression
 from blackstart.copies.twin.races import holds, report
-from blackstart.copies.twin.races.model import DELAY_S, Fix, Round, Topology
-from blackstart.copies.twin.races.observe import Control, consumer_of, observe
-from blackstart.copies.twin.races.search import Search
+from blackstart.copies.twin.races.model import (
+    DELAY_S,
+    DelayedBootPlan,
+    RaceFix,
+    ServiceDependencyGraph,
+)
+from blackstart.copies.twin.races.observe import ControlBoot, consumer_of, observe
+from blackstart.copies.twin.races.search import RaceSearch
 from blackstart.copies.twin.races.survey import read_topology
-from blackstart.copies.twin.trial import Trial
+from blackstart.copies.twin.trial import TwinTrial
 from blackstart.errors import DriverError, Unproven
-from blackstart.model.hosts.races import NETWORK, RaceTest
+from blackstart.model.hosts.races import NETWORK, RaceTestResult
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.logs import read_logs
-from blackstart.observe.hoststate.startup.timeline import Timeline, read_timeline
+from blackstart.observe.hoststate.startup.timeline import BootTimeline, read_timeline
 
 BOOT_KIND = "race"
 SURVEYING = "finding the providers to hold back"
 
 
-def find_races(trial: Trial, *, is_of_change: bool = False) -> None:
+def find_races(trial: TwinTrial, *, is_of_change: bool = False) -> None:
     """Test a twin whose usual boots have ended, and keep ``trial.races`` up to date."""
     RaceTrial(trial, is_of_change=is_of_change).run()
 
@@ -34,13 +45,13 @@ def find_races(trial: Trial, *, is_of_change: bool = False) -> None:
 class RaceTrial:
     """The delayed boots of one twin."""
 
-    def __init__(self, trial: Trial, *, is_of_change: bool) -> None:
+    def __init__(self, trial: TwinTrial, *, is_of_change: bool) -> None:
         self._trial = trial
-        self._empty = RaceTest(host=trial.name, is_of_change=is_of_change)
-        self._search = Search(Topology({}, ()))
-        self._real_boot = Timeline()
-        self._applied: tuple[Fix, ...] = ()
-        self._suspicions: dict[str, Loss] = {}
+        self._empty = RaceTestResult(host=trial.name, is_of_change=is_of_change)
+        self._search = RaceSearch(ServiceDependencyGraph({}, ()))
+        self._real_boot = BootTimeline()
+        self._applied: tuple[RaceFix, ...] = ()
+        self._suspicions: dict[str, TwinRegression] = {}
 
     def run(self) -> None:
         """Run all rounds. Whatever prevents that makes the result unproven."""
@@ -60,7 +71,7 @@ class RaceTrial:
         result = self._publish()
         trial.losses += [self._suspicions[name] for name in result.only_suspected]
 
-    def _publish(self) -> RaceTest:
+    def _publish(self) -> RaceTestResult:
         result = report.build(self._empty, self._search, self._real_boot, self._suspicions)
         self._trial.races = result
         return result
@@ -74,18 +85,18 @@ class RaceTrial:
         if not state.runs_systemd:
             raise Unproven("the host does not run systemd")
         baseline = replace(trial.expected.baseline, state=state)
-        self._control = Control.of(baseline, last.assessment.after, last.losses)
+        self._control = ControlBoot.of(baseline, last.assessment.after, last.losses)
         self._expected = replace(trial.expected, baseline=self._control.baseline)
         with trial.session() as session:
             topology = read_topology(session, state, self._control.stopped)
         servers = report.remote_name_servers(baseline.host.name_servers, state)
-        self._search = Search(replace(topology, gaps=(*servers, *topology.gaps)))
+        self._search = RaceSearch(replace(topology, gaps=(*servers, *topology.gaps)))
         if not state.behaviour.known:
             self._search.unproven.append("the connections between services could not be read")
         with suppress(DriverError):  # it only adds a detail to each finding
             self._real_boot = read_timeline(trial.runner, trial.name, trial.expected.baseline.state)
 
-    def _run_round(self, plan: Round) -> None:
+    def _run_round(self, plan: DelayedBootPlan) -> None:
         trial, topology = self._trial, self._search.topology
         trial.stage = f"shutting down for boot {len(trial.boots) + 1}"
         nics = [nic.name for nic in self._expected.baseline.host.nics if nic.carrier]
@@ -102,14 +113,14 @@ class RaceTrial:
         for suspicion in self._control.suspicions(plan, outcome.assessment):
             self._suspicions.setdefault(suspicion.subject, suspicion)
         with trial.session() as session:
-            journal = holds.Journal.read(session, topology, outcome.assessment.after)
+            journal = holds.BootEventLog.read(session, topology, outcome.assessment.after)
             lost = sorted({*map(consumer_of, losses), *journal.marked("rescued")} - {""})
             log = read_logs(session.runner, trial.name, lost, outcome.assessment.before)
             self._search.record(observe(plan, journal, losses, log, outcome.assessment.before))
             if names := [topology.containers[name] for name in lost if name in topology.containers]:
                 session.run(holds.SH("restart"), *names)
 
-    def _boot(self, plan: Round) -> Outcome:
+    def _boot(self, plan: DelayedBootPlan) -> TwinBootResult:
         trial, search = self._trial, self._search
         if trial.new_boot().reboot() is not None:  # a lost service may hang in its shutdown
             trial.machine.restart()
@@ -133,13 +144,17 @@ class RaceTrial:
             raise Unproven(loss.explanation)
 
 
-class DelayedBoot(Boot):
+class DelayedBoot(TwinBoot):
     """A boot with a hold. Its comparison begins after the release, and has only the new losses."""
 
     ENDS_AT_FIRST_FAILURE = False
 
     def __init__(
-        self, trial: Trial, expected: Expected, label: str, is_new: Callable[[Loss], bool]
+        self,
+        trial: TwinTrial,
+        expected: TwinBootExpectations,
+        label: str,
+        is_new: Callable[[TwinRegression], bool],
     ) -> None:
         def show(stage: str) -> None:
             trial.stage = f"{label}: {stage}"
@@ -179,10 +194,12 @@ class DelayedBoot(Boot):
             self._pause(POLL_S)
         raise Unproven("the twin did not release the providers that it held back")
 
-    def _compare(self, now_s: float, *, retry: bool = False) -> list[Loss]:
+    def _compare(self, now_s: float, *, retry: bool = False) -> list[TwinRegression]:
         return [*filter(self._is_new, super()._compare(now_s, retry=retry))]
 
-    def _explain(self, losses: Sequence[Loss], *, slow: bool = False) -> list[Loss]:
+    def _explain(
+        self, losses: Sequence[TwinRegression], *, slow: bool = False
+    ) -> list[TwinRegression]:
         """Skip the search for what the twin lacks, because these services ran without a delay."""
         self._machine.has_stopped()  # raises if the disks have failed meanwhile
         return [judge.excuse_late(loss, slow=slow) for loss in losses]

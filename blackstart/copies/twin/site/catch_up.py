@@ -19,7 +19,7 @@ from datetime import UTC, datetime
 from functools import partial
 
 from blackstart.copies.twin.blame.decision import kind_of
-from blackstart.copies.twin.blame.examiner import Examiner
+from blackstart.copies.twin.blame.examiner import FailureDiagnoser
 from blackstart.copies.twin.blame.live import LiveHost
 from blackstart.copies.twin.frozen import CONSENT as SNAPSHOTS
 from blackstart.copies.twin.judge import WARM_UP_S, excuse_late, may_warm_up
@@ -32,20 +32,26 @@ from blackstart.copies.twin.loss import (
     NO_NAS,
     NO_NETWORK,
     UNITS,
-    Lack,
-    Loss,
+    TwinLimitation,
+    TwinRegression,
 )
-from blackstart.copies.twin.site.running import Twins
+from blackstart.copies.twin.site.running import RunningTwins
 from blackstart.copies.twin.states import TWIN_PARTS
 from blackstart.drills.faults.running_guests import running_guests
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
-from blackstart.model.faults.deadman import UNIT_PREFIX, DeadMan
+from blackstart.model.faults.deadman import UNIT_PREFIX, DeadManTimer
 from blackstart.model.hosts.units import mount_unit
 from blackstart.model.site.hosting import node_of
-from blackstart.observe.hoststate.assessment import Assessment
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.readers import reader_for
-from blackstart.observe.hoststate.recovery import Done, Policy, Sample, Status, next_step
+from blackstart.observe.hoststate.recovery import (
+    PendingReason,
+    RecoverySample,
+    RecoveryWaitPolicy,
+    WaitFinished,
+    next_step,
+)
 from blackstart.pace import paced
 
 LEAST_BOOT_S = paced(300.0)
@@ -55,13 +61,13 @@ PATIENCE_S = paced(5.0)
 GIVE_UP_S = paced(20.0)
 """How long nothing may change before what is still missing is reported."""
 MOST_ATTEMPTS = 3
-NOT_LISTED = Lack("the guests of host and twin could not be compared", transient=True)
+NOT_LISTED = TwinLimitation("the guests of host and twin could not be compared", transient=True)
 Key = tuple[str, str, str]
 """A machine, a check and its subject."""
 
 
 @dataclass(slots=True)
-class FirstBoot:
+class FirstBootDifferences:
     """How the twins' first boot differed from the real site; each loss is paired with its machine.
 
     Attributes:
@@ -71,20 +77,20 @@ class FirstBoot:
         is_usable: Whether every twin has come up far enough for drills.
     """
 
-    started: list[tuple[str, Loss]] = field(default_factory=list)
-    failures: list[tuple[str, Loss]] = field(default_factory=list)
-    lacking: list[tuple[str, Loss]] = field(default_factory=list)
+    started: list[tuple[str, TwinRegression]] = field(default_factory=list)
+    failures: list[tuple[str, TwinRegression]] = field(default_factory=list)
+    lacking: list[tuple[str, TwinRegression]] = field(default_factory=list)
     is_usable: bool = True
 
 
-def is_accepted(twins: Twins, machine: str, check: str = COMPLETE, item: str = "") -> bool:
+def is_accepted(twins: RunningTwins, machine: str, check: str = COMPLETE, item: str = "") -> bool:
     """Report whether the inventory's ``accept:`` covers a check's item on a machine today."""
     today = datetime.now(UTC).date()
     accepted = (it for it in twins.plan.real.accept if it.item in (None, item))
     return any((it.check, it.target) == (check, machine) and today <= it.until for it in accepted)
 
 
-class CatchUp:
+class TwinStateReconciler:
     """Compares the booted twins with the real site, and starts what is missing.
 
     Args:
@@ -92,23 +98,25 @@ class CatchUp:
         report: Takes a line about the progress.
     """
 
-    def __init__(self, twins: Twins, site: Site, report: Callable[[str], None]) -> None:
+    def __init__(
+        self, twins: RunningTwins, site: SiteDrivers, report: Callable[[str], None]
+    ) -> None:
         self._twins, self._site, self._report = twins, site, report
         self._plan, self._originals = twins.plan, twins.plan.survey.originals
         self._readers = {
             name: reader_for(site.inventory, site.runner, name, TWIN_PARTS)
             for name in self._originals
         }
-        self._assessments: dict[str, Assessment] = {}
+        self._assessments: dict[str, RecoveryAssessment] = {}
         self._substituted: set[str] = set()
         self._missing_since: dict[Key, float] = {}
         self._attempts: Counter[Key] = Counter()
-        self._started: dict[Key, Loss] = {}
+        self._started: dict[Key, TwinRegression] = {}
         self._matching: set[str] = set()
         self._examined: set[Key] = set()
-        self._hopeless: dict[Key, Loss] = {}
+        self._hopeless: dict[Key, TwinRegression] = {}
 
-    def run(self) -> FirstBoot:
+    def run(self) -> FirstBootDifferences:
         """Return once the twins run everything, or nothing more can be started."""
         self._disarm_copied_timers()
         result = self._judge(self._repair_and_wait() | self._hopeless)
@@ -123,12 +131,12 @@ class CatchUp:
                 self._run(name, "systemctl reset-failed '*'")
         return result
 
-    def _repair_and_wait(self) -> dict[Key, Loss]:
+    def _repair_and_wait(self) -> dict[Key, TwinRegression]:
         """Start what is missing until the waiting rule has a result. Each drill then holds."""
         budgets = [guest.budget for guest in self._site.inventory.guests.values()]
         deadline = time.monotonic() + max(LEAST_BOOT_S, *budgets, 0)
-        policy = Policy(deadline, hold_s=0.0, settle_s=GIVE_UP_S, warm_up_s=WARM_UP_S)
-        samples: list[Sample] = []
+        policy = RecoveryWaitPolicy(deadline, hold_s=0.0, settle_s=GIVE_UP_S, warm_up_s=WARM_UP_S)
+        samples: list[RecoverySample] = []
         retry = False
         while True:
             began = time.monotonic()
@@ -146,20 +154,22 @@ class CatchUp:
                 samples = []  # what depends on a repaired service gets its time anew
             # Whatever could be started by hand has been, so only a warm-up is left to wait for.
             problems = {
-                "/".join(key): Status.MISSING if may_warm_up(loss) else Status.FINAL
+                "/".join(key): PendingReason.MISSING if may_warm_up(loss) else PendingReason.FINAL
                 for key, loss in losses.items()
             }
-            samples.append(Sample(began, now, problems, has_retried=retry))
+            samples.append(RecoverySample(began, now, problems, has_retried=retry))
             step = next_step(samples, policy)
-            if isinstance(step, Done):
+            if isinstance(step, WaitFinished):
                 return losses
             retry = step.retries
             time.sleep(max(step.at - time.monotonic(), 0.0))
             self._twins.check_machines()
 
-    def _judge(self, losses: Mapping[Key, Loss]) -> FirstBoot:
+    def _judge(self, losses: Mapping[Key, TwinRegression]) -> FirstBootDifferences:
         """Sort the remaining losses into failures and lacks of the twins."""
-        result = FirstBoot([(key[0], it) for key, it in self._started.items() if key not in losses])
+        result = FirstBootDifferences(
+            [(key[0], it) for key, it in self._started.items() if key not in losses]
+        )
         explained = [
             (name, loss)
             for name in dict.fromkeys(key[0] for key in losses)
@@ -179,7 +189,7 @@ class CatchUp:
                     self._mask(name, loss)
         return result
 
-    def _without_hopeless(self, losses: Mapping[Key, Loss]) -> dict[Key, Loss]:
+    def _without_hopeless(self, losses: Mapping[Key, TwinRegression]) -> dict[Key, TwinRegression]:
         """Mask the units that have failed for lack of hardware, and return the other losses.
 
         Waiting cannot help those units, and one that restarts in a loop slows all twins down.
@@ -201,11 +211,11 @@ class CatchUp:
                 with suppress(DriverError):  # the guard against leftovers then refuses
                     traces = " ".join(self._site.deadmen.traces(name))
                     for found in set(re.findall(rf"{UNIT_PREFIX}(twin-\w+)", traces)):
-                        self._site.deadmen.disarm(DeadMan(found, name, 60))
+                        self._site.deadmen.disarm(DeadManTimer(found, name, 60))
 
     # --- Comparing.
 
-    def _compare(self, *, last: bool = False) -> dict[Key, Loss]:
+    def _compare(self, *, last: bool = False) -> dict[Key, TwinRegression]:
         """Return the losses. A machine that has matched once is skipped, to spare its processor."""
         due = [name for name in self._originals if name not in self._matching]
         tasks = [(name, partial(self._compare_system, name, last=last)) for name in due]
@@ -222,7 +232,7 @@ class CatchUp:
         losses = {key: it for key, it in losses.items() if key[0] not in {*stopped, *moved}}
         return losses | {(name, *loss.key): loss for name, loss in moved.items()}
 
-    def _compare_system(self, name: str, *, last: bool) -> list[Loss]:
+    def _compare_system(self, name: str, *, last: bool) -> list[TwinRegression]:
         original, runner = self._originals[name], self._site.runner
         substituted = self._plan.substituted_mounts(name)
         try:
@@ -235,7 +245,11 @@ class CatchUp:
             now = self._readers[name].read(original.state, last=last)
         except DriverError as error:
             runner.forget(name)
-            return [Loss(LOGIN, "no login", f"ssh fails: {str(error).removeprefix(f'{name}: ')}")]
+            return [
+                TwinRegression(
+                    LOGIN, "no login", f"ssh fails: {str(error).removeprefix(f'{name}: ')}"
+                )
+            ]
         losses, self._assessments[name] = self._plan.baseline(name).compare(now)
         return [
             self._without_false_lack(name, loss)
@@ -243,17 +257,17 @@ class CatchUp:
             if not (loss.check == MOUNTS and loss.subject in substituted)
         ]
 
-    def _missing_guests(self, node: str) -> list[Loss]:
+    def _missing_guests(self, node: str) -> list[TwinRegression]:
         wanted = self._originals[node].guests
         try:
             running = {it.id for it in running_guests(self._site, node)} if wanted else set()
         except DriverError as error:
             text = f"its guests could not be listed: {str(error).removeprefix(f'{node}: ')}"
-            return [Loss(GUESTS, "", text, pending=True, lack=NOT_LISTED)]
+            return [TwinRegression(GUESTS, "", text, pending=True, lack=NOT_LISTED)]
         stopped = (name for name, guest in wanted.items() if guest.id not in running)
-        return [Loss(GUESTS, name, f"guest {name} does not run") for name in stopped]
+        return [TwinRegression(GUESTS, name, f"guest {name} does not run") for name in stopped]
 
-    def _moved_guests(self, stopped: set[str]) -> Iterator[tuple[str, Loss]]:
+    def _moved_guests(self, stopped: set[str]) -> Iterator[tuple[str, TwinRegression]]:
         """Yield each running guest that lacks its declared address."""
         guests = self._site.inventory.guests
         for name, facts in self._site.guests.observe().items() if guests else ():
@@ -267,9 +281,14 @@ class CatchUp:
                 found = f"has {', '.join(same_family)} instead of" if same_family else "lacks"
                 text = f"guest {name} {found} its address {declared.address}"
                 fix = f"reserve {declared.address} for {declared.mac} in the DHCP server's files"
-                yield name, Loss(NETWORK, str(declared.address), text, fix=fix * bool(same_family))
+                yield (
+                    name,
+                    TwinRegression(
+                        NETWORK, str(declared.address), text, fix=fix * bool(same_family)
+                    ),
+                )
 
-    def _without_false_lack(self, name: str, loss: Loss) -> Loss:
+    def _without_false_lack(self, name: str, loss: TwinRegression) -> TwinRegression:
         """Clear the excuses of a twin that is alone, because here the file server has one too."""
         if loss.check == MOUNTS and loss.subject in self._originals[name].mount_servers:
             unit = loss.unit or mount_unit(loss.subject)
@@ -281,19 +300,19 @@ class CatchUp:
             return replace(loss, lack=None)
         return loss
 
-    def _explain(self, name: str, losses: list[Loss]) -> list[Loss]:
+    def _explain(self, name: str, losses: list[TwinRegression]) -> list[TwinRegression]:
         """Add the cause from the twin's logs to each loss."""
         if name not in self._originals or any(it.check == LOGIN for it in losses):
             return losses
         machine = self._twins.machines[node_of(self._plan.inventory, name)]
         original = self._originals[name]
-        examiner = Examiner(machine, original.state, LiveHost(original.usage))
+        examiner = FailureDiagnoser(machine, original.state, LiveHost(original.usage))
         explained = examiner.explain(losses, self._site.runner, name)
         found = (self._without_false_lack(name, loss) for loss in explained)
         found = (self._with_name_dependency(name, loss) for loss in found)
         return [excuse_late(it, slow=False) for it in found]
 
-    def _with_name_dependency(self, name: str, loss: Loss) -> Loss:
+    def _with_name_dependency(self, name: str, loss: TwinRegression) -> TwinRegression:
         """Add to the cause of a lost mount that it needs DNS, which its log rarely says."""
         original = self._originals[name]
         for path, address in original.mount_servers.items():
@@ -305,7 +324,7 @@ class CatchUp:
 
     # --- Starting.
 
-    def _start_missing(self, losses: Mapping[Key, Loss]) -> bool:
+    def _start_missing(self, losses: Mapping[Key, TwinRegression]) -> bool:
         """Start what has been missing for a while, and report whether anything was tried."""
         tried = False
         for key, loss in losses.items():
@@ -319,7 +338,7 @@ class CatchUp:
                 self._missing_since[key], tried = time.monotonic(), True
         return tried
 
-    def _start_command(self, name: str, loss: Loss) -> str:
+    def _start_command(self, name: str, loss: TwinRegression) -> str:
         part = loss.problem.part if loss.problem else ""
         if loss.check == GUESTS and not part:
             return self._originals[name].guests[loss.subject].start.command()
@@ -337,7 +356,7 @@ class CatchUp:
             return f"systemctl reset-failed -- {unit}; systemctl start --no-block -- {unit}"
         return shlex.join(["mount", "--", loss.subject]) if part == "mounts" else ""
 
-    def _mask(self, name: str, loss: Loss) -> None:
+    def _mask(self, name: str, loss: TwinRegression) -> None:
         """Keep a unit that cannot run in a twin from failing again in every drill."""
         if loss.check == UNITS and loss.unit and not (loss.lack and loss.lack.transient):
             unit = shlex.quote(loss.unit)

@@ -14,18 +14,18 @@ from collections.abc import Sequence
 from concurrent.futures import Future
 from contextlib import nullcontext, suppress
 
-from blackstart.copies.twin.host import Disk
-from blackstart.copies.twin.reader import GREETING, LARGEST_READ, REPLY, REQUEST, Reader
+from blackstart.copies.twin.host import HostDisk
+from blackstart.copies.twin.reader import GREETING, LARGEST_READ, REPLY, REQUEST, RemoteDiskReader
 from blackstart.errors import Unproven
 
 
-def relayed_reader(connection: socket.socket, disks: Sequence[Disk]) -> Reader:
+def relayed_reader(connection: socket.socket, disks: Sequence[HostDisk]) -> RemoteDiskReader:
     """Return the drill process's reader for the other end of a connection that is served."""
     paths = [f"/dev/{disk.name}" for disk in disks]
-    return Reader(lambda _command: nullcontext(connection), paths, reconnect=False)
+    return RemoteDiskReader(lambda _command: nullcontext(connection), paths, reconnect=False)
 
 
-def serve(connection: socket.socket, source: Reader, disks: Sequence[Disk]) -> None:
+def serve(connection: socket.socket, source: RemoteDiskReader, disks: Sequence[HostDisk]) -> None:
     """Answer requests in the background, until the connection closes or sends anything else."""
     replies: queue.SimpleQueue[tuple[bytes, Future[bytes]] | None] = queue.SimpleQueue()
 

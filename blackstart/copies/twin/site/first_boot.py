@@ -7,38 +7,44 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from dataclasses import replace
 
-from blackstart.copies.twin.boot import Boot, Expected
+from blackstart.copies.twin.boot import TwinBoot, TwinBootExpectations
 from blackstart.copies.twin.judge import confirm
 from blackstart.copies.twin.loss import (
-    Loss,
+    TwinRegression,
 )
-from blackstart.copies.twin.site.catch_up import LEAST_BOOT_S, CatchUp, FirstBoot
-from blackstart.copies.twin.site.running import Twins
-from blackstart.drivers.base import Site
+from blackstart.copies.twin.site.catch_up import (
+    LEAST_BOOT_S,
+    FirstBootDifferences,
+    TwinStateReconciler,
+)
+from blackstart.copies.twin.site.running import RunningTwins
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.pace import paced
 
 
 def boot_site(
-    twins: Twins,
+    twins: RunningTwins,
     targets: Mapping[str, SshTarget],
-    connect: Callable[[], AbstractContextManager[Site]],
+    connect: Callable[[], AbstractContextManager[SiteDrivers]],
     report: Callable[[str], None],
-) -> FirstBoot:
+) -> FirstBootDifferences:
     """Follow the twins' boot, and start what is missing. Raises ``Unproven`` if QEMU fails.
 
     A slow computer can spoil a boot. So after a failure new twins boot, without the changes made in
     the first ones, and ``judge.confirm`` decides what has failed.
     """
 
-    def boot() -> FirstBoot:
+    def boot() -> FirstBootDifferences:
         if stuck := wait_for_logins(twins, targets):
             failures = [it for it in stuck if it[1].lack is None]
-            return FirstBoot([], failures, [it for it in stuck if it[1].lack], is_usable=False)
+            return FirstBootDifferences(
+                [], failures, [it for it in stuck if it[1].lack], is_usable=False
+            )
         twins.power.allow_reboots()
         report("every twin accepts the login; comparing them with the real site")
         with connect() as site:
-            return CatchUp(twins, site, report).run()
+            return TwinStateReconciler(twins, site, report).run()
 
     report(f"{', '.join(twins.machines)}: as after a power cut")
     first = boot()
@@ -58,15 +64,17 @@ def boot_site(
     )
 
 
-def wait_for_logins(twins: Twins, targets: Mapping[str, SshTarget]) -> list[tuple[str, Loss]]:
+def wait_for_logins(
+    twins: RunningTwins, targets: Mapping[str, SshTarget]
+) -> list[tuple[str, TwinRegression]]:
     """Follow all boots until ssh and systemd are up, and return why some twins did not get there.
 
     Raises ``Unproven`` if QEMU or the disks fail.
     """
 
-    def follow(name: str) -> Loss | None:
+    def follow(name: str) -> TwinRegression | None:
         node, target = twins.plan.inventory.nodes[name], targets[name]
-        expected = Expected(
+        expected = TwinBootExpectations(
             name=name,
             target=target,
             address=target.address,
@@ -77,7 +85,7 @@ def wait_for_logins(twins: Twins, targets: Mapping[str, SshTarget]) -> list[tupl
             hold_s=0,
             timeout_s=max(LEAST_BOOT_S, paced(2 * node.boot_budget)),
         )
-        boot = Boot(twins.machines[name], expected, lambda _stage: None, lambda _prompt: None)
+        boot = TwinBoot(twins.machines[name], expected, lambda _stage: None, lambda _prompt: None)
         return boot.wait_until_started()
 
     pool = ThreadPoolExecutor(len(twins.machines))

@@ -13,13 +13,13 @@ from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
 from blackstart.copies.twin.site.lans import Ip
-from blackstart.copies.twin.site.layout import GUEST_VLANS, Layout, twin_guests
-from blackstart.copies.twin.site.survey import Survey
+from blackstart.copies.twin.site.layout import GUEST_VLANS, TwinNetworkLayout, twin_guests
+from blackstart.copies.twin.site.survey import TwinCandidates
 from blackstart.model.faults.table import faults
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.site.consents import could_consent, required_values
 from blackstart.model.site.inventory import Consent, Guest, Inventory, Node, Service, SshAccess
-from blackstart.model.site.sections import Part
+from blackstart.model.site.sections import InventorySection
 from blackstart.model.values.ip_addresses import endpoint_parts
 
 KEPT_AS_IS = frozenset(
@@ -29,14 +29,14 @@ KEPT_AS_IS = frozenset(
 """The keys that are copied. Any key that is neither here nor derived gets its default, so that a
 new way to contact something real is left out until someone decides otherwise."""
 _CONSENT = Consent(until=date.max, reason="it is a twin")
-P = TypeVar("P", bound=Part)
+P = TypeVar("P", bound=InventorySection)
 
 
 def _with(part: P, **changes: Any) -> P:
     return part.model_copy(update=changes)
 
 
-def twin_inventory(real: Inventory, survey: Survey, layout: Layout) -> Inventory:
+def twin_inventory(real: Inventory, survey: TwinCandidates, layout: TwinNetworkLayout) -> Inventory:
     """Return the inventory of the twins."""
     guests = {name: real.guests[name] for name in twin_guests(real, survey)}
     nodes = {name: _node(real, survey, name) for name in survey.hosts}
@@ -113,7 +113,7 @@ def _direct(access: SshAccess) -> SshAccess:
     return _with(access, jump=())
 
 
-def _node(real: Inventory, survey: Survey, name: str) -> Node:
+def _node(real: Inventory, survey: TwinCandidates, name: str) -> Node:
     node, host, access = real.nodes[name], survey.hosts[name], real.ssh_of(name)
     assert access is not None
     wired = [it.ip for segment in host.segments for it in segment.addresses]
@@ -130,7 +130,7 @@ def _node(real: Inventory, survey: Survey, name: str) -> Node:
 M = TypeVar("M", Node, Guest)
 
 
-def _consenting(twin: Inventory, survey: Survey, name: str, machine: M) -> M:
+def _consenting(twin: Inventory, survey: TwinCandidates, name: str, machine: M) -> M:
     def fits(fault: str) -> bool:
         row = faults()[fault]
         if row.beside or not row.has_drill:  # a restore needs the real backups

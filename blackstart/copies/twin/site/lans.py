@@ -20,8 +20,8 @@ from ipaddress import (
     ip_interface,
 )
 
-from blackstart.copies.twin.host import Host
-from blackstart.copies.twin.segments import Segment
+from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.segments import NetworkSegment
 
 Ip = IPv4Address | IPv6Address
 Subnet = IPv4Network | IPv6Network
@@ -40,7 +40,7 @@ class Lan:
     """
 
     interface: str
-    segments: tuple[tuple[str, Segment], ...]
+    segments: tuple[tuple[str, NetworkSegment], ...]
 
     @property
     def ports(self) -> frozenset[Port]:
@@ -76,9 +76,9 @@ class Lan:
         return ", ".join(map(str, self.subnets)) + tags
 
 
-def find_lans(hosts: Mapping[str, Host]) -> tuple[Lan, ...]:
+def find_lans(hosts: Mapping[str, HostProfile]) -> tuple[Lan, ...]:
     """Group the interfaces of all hosts into networks."""
-    groups: list[tuple[set[object], list[tuple[str, Segment]]]] = []
+    groups: list[tuple[set[object], list[tuple[str, NetworkSegment]]]] = []
     for name, host in hosts.items():
         for segment in host.segments:
             traits, members = set(_traits(name, segment)), [(name, segment)]
@@ -90,7 +90,7 @@ def find_lans(hosts: Mapping[str, Host]) -> tuple[Lan, ...]:
     return tuple(Lan(f"twin{index}", tuple(group[1])) for index, group in enumerate(groups))
 
 
-def _traits(host: str, segment: Segment) -> Iterator[object]:
+def _traits(host: str, segment: NetworkSegment) -> Iterator[object]:
     """Yield the things that put two interfaces on one network if they share any of them."""
     yield from (own.network for own in segment.addresses)
     yield from ((host, wire) for wire in segment.wires)

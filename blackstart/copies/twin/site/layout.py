@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Interface, ip_address, ip_interface, ip_network
 
 from blackstart.copies.twin.site.lans import Interface, Ip, Lan, Subnet, find_lans, free_address
-from blackstart.copies.twin.site.survey import Survey
+from blackstart.copies.twin.site.survey import TwinCandidates
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.ip_addresses import address_or_none
 
@@ -20,7 +20,7 @@ GUEST_VLANS = "twin-guests"
 
 
 @dataclass(frozen=True, slots=True)
-class Lease:
+class DhcpOffer:
     """What the substitute for a DHCP server offers to one MAC address."""
 
     address: IPv4Interface
@@ -29,7 +29,7 @@ class Lease:
 
 
 @dataclass(frozen=True, slots=True)
-class Layout:
+class TwinNetworkLayout:
     """The twins' networks, and this computer's part in them.
 
     Attributes:
@@ -52,7 +52,7 @@ class Layout:
     gateways: tuple[Ip, ...]
     name_servers: tuple[Ip, ...]
     resolvers: tuple[Ip, ...]
-    leases: Mapping[str, Mapping[str, Lease]]
+    leases: Mapping[str, Mapping[str, DhcpOffer]]
     assumed: tuple[Subnet, ...]
 
     def interface_to(self, address: Ip) -> str | None:
@@ -60,7 +60,7 @@ class Layout:
         return next((name for net, (name, _) in self.sources.items() if address in net), None)
 
 
-def lay_out(inventory: Inventory, survey: Survey) -> Layout:
+def lay_out(inventory: Inventory, survey: TwinCandidates) -> TwinNetworkLayout:
     """Build the layout for the surveyed machines."""
     lans, guests = find_lans(survey.hosts), twin_guests(inventory, survey)
     own = {it.ip for lan in lans for _, segment in lan.segments for it in segment.addresses}
@@ -94,7 +94,7 @@ def lay_out(inventory: Inventory, survey: Survey) -> Layout:
         elif not address.is_link_local:
             addresses[ip_interface(address)] = "lo"
     leases = {lan.interface: dict(_leases(inventory, survey, lan, twins)) for lan in lans}
-    return Layout(
+    return TwinNetworkLayout(
         lans=lans,
         twin_addresses=twins,
         sources=sources,
@@ -108,7 +108,7 @@ def lay_out(inventory: Inventory, survey: Survey) -> Layout:
     )
 
 
-def twin_guests(inventory: Inventory, survey: Survey) -> dict[str, Ip]:
+def twin_guests(inventory: Inventory, survey: TwinCandidates) -> dict[str, Ip]:
     """Return the address of each declared guest that is inside a twin."""
     return {
         name: guest.address
@@ -117,7 +117,7 @@ def twin_guests(inventory: Inventory, survey: Survey) -> dict[str, Ip]:
     }
 
 
-def _virtual_addresses(inventory: Inventory, survey: Survey) -> set[Ip]:
+def _virtual_addresses(inventory: Inventory, survey: TwinCandidates) -> set[Ip]:
     present = {*survey.hosts, *twin_guests(inventory, survey)}
     declared = inventory.virtual_addresses.values()
     found = {it.address for it in declared if not it.held_by or present & {*it.held_by}}
@@ -127,7 +127,7 @@ def _virtual_addresses(inventory: Inventory, survey: Survey) -> set[Ip]:
     return found
 
 
-def _router(inventory: Inventory, survey: Survey, guest: str) -> Ip | None:
+def _router(inventory: Inventory, survey: TwinCandidates, guest: str) -> Ip | None:
     """Return the address of a guest's node if the guest is on a bridge without a NIC."""
     declared = inventory.guests[guest]
     node = survey.originals[declared.node]
@@ -144,7 +144,7 @@ def _guess_subnet(address: Ip) -> Subnet:
     return ip_network(f"{address}/{24 if address.version == 4 else 64}", strict=False)
 
 
-def _resolvers(inventory: Inventory, survey: Survey) -> tuple[Ip, ...]:
+def _resolvers(inventory: Inventory, survey: TwinCandidates) -> tuple[Ip, ...]:
     used = [it.partition("%")[0] for host in survey.hosts.values() for it in host.name_servers]
     declared = [it.address for it in inventory.dns.servers.values()] if inventory.dns else []
     found = [*declared, *(it for it in map(address_or_none, used) if it is not None)]
@@ -152,8 +152,8 @@ def _resolvers(inventory: Inventory, survey: Survey) -> tuple[Ip, ...]:
 
 
 def _leases(
-    inventory: Inventory, survey: Survey, lan: Lan, twins: frozenset[Ip]
-) -> Iterator[tuple[str, Lease]]:
+    inventory: Inventory, survey: TwinCandidates, lan: Lan, twins: frozenset[Ip]
+) -> Iterator[tuple[str, DhcpOffer]]:
     """Yield the present address of each machine on a network whose DHCP server has no twin."""
     servers: list[Ip] = [it.address for it in inventory.dhcp.values()]
     machines = inventory.nodes | inventory.guests
@@ -166,8 +166,8 @@ def _leases(
     for name, segment in lan.segments:
         if segment.lease is not None:
             own = [it for it in survey.hosts[name].name_servers if it in resolvers]
-            yield segment.mac, Lease(segment.lease, segment.router, tuple(own))
+            yield segment.mac, DhcpOffer(segment.lease, segment.router, tuple(own))
     for name, address in twin_guests(inventory, survey).items():
         known, leased = survey.originals.get(name), lan.interface_for(address)
         if isinstance(leased, IPv4Interface) and (known is None or known.is_leased):
-            yield inventory.guests[name].mac.lower(), Lease(leased, router, resolvers)
+            yield inventory.guests[name].mac.lower(), DhcpOffer(leased, router, resolvers)

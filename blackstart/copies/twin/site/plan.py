@@ -8,14 +8,19 @@ from functools import cache
 from pathlib import Path
 
 from blackstart.copies.twin import emulator, generic_kernel, hardware
-from blackstart.copies.twin.comparison import Baseline
-from blackstart.copies.twin.host import Host
-from blackstart.copies.twin.machine import Plan
-from blackstart.copies.twin.resources import OVERHEAD_MIB, USUAL_MIB, Resources, available_mib
+from blackstart.copies.twin.comparison import MachineBaseline
+from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.machine import TwinVmSpec
+from blackstart.copies.twin.resources import (
+    OVERHEAD_MIB,
+    USUAL_MIB,
+    TwinResourceLimiter,
+    available_mib,
+)
 from blackstart.copies.twin.site.inventory import twin_inventory
-from blackstart.copies.twin.site.layout import Layout, lay_out
+from blackstart.copies.twin.site.layout import TwinNetworkLayout, lay_out
 from blackstart.copies.twin.site.selection import select_nodes
-from blackstart.copies.twin.site.survey import Survey, nested_kvm_enabled, survey_site
+from blackstart.copies.twin.site.survey import TwinCandidates, nested_kvm_enabled, survey_site
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import Unproven
 from blackstart.model.outages.subjects import subjects_of
@@ -25,7 +30,7 @@ from blackstart.observe.services.model import HostServices
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class TwinSiteOptions:
     """The command line's choices.
 
     Attributes:
@@ -46,7 +51,7 @@ class Options:
 
 
 @dataclass(frozen=True, slots=True)
-class SitePlan:
+class TwinSitePlan:
     """Everything that the drill process learns about the real site, except for its disks.
 
     ``inventory`` describes the twins, and ``real`` the site. ``machines`` has what QEMU runs for
@@ -55,10 +60,10 @@ class SitePlan:
 
     real: Inventory
     inventory: Inventory
-    survey: Survey
-    layout: Layout
-    machines: Mapping[str, Plan]
-    options: Options
+    survey: TwinCandidates
+    layout: TwinNetworkLayout
+    machines: Mapping[str, TwinVmSpec]
+    options: TwinSiteOptions
     services: Mapping[str, HostServices | str] = field(default_factory=dict)
     """What each host runs, or why that is unknown, if a drill may choose among its services."""
 
@@ -72,7 +77,7 @@ class SitePlan:
         """Whether all twins run with hardware virtualisation."""
         return all(it.emulator.kvm for it in self.machines.values())
 
-    def baseline(self, name: str) -> Baseline:
+    def baseline(self, name: str) -> MachineBaseline:
         """Return what a machine's twin is compared with.
 
         The hypervisor lists a node's guests, and reports a guest's address.
@@ -81,7 +86,7 @@ class SitePlan:
         omit = ["addresses", "routes"] if original.host is None else []
         omit += ["guests"] if original.guests else []
         host = self.survey.hosts[node_of(self.inventory, name)]
-        return Baseline(name, original.state, host, self.real, omit)
+        return MachineBaseline(name, original.state, host, self.real, omit)
 
     def require_memory(self) -> None:
         """Raise ``Unproven`` if the twins do not fit into this computer."""
@@ -145,8 +150,11 @@ class SitePlan:
 
 
 def plan_site(
-    inventory: Inventory, runner: CommandRunner, options: Options, report: Callable[[str], None]
-) -> SitePlan:
+    inventory: Inventory,
+    runner: CommandRunner,
+    options: TwinSiteOptions,
+    report: Callable[[str], None],
+) -> TwinSitePlan:
     """Read the site and plan its twins. Raises ``Unproven`` and ``UsageError``."""
     find_emulator = cache(lambda architecture: emulator.find(report, architecture))
 
@@ -158,12 +166,12 @@ def plan_site(
         if nested and qemu.kvm and not nested_kvm_enabled():
             report(f"{name} is emulated, because this computer's KVM has nesting switched off")
             qemu = replace(qemu, kvm=False)
-        plan = Plan(
+        plan = TwinVmSpec(
             host=host,
             emulator=qemu,
-            devices=hardware.Devices(),  # they depend on the boot sectors, which are read later
+            devices=hardware.QemuDevices(),  # they depend on the boot sectors, which are read later
             memory_mib=memory[name],
-            cpus=Resources().cpus,
+            cpus=TwinResourceLimiter().cpus,
             boot_files=options.boot_files,
             nested=nested,
         )
@@ -174,10 +182,10 @@ def plan_site(
             plan = replace(plan, firmware=emulator.uefi_firmware(report))
         machines[name] = plan
     twins = twin_inventory(inventory, survey, layout)
-    return SitePlan(inventory, twins, survey, layout, machines, options)
+    return TwinSitePlan(inventory, twins, survey, layout, machines, options)
 
 
-def share_memory(hosts: Mapping[str, Host], available: int) -> dict[str, int]:
+def share_memory(hosts: Mapping[str, HostProfile], available: int) -> dict[str, int]:
     """Return each twin's memory in MiB: its host's if all fit, or else by what the host uses.
 
     The smallest result, a quarter more than each host uses, is returned even if it does not fit.

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 
-from blackstart.copies.twin.machine import Machine
+from blackstart.copies.twin.machine import TwinVm
 from blackstart.copies.twin.site.switch import SwitchLink
 from blackstart.drivers.base import BackOn, PowerControl, PowerState
 from blackstart.errors import DriverError, Rejected, Unproven
@@ -19,13 +19,13 @@ class TwinPower:
     to its disks is lost.
     """
 
-    def __init__(self, machines: Mapping[str, Machine], links: Mapping[str, SwitchLink]) -> None:
+    def __init__(self, machines: Mapping[str, TwinVm], links: Mapping[str, SwitchLink]) -> None:
         self._machines, self._links = machines, links
         self._lock = threading.RLock()
         self._timers: dict[str, threading.Timer] = {}
 
     @contextmanager
-    def _machine(self, host: str) -> Iterator[Machine]:
+    def _machine(self, host: str) -> Iterator[TwinVm]:
         if host not in self._machines:
             raise Rejected(f"{host} has no twin")
         try:

@@ -14,7 +14,7 @@ from blackstart import pace
 from blackstart.copies.twin import frozen
 from blackstart.copies.twin.launcher import PR_SET_PDEATHSIG
 from blackstart.copies.twin.site import disk_relay, sandbox
-from blackstart.copies.twin.site.plan import SitePlan
+from blackstart.copies.twin.site.plan import TwinSitePlan
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.pace import paced
@@ -44,7 +44,7 @@ def die_with_parent() -> None:
     end_with_parent()  # in case it has ended already, or started this process through sudo
 
 
-def describe_snapshots(plan: SitePlan, runner: SshRunner) -> Iterator[tuple[str, str]]:
+def describe_snapshots(plan: TwinSitePlan, runner: SshRunner) -> Iterator[tuple[str, str]]:
     """Yield labelled lines on what would be snapshotted on each host, or why nothing would."""
     for name, host in plan.survey.hosts.items():
         for line in frozen.plan(runner, plan.real, name, host).lines:
@@ -53,7 +53,7 @@ def describe_snapshots(plan: SitePlan, runner: SshRunner) -> Iterator[tuple[str,
 
 def run_drill_process(
     command: Sequence[str],
-    plan: SitePlan,
+    plan: TwinSitePlan,
     runner: SshRunner,
     targets: Mapping[str, SshTarget],
     report: Callable[[str, str], None],

@@ -12,7 +12,7 @@ from blackstart.drills.safety.journal import Journal, site_fields
 from blackstart.drills.safety.options import unused_path
 from blackstart.drills.safety.state_directory import user_at_host
 from blackstart.drivers.time import SystemClock
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.hosting import node_of
 from blackstart.model.site.inventory import Inventory
@@ -54,7 +54,7 @@ def record_failed_boot(
         )
         for node, problems in by_node.items():
             judgement = Judgement(
-                name=Reason.FIRST_BOOT,
+                name=EngineVerdictReason.FIRST_BOOT,
                 target=node,
                 verdict=Verdict.FAIL,
                 reason="; ".join(problems),

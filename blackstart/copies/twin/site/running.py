@@ -13,13 +13,13 @@ from dataclasses import replace
 from blackstart.copies.twin import hardware, overlay, stored
 from blackstart.copies.twin.blame.examiner import DAMAGED_FILE_SYSTEM, clean
 from blackstart.copies.twin.blocks import BlockCache
-from blackstart.copies.twin.machine import Machine
+from blackstart.copies.twin.machine import TwinVm
 from blackstart.copies.twin.reader import CHUNK
 from blackstart.copies.twin.site import substitutes, uplink
 from blackstart.copies.twin.site.disk_relay import relayed_reader
-from blackstart.copies.twin.site.plan import SitePlan
+from blackstart.copies.twin.site.plan import TwinSitePlan
 from blackstart.copies.twin.site.power import TwinPower
-from blackstart.copies.twin.site.switch import Switch, SwitchLink
+from blackstart.copies.twin.site.switch import SwitchLink, VirtualSwitch
 from blackstart.copies.twin.trial import boot_order
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unproven
@@ -29,7 +29,7 @@ WATCH_S = 2.0
 COMMAND_S = paced(30.0)
 
 
-class Twins:
+class RunningTwins:
     """A site's twins in QEMU, and their switch. Only the thread that stays alive may start them.
 
     Attributes:
@@ -37,10 +37,10 @@ class Twins:
     """
 
     def __init__(
-        self, plan: SitePlan, caches: Mapping[str, BlockCache], taps: Mapping[str, int]
+        self, plan: TwinSitePlan, caches: Mapping[str, BlockCache], taps: Mapping[str, int]
     ) -> None:
         self.plan, self._caches, self._taps = plan, caches, taps
-        self.machines: dict[str, Machine] = {}
+        self.machines: dict[str, TwinVm] = {}
         self._links: dict[str, SwitchLink] = {}
         self.power = TwinPower(self.machines, self._links)
         self.broken: dict[str, str] = {}
@@ -50,11 +50,13 @@ class Twins:
         """Power new twins on, and discard any earlier ones. Raises ``Unproven``."""
         self.close()
         enter, plan = self._running.enter_context, self.plan
-        self._links |= enter(closing(Switch(plan.survey.hosts, plan.layout.lans, self._taps))).links
+        self._links |= enter(
+            closing(VirtualSwitch(plan.survey.hosts, plan.layout.lans, self._taps))
+        ).links
         for name, cache in self._caches.items():
             devices = hardware.devices(plan.machines[name].host, boot_order(cache))
             planned = replace(plan.machines[name], devices=devices)
-            self.machines[name] = enter(Machine(planned, cache, self._links[name]))
+            self.machines[name] = enter(TwinVm(planned, cache, self._links[name]))
 
     def close(self) -> None:
         """Discard the twins with all that they have written."""
@@ -122,7 +124,7 @@ class Twins:
 
 
 @contextmanager
-def running_twins(plan: SitePlan, descriptors: Mapping[str, int]) -> Iterator[Twins]:
+def running_twins(plan: TwinSitePlan, descriptors: Mapping[str, int]) -> Iterator[RunningTwins]:
     """Fetch the blocks that the last run needed, and power all twins on. Raises ``Unproven``.
 
     ``descriptors`` has the socket through which each host's disks are read.
@@ -139,12 +141,12 @@ def running_twins(plan: SitePlan, descriptors: Mapping[str, int]) -> Iterator[Tw
             stack.callback(_store, plan, name, cache)
         taps = enter(uplink.attached(plan.layout))
         enter(substitutes.serving(plan.real, plan.layout))
-        twins = enter(closing(Twins(plan, caches, taps)))
+        twins = enter(closing(RunningTwins(plan, caches, taps)))
         twins.start()
         yield twins
 
 
-def _prefetch(plan: SitePlan, name: str, cache: BlockCache) -> None:
+def _prefetch(plan: TwinSitePlan, name: str, cache: BlockCache) -> None:
     """Fetch the blocks that earlier runs needed, as they are at one moment."""
     options = plan.options
     if options.keep_blocks is not None:
@@ -155,7 +157,7 @@ def _prefetch(plan: SitePlan, name: str, cache: BlockCache) -> None:
         cache.refresh()
 
 
-def _store(plan: SitePlan, name: str, cache: BlockCache) -> None:
+def _store(plan: TwinSitePlan, name: str, cache: BlockCache) -> None:
     """Keep the list of blocks for the next run, including those that only earlier drills read."""
     file = plan.options.records / f"{name}.chunks"
     cache.used.update(dict.fromkeys(filter(cache.exists, stored.load_order(cache, file))))

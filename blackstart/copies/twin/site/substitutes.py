@@ -19,7 +19,7 @@ import dns.rrset
 from blackstart.copies.twin import packets
 from blackstart.copies.twin.site.inventory import addresses_of
 from blackstart.copies.twin.site.lans import Ip
-from blackstart.copies.twin.site.layout import Layout, Lease
+from blackstart.copies.twin.site.layout import DhcpOffer, TwinNetworkLayout
 from blackstart.model.site.inventory import Inventory
 
 _RECORD_TYPES = {4: dns.rdatatype.A, 6: dns.rdatatype.AAAA}
@@ -27,7 +27,7 @@ Handler = Callable[[socket.socket], None]
 
 
 @contextmanager
-def serving(real: Inventory, layout: Layout) -> Iterator[None]:
+def serving(real: Inventory, layout: TwinNetworkLayout) -> Iterator[None]:
     """Run the substitutes in a thread during the block."""
     with ExitStack() as stack:
         selector = stack.enter_context(selectors.PollSelector())
@@ -62,7 +62,7 @@ def serving(real: Inventory, layout: Layout) -> Iterator[None]:
         yield
 
 
-def _answer_dhcp(leases: Mapping[str, Lease], identity: Ip, server: socket.socket) -> None:
+def _answer_dhcp(leases: Mapping[str, DhcpOffer], identity: Ip, server: socket.socket) -> None:
     request = server.recv(4096)
     if lease := leases.get(request[28:34].hex(":")):
         terms = (lease.address, identity.packed, lease.router, lease.name_servers)

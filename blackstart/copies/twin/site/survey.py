@@ -10,10 +10,10 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from blackstart.copies.twin.blame.missing_resources import remote_mounts
-from blackstart.copies.twin.blame.usage import Usage, read_usage
+from blackstart.copies.twin.blame.usage import HostResourcesInUse, read_usage
 from blackstart.copies.twin.emulator import ARM
 from blackstart.copies.twin.host import SECTIONS as HARDWARE
-from blackstart.copies.twin.host import Host, describe
+from blackstart.copies.twin.host import HostProfile, describe
 from blackstart.copies.twin.site.lans import Ip
 from blackstart.drills.faults.running_guests import RunningGuest, list_running_guests
 from blackstart.drivers import sections
@@ -37,7 +37,7 @@ NO_NESTED_KVM = "it is a virtual machine, and an arm64 twin has no KVM"
 
 
 @dataclass(frozen=True, slots=True)
-class Original:
+class OriginalMachine:
     """A real node or guest, as it runs now.
 
     Attributes:
@@ -54,9 +54,9 @@ class Original:
     has_kvm: bool = False
     is_leased: bool = False
     mount_servers: Mapping[str, Ip] = field(default_factory=dict)
-    host: Host | None = None
+    host: HostProfile | None = None
     guests: Mapping[str, RunningGuest] = field(default_factory=dict)
-    usage: Usage = field(default_factory=Usage)
+    usage: HostResourcesInUse = field(default_factory=HostResourcesInUse)
 
     @property
     def runs_vms(self) -> bool:
@@ -67,22 +67,24 @@ class Original:
 
 
 @dataclass(frozen=True, slots=True)
-class Survey:
+class TwinCandidates:
     """The machines that get a twin, and the reason for each selected machine that does not.
 
     A guest without a login runs in its node's twin, but is not among the ``originals``.
     """
 
-    originals: Mapping[str, Original]
+    originals: Mapping[str, OriginalMachine]
     missing: Mapping[str, str]
 
     @property
-    def hosts(self) -> dict[str, Host]:
+    def hosts(self) -> dict[str, HostProfile]:
         """The hardware of each node that gets a twin."""
         return {name: it.host for name, it in self.originals.items() if it.host is not None}
 
 
-def survey_site(inventory: Inventory, runner: CommandRunner, nodes: Sequence[str]) -> Survey:
+def survey_site(
+    inventory: Inventory, runner: CommandRunner, nodes: Sequence[str]
+) -> TwinCandidates:
     """Read the nodes and their guests. Raises ``Unproven`` if no node can have a twin."""
     missing = {name: NO_LOGIN for name in nodes if inventory.ssh_of(name) is None}
     readers = {it: partial(_read_node, inventory, runner, it) for it in nodes if it not in missing}
@@ -106,15 +108,15 @@ def survey_site(inventory: Inventory, runner: CommandRunner, nodes: Sequence[str
         elif inventory.ssh_of(name) is not None:
             readers[name] = partial(_read_system, inventory, runner, name)
     # A guest that cannot be read still runs in its node's twin, where the drills' guards find it.
-    return Survey(originals | _read_all(readers, {}), missing)
+    return TwinCandidates(originals | _read_all(readers, {}), missing)
 
 
 def _read_all(
-    readers: Mapping[str, Callable[[], Original]], missing: dict[str, str]
-) -> dict[str, Original]:
+    readers: Mapping[str, Callable[[], OriginalMachine]], missing: dict[str, str]
+) -> dict[str, OriginalMachine]:
     """Run the readers in parallel, and add each machine that cannot be read to ``missing``."""
 
-    def attempt(read: Callable[[], Original]) -> Original | Unproven:
+    def attempt(read: Callable[[], OriginalMachine]) -> OriginalMachine | Unproven:
         try:
             return read()
         except Unproven as error:
@@ -124,12 +126,12 @@ def _read_all(
     attempts = {name: partial(attempt, read) for name, read in readers.items()}
     found = gather(attempts, workers=AT_ONCE, timeout_s=timeout_s)
     for name, result in found.items():
-        if not isinstance(result, Original):
+        if not isinstance(result, OriginalMachine):
             missing[name] = str(result).removeprefix(f"{name}: ")
-    return {name: it for name, it in found.items() if isinstance(it, Original)}
+    return {name: it for name, it in found.items() if isinstance(it, OriginalMachine)}
 
 
-def _read_node(inventory: Inventory, runner: CommandRunner, name: str) -> Original:
+def _read_node(inventory: Inventory, runner: CommandRunner, name: str) -> OriginalMachine:
     host = describe(runner, name)
     if not host.segments:
         raise Unproven("the host has no address on a wired NIC, and a twin has no Wi-Fi")
@@ -141,7 +143,7 @@ def _read_node(inventory: Inventory, runner: CommandRunner, name: str) -> Origin
     return replace(_read_system(inventory, runner, name), host=host, guests=guests)
 
 
-def _read_system(inventory: Inventory, runner: CommandRunner, name: str) -> Original:
+def _read_system(inventory: Inventory, runner: CommandRunner, name: str) -> OriginalMachine:
     state = reader_for(inventory, runner, name).read_baseline()
     answers = sections.run(runner, name, _EXTRAS, timeout_s=sections.max_duration_s(_EXTRAS))
     lines, servers = answers["extras"].output(), {}
@@ -149,7 +151,7 @@ def _read_system(inventory: Inventory, runner: CommandRunner, name: str) -> Orig
         with suppress(ValueError):
             servers[mount.path] = ip_address(option_values(mount.options).get("addr", ""))
     usage = read_usage(runner, name, remote_mounts(state))
-    return Original(state, "kvm" in lines, "leased" in lines, servers, usage=usage)
+    return OriginalMachine(state, "kvm" in lines, "leased" in lines, servers, usage=usage)
 
 
 def nested_kvm_enabled(modules: Path = Path("/sys/module")) -> bool:

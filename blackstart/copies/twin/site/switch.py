@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address
 
 from blackstart.copies.twin import packets
-from blackstart.copies.twin.host import Host
+from blackstart.copies.twin.host import HostProfile
 from blackstart.copies.twin.link import count_unanswered
 from blackstart.copies.twin.site.lans import Lan
 from blackstart.copies.twin.site.layout import GUEST_VLANS
@@ -42,7 +42,10 @@ class _Port:
 
 
 class SwitchLink:
-    """One twin's connection to the switch; see ``Link``. Frames pass only while ``is_on``."""
+    """One twin's connection to the switch; see ``TwinNetworkLink``.
+
+    Frames pass only while ``is_on``.
+    """
 
     def __init__(self, used: set[bytes]) -> None:
         self._used = used
@@ -87,7 +90,7 @@ class SwitchLink:
             end.close()
 
 
-class Switch:
+class VirtualSwitch:
     """A learning switch with VLANs, which runs in a thread until ``close``.
 
     Args:
@@ -98,7 +101,7 @@ class Switch:
     """
 
     def __init__(
-        self, hosts: Mapping[str, Host], lans: Sequence[Lan], taps: Mapping[str, int]
+        self, hosts: Mapping[str, HostProfile], lans: Sequence[Lan], taps: Mapping[str, int]
     ) -> None:
         self._used: set[bytes] = set()
         self.links = {name: SwitchLink(self._used) for name in hosts}
@@ -183,7 +186,7 @@ class Switch:
             self._used.add(sender)
         if kind == packets.ARP and frame[20:22] == b"\0\1" and len(frame) >= 42:
             target = frame[38:42]
-        elif not frame[0] & 1 and (packet := packets.Packet.parse(kind, frame[14:])):
+        elif not frame[0] & 1 and (packet := packets.IpPacket.parse(kind, frame[14:])):
             target = packet.destination if packet.is_request else b""
         if target and target not in self._used:
             count_unanswered(link.unanswered, target)

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-from blackstart.copies.twin.site.layout import GUEST_VLANS, Layout
+from blackstart.copies.twin.site.layout import GUEST_VLANS, TwinNetworkLayout
 from blackstart.copies.twin.site.sandbox import TUN, ip_program
 from blackstart.errors import Unproven
 from blackstart.pace import paced
@@ -26,7 +26,7 @@ _SETTINGS = {
 
 
 @contextmanager
-def attached(layout: Layout) -> Iterator[dict[str, int]]:
+def attached(layout: TwinNetworkLayout) -> Iterator[dict[str, int]]:
     """Create a TAP device for each network, and yield their descriptors. Raises ``Unproven``.
 
     Only the drill process may call this, because it changes the current network namespace.
@@ -57,7 +57,7 @@ def attached(layout: Layout) -> Iterator[dict[str, int]]:
         yield taps
 
 
-def _commands(layout: Layout, taps: list[str]) -> Iterator[str]:
+def _commands(layout: TwinNetworkLayout, taps: list[str]) -> Iterator[str]:
     """Yield the commands for ip(8). There is no default route: the internet is unreachable."""
     yield from (f"link set {name} up" for name in ("lo", *taps))
     for address, interface in layout.addresses.items():

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from itertools import chain
 
-from blackstart.copies.twin.upgrade.session import Session
+from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.drivers.sections import ShellFile
 
 SH = ShellFile(__file__)
@@ -14,7 +14,7 @@ _VITAL = re.compile(r"usb:.*|virtio:.*|pci:.*bc0[12]sc.*")
 """Matches USB and virtio devices, and PCI storage and network controllers."""
 
 
-def supported(session: Session, devices: Mapping[str, str]) -> dict[str, str]:
+def supported(session: TwinSshSession, devices: Mapping[str, str]) -> dict[str, str]:
     """Return the vital ``devices`` (driver by modalias) that the twin's kernel has a driver for."""
     used = {
         alias: driver for alias, driver in devices.items() if driver and _VITAL.fullmatch(alias)

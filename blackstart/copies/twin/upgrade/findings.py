@@ -7,7 +7,7 @@ from typing import Any
 
 from blackstart.copies.twin.coverage import assess_modified_twin, coverage_document, describe_counts
 from blackstart.copies.twin.findings import FindingFactory
-from blackstart.copies.twin.loss import UPGRADE_CLAIMS, UPGRADE_INSTALLS, Loss
+from blackstart.copies.twin.loss import UPGRADE_CLAIMS, UPGRADE_INSTALLS, TwinRegression
 from blackstart.copies.twin.upgrade.trial import UpgradeTrial
 from blackstart.model.outages.operation import UPGRADE
 from blackstart.model.results.finding import Finding
@@ -33,7 +33,7 @@ def findings(trial: UpgradeTrial, command: str) -> Iterator[Finding]:
         yield from report.passes()
 
 
-def _fix(loss: Loss, trial: UpgradeTrial, command: str) -> str:
+def _fix(loss: TwinRegression, trial: UpgradeTrial, command: str) -> str:
     if loss.fix:
         return f"on {trial.name}: {loss.fix}"
     if trial.last.logged_in:

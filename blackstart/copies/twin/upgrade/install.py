@@ -6,28 +6,28 @@ import re
 from contextlib import closing
 from dataclasses import dataclass
 
-from blackstart.copies.twin.upgrade.session import Session
+from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.predict.upgrades.collect_guest import read_package_upgrade
 from blackstart.predict.upgrades.downloads import fetch_package
-from blackstart.predict.upgrades.file_transfer import Parcel
+from blackstart.predict.upgrades.file_transfer import FileBundle
 from blackstart.predict.upgrades.installed import (
-    Installed,
+    InstalledPackages,
     deviations_from_plan,
     removed_manual_packages,
 )
-from blackstart.predict.upgrades.job_log import Log
+from blackstart.predict.upgrades.job_log import JobLogSummary
 from blackstart.predict.upgrades.jobs import DAMAGED, PLACES, SHELL
-from blackstart.predict.upgrades.model import Upgrade
+from blackstart.predict.upgrades.model import GuestUpgrade
 
 SH = ShellFile(__file__)
 DIRECTORY = PLACES["packages"]
 
 
 @dataclass(frozen=True, slots=True)
-class Installation:
+class AptInstallResult:
     """The result of apt's run.
 
     Attributes:
@@ -37,14 +37,14 @@ class Installation:
         removed_manual: The manually installed packages that were removed without a replacement.
     """
 
-    log: Log
+    log: JobLogSummary
     failed: bool = False
     output: tuple[str, ...] = ()
     kernel_errors: str = ""
     removed_manual: tuple[str, ...] = ()
 
 
-def plan(session: Session) -> Upgrade:
+def plan(session: TwinSshSession) -> GuestUpgrade:
     """Return the twin's pending upgrade. Raises ``Unproven`` and ``DriverError``."""
     session.report("planning the upgrade")
     try:
@@ -56,10 +56,10 @@ def plan(session: Session) -> Upgrade:
         ) from None
 
 
-def install(session: Session, upgrade: Upgrade, timeout_s: float) -> Installation:
+def install(session: TwinSshSession, upgrade: GuestUpgrade, timeout_s: float) -> AptInstallResult:
     """Install the planned packages. Raises ``Unproven`` unless they install or dpkg fails."""
-    before = Installed.read(session.run(SHELL("packages")))
-    with closing(Parcel()) as parcel:
+    before = InstalledPackages.read(session.run(SHELL("packages")))
+    with closing(FileBundle()) as parcel:
         for number, package in enumerate(upgrade.packages, 1):
             session.report(f"downloading package {number} of {len(upgrade.packages)}")
             with fetch_package(package, session.name) as file:
@@ -81,9 +81,9 @@ def install(session: Session, upgrade: Upgrade, timeout_s: float) -> Installatio
         raise Unproven(f"apt failed before upgrading any package: {log.words}")
     if code:
         output = tuple(session.run(SH("failed_output")).splitlines())
-        return Installation(log, True, output, kernel_errors=session.run(SH("kernel_errors")))
+        return AptInstallResult(log, True, output, kernel_errors=session.run(SH("kernel_errors")))
     session.run(SHELL("clean"), DIRECTORY)
-    after = Installed.read(session.run(SHELL("packages")))
+    after = InstalledPackages.read(session.run(SHELL("packages")))
     if deviations := join_first_names(deviations_from_plan(before, after, upgrade)):
         raise Unproven(f"the twin was not upgraded as planned: {deviations}")
-    return Installation(log, removed_manual=tuple(removed_manual_packages(before, after)))
+    return AptInstallResult(log, removed_manual=tuple(removed_manual_packages(before, after)))

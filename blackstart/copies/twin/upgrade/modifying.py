@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from concurrent.futures import Future
 from typing import ClassVar
 
-from blackstart.copies.twin.boot import Expected, Outcome
-from blackstart.copies.twin.trial import Trial
-from blackstart.observe.suites.model import Hosts, Suite, SuiteRun
+from blackstart.copies.twin.boot import TwinBootExpectations, TwinBootResult
+from blackstart.copies.twin.trial import TwinTrial
+from blackstart.observe.suites.model import Suite, SuiteHosts, SuiteRun
 from blackstart.observe.suites.run import run_suite
 
 
-class ModifyingTrial(Trial):
+class ModifyingTrial(TwinTrial):
     """A trial that may modify its twin after the usual boots, and runs suites before and after.
 
     Attributes:
@@ -42,13 +42,15 @@ class ModifyingTrial(Trial):
         if not self.suites:
             return []
         self.stage = "running the testinfra suites"
-        known = Hosts.from_inventory(self.settings.inventory, [self.name])
+        known = SuiteHosts.from_inventory(self.settings.inventory, [self.name])
         aliases = {alias: name for alias, name in known.aliases.items() if name == self.name}
-        hosts = Hosts(aliases, known.defaults)
+        hosts = SuiteHosts(aliases, known.defaults)
         with self.session() as session:
             return [run_suite(session.runner, suite, hosts) for suite in self.suites]
 
-    def follow(self, kind: str, newer: Future[Expected] | None = None) -> Outcome:
+    def follow(
+        self, kind: str, newer: Future[TwinBootExpectations] | None = None
+    ) -> TwinBootResult:
         """Follow the boot that has just begun."""
         is_modified = self._rebooting and kind == "reboot"
         return super().follow(self.BOOT_KIND if is_modified else kind, newer)

@@ -6,11 +6,11 @@ import re
 from contextlib import closing
 
 from blackstart.copies.twin.upgrade import transport
-from blackstart.copies.twin.upgrade.session import Session
+from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
 from blackstart.predict.upgrades.collect_guest import read_sources
-from blackstart.predict.upgrades.file_transfer import Parcel
+from blackstart.predict.upgrades.file_transfer import FileBundle
 from blackstart.predict.upgrades.jobs import SHELL
 
 SH = ShellFile(__file__)
@@ -18,12 +18,12 @@ DIRECTORY = "/var/cache/apt/blackstart-lists"
 MOST_REQUESTS = 1000
 
 
-def codename(session: Session) -> str:
+def codename(session: TwinSshSession) -> str:
     """Return the codename of the twin's release, or nothing."""
     return session.run(SH("codename")).strip()
 
 
-def switch_release(session: Session, release: str, timeout_s: float) -> None:
+def switch_release(session: TwinSshSession, release: str, timeout_s: float) -> None:
     """Rewrite the sources and update the package lists. Raises ``Unproven`` and ``DriverError``."""
     present = codename(session)
     if not re.fullmatch(r"[a-z]+", present):
@@ -34,11 +34,13 @@ def switch_release(session: Session, release: str, timeout_s: float) -> None:
     if present != release:
         session.run(SH("switch"), present, release)
     sources = read_sources(session.runner, session.name, session.address, session.slowness)
-    with closing(Parcel()) as parcel:
+    with closing(FileBundle()) as parcel:
         transport.add_method(parcel)
         parcel.add_job_and_digests(SH("update"))
         session.transfer(parcel, DIRECTORY, "package lists")
-    server = transport.Transport(session, sources, DIRECTORY, "package lists", MOST_REQUESTS)
+    server = transport.AptTransportServer(
+        session, sources, DIRECTORY, "package lists", MOST_REQUESTS
+    )
 
     def serve() -> bool:
         return server.serve(session.run(transport.SH("requests"), DIRECTORY).splitlines())

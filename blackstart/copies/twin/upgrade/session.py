@@ -12,13 +12,13 @@ from typing import Protocol, TypeVar
 
 from paramiko import SSHException
 
-from blackstart.copies.twin.reader import Stream
+from blackstart.copies.twin.reader import CommandStream
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unproven, Unreachable
 from blackstart.pace import paced
-from blackstart.predict.upgrades.file_transfer import Parcel
-from blackstart.predict.upgrades.job_log import Log, join_last_lines
-from blackstart.predict.upgrades.jobs import SHELL, Job, JobState
+from blackstart.predict.upgrades.file_transfer import FileBundle
+from blackstart.predict.upgrades.job_log import JobLogSummary, join_last_lines
+from blackstart.predict.upgrades.jobs import SHELL, JobState, JobTracker
 
 COMMAND_S = paced(180.0)
 SILENCE_S = paced(300.0)
@@ -38,12 +38,12 @@ class StreamingRunner(CommandRunner, Protocol):
 
     def stream(
         self, host: str, command: str, *, timeout_s: float
-    ) -> AbstractContextManager[Stream]:
+    ) -> AbstractContextManager[CommandStream]:
         """Start a command, and yield its standard input and output."""
 
 
 @dataclass(frozen=True, slots=True)
-class Session:
+class TwinSshSession:
     """A login to a twin. Its methods raise ``Unproven``.
 
     Attributes:
@@ -73,7 +73,7 @@ class Session:
             raise Unproven(f"a command failed in the twin: {error}")
         return result.stdout
 
-    def transfer(self, parcel: Parcel, directory: str, what: str) -> None:
+    def transfer(self, parcel: FileBundle, directory: str, what: str) -> None:
         """Write the files of a parcel into a directory of the twin."""
         script = f"exec 2>&1\n{SHELL('receive')}echo {_RECEIVED.decode()}"
         sent = 0
@@ -105,14 +105,14 @@ class Session:
         serve: Callable[[], bool] = bool,
         *,
         pause_ratio: int = 0,
-    ) -> tuple[int, Log]:
+    ) -> tuple[int, JobLogSummary]:
         """Run ``job.sh`` of a directory in the background, and return its exit code and log.
 
         ``serve`` is called while the job runs, and reports whether it had anything to do. A poll
         takes CPU time from the job, so the pause after it is ``pause_ratio`` times its duration.
         """
         self.run(SHELL("start"), name, directory)
-        job = Job(time.monotonic() + timeout_s, PROMPT_S)
+        job = JobTracker(time.monotonic() + timeout_s, PROMPT_S)
         while True:
             polled_at = time.monotonic()
             if job.update(self.run(SHELL("poll"), name), polled_at) is not JobState.RUNNING:
@@ -122,7 +122,7 @@ class Session:
                 time.sleep(min(pause_s, LONGEST_PAUSE_S))
         if job.state is JobState.LOST:
             raise Unproven("apt was interrupted in the twin by a kill or a reboot")
-        log = Log.read(self.run(SHELL("report"), name))
+        log = JobLogSummary.read(self.run(SHELL("report"), name))
         if job.state is JobState.ENDED:
             return job.exit_code, log
         if job.state is JobState.PROMPTING:

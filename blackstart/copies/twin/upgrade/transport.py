@@ -11,24 +11,24 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from io import BytesIO
 
-from blackstart.copies.twin.upgrade.session import Session
+from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
 from blackstart.predict.upgrades.collect_guest import AptSources
 from blackstart.predict.upgrades.downloads import HttpError, fetch_index
-from blackstart.predict.upgrades.file_transfer import Parcel
+from blackstart.predict.upgrades.file_transfer import FileBundle
 
 SH = ShellFile(__file__)
 NOT_A_SOURCE = "blackstart fetches only files of the apt sources"
 
 
-def add_method(parcel: Parcel) -> None:
+def add_method(parcel: FileBundle) -> None:
     """Add the transport to a parcel, as the file ``method``."""
     parcel.add("method", BytesIO(f"#!/bin/sh\n{SH('method')}".encode()))
 
 
 @dataclass
-class Transport:
+class AptTransportServer:
     """Answers the requests of the transport in a directory of the twin.
 
     Attributes:
@@ -37,7 +37,7 @@ class Transport:
         fetched: The name of each file that was downloaded.
     """
 
-    session: Session
+    session: TwinSshSession
     sources: AptSources
     directory: str
     what: str
@@ -57,7 +57,7 @@ class Transport:
 
     def _reply(self, request: str, uri: str) -> None:
         url, reply = self.sources.index_url(uri), NOT_A_SOURCE
-        with closing(Parcel()) as parcel:
+        with closing(FileBundle()) as parcel:
             if url is not None:
                 reply, proxy = "404 Not Found", self.sources.proxy(url)
                 with suppress(HttpError), fetch_index(url, proxy, self.session.name) as file:

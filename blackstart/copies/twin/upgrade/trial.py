@@ -6,18 +6,18 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from blackstart.copies.twin.blame.examiner import Examiner, clean
-from blackstart.copies.twin.boot import Outcome
+from blackstart.copies.twin.blame.examiner import FailureDiagnoser, clean
+from blackstart.copies.twin.boot import TwinBootResult
 from blackstart.copies.twin.loss import (
     OTHER_KERNEL,
     RESEMBLES,
     UPGRADE_BOOTS,
     UPGRADE_INSTALLS,
     UPGRADE_KEEPS,
-    Lack,
-    Loss,
+    TwinLimitation,
+    TwinRegression,
 )
-from blackstart.copies.twin.trial import Settings, boot_until_confirmed
+from blackstart.copies.twin.trial import TwinRunSettings, boot_until_confirmed
 from blackstart.copies.twin.upgrade import attribution, devices, install
 from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
 from blackstart.copies.twin.upgrade.release import codename, switch_release
@@ -27,7 +27,7 @@ from blackstart.errors import DriverError, Unproven
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.read import StateReader
 from blackstart.pace import paced
-from blackstart.predict.upgrades.model import Upgrade
+from blackstart.predict.upgrades.model import GuestUpgrade
 from blackstart.predict.upgrades.pending import DEB_KERNEL, IN_PLACE_KERNEL
 from blackstart.runtime.echoes import without_excerpts
 
@@ -49,11 +49,16 @@ class UpgradeTrial(ModifyingTrial):
     BOOT_KIND = "upgrade"
 
     def __init__(
-        self, name: str, target: SshTarget, runner: SshRunner, settings: Settings, release: str = ""
+        self,
+        name: str,
+        target: SshTarget,
+        runner: SshRunner,
+        settings: TwinRunSettings,
+        release: str = "",
     ) -> None:
         super().__init__(name, target, runner, settings)
         self.release = release
-        self.upgrade: Upgrade | None = None
+        self.upgrade: GuestUpgrade | None = None
         self.prompts: tuple[str, ...] = ()
         self.booted_kernel = ""
         self._supported: dict[str, str] = {}
@@ -65,12 +70,14 @@ class UpgradeTrial(ModifyingTrial):
                 self._reboot_and_compare(before)
         except (Unproven, DriverError, OSError) as error:
             check = UPGRADE_BOOTS if self._rebooting else UPGRADE_INSTALLS
-            lack = Lack(str(error).removeprefix(f"{self.name}: "))
-            self.losses.append(Loss(check, "trial", "the upgrade's test did not finish", lack=lack))
+            lack = TwinLimitation(str(error).removeprefix(f"{self.name}: "))
+            self.losses.append(
+                TwinRegression(check, "trial", "the upgrade's test did not finish", lack=lack)
+            )
             return False
         return UPGRADE_INSTALLS in self.compared
 
-    def _install(self, before: Sequence[Loss]) -> bool:
+    def _install(self, before: Sequence[TwinRegression]) -> bool:
         """Upgrade the twin, and report whether it should reboot."""
         budget_s = self.settings.inventory.rehearse.upgrade_budget
         with self.session() as session:
@@ -80,7 +87,7 @@ class UpgradeTrial(ModifyingTrial):
             if PROXMOX in upgrade.removed:
                 text = f"the upgrade would remove {PROXMOX}, so Proxmox VE's apt hook aborts it"
                 fix = "enable a Proxmox VE repository for the same Debian release, then: apt update"
-                self.losses.append(Loss(UPGRADE_INSTALLS, PROXMOX, text, fix=fix))
+                self.losses.append(TwinRegression(UPGRADE_INSTALLS, PROXMOX, text, fix=fix))
                 return False
             if not upgrade.is_empty:
                 modules = self.expected.baseline.state.modules.value
@@ -95,7 +102,7 @@ class UpgradeTrial(ModifyingTrial):
                 for name in result.removed_manual:
                     text = f"{name} was installed manually, and the upgrade removes it"
                     fix = f"if you do not need it: apt-mark auto {name}"
-                    self.losses.append(Loss(UPGRADE_KEEPS, name, text, fix=fix))
+                    self.losses.append(TwinRegression(UPGRADE_KEEPS, name, text, fix=fix))
             if self.release and (reached := codename(session)) != self.release:
                 raise Unproven(
                     f"the twin still runs {reached}, not {self.release}",
@@ -106,14 +113,17 @@ class UpgradeTrial(ModifyingTrial):
         return not upgrade.is_empty
 
     def _failed_package(
-        self, result: install.Installation, before: Sequence[Loss], earlier: Counter[str]
-    ) -> Loss:
+        self,
+        result: install.AptInstallResult,
+        before: Sequence[TwinRegression],
+        earlier: Counter[str],
+    ) -> TwinRegression:
         package, last = str(result.log.package), result.log.words.split(" | ")
         output = "\n".join([*result.output, *last])
-        examiner = Examiner(self.machine, self.expected.baseline.state)
+        examiner = FailureDiagnoser(self.machine, self.expected.baseline.state)
         dropped = Counter(self.machine.network.unanswered) - earlier
         lack = attribution.lack_of_script(output, before, self.machine.plan, dropped)
-        return Loss(
+        return TwinRegression(
             UPGRADE_INSTALLS,
             package,
             f"the upgrade fails in {package}",
@@ -124,8 +134,8 @@ class UpgradeTrial(ModifyingTrial):
             lack=lack or examiner.lack_of_machine(f"{output}\n{result.kernel_errors}"),
         )
 
-    def _reboot_and_compare(self, before: Sequence[Loss]) -> None:
-        def reboot() -> Outcome:
+    def _reboot_and_compare(self, before: Sequence[TwinRegression]) -> None:
+        def reboot() -> TwinBootResult:
             outcome = self.reboot()
             return replace(outcome, losses=(*attribution.new_losses(outcome.losses, before),))
 
@@ -138,13 +148,13 @@ class UpgradeTrial(ModifyingTrial):
         elif not losses:
             raise Unproven("the upgraded twin accepts no login, as in a boot before the upgrade")
 
-    def _examine_kernel(self) -> Iterator[Loss]:
+    def _examine_kernel(self) -> Iterator[TwinRegression]:
         """Yield a loss if the new kernel was not booted, or lacks a driver that the host uses."""
         if self.kernel is not None:
             for package in self.upgrade.packages if self.upgrade else ():
                 if DEB_KERNEL.fullmatch(package.name) or IN_PLACE_KERNEL.fullmatch(package.name):
                     text = f"the kernel of {package.name} was not booted"
-                    yield Loss(UPGRADE_BOOTS, package.name, text, lack=OTHER_KERNEL)
+                    yield TwinRegression(UPGRADE_BOOTS, package.name, text, lack=OTHER_KERNEL)
             return
         with self.session() as session:
             now = StateReader(session.runner, self.name, parts=("system",)).read()
@@ -155,7 +165,9 @@ class UpgradeTrial(ModifyingTrial):
         for alias, driver in self._supported.items():
             if alias not in supported:
                 text = f"the kernel has no driver for the host's {driver} device ({alias[:22]})"
-                yield Loss(UPGRADE_KEEPS, alias, f"after the upgrade, {text}")
+                yield TwinRegression(UPGRADE_KEEPS, alias, f"after the upgrade, {text}")
         if waiting := clean(compare(self.expected.baseline.state, now).waiting_kernel):
-            lack = Lack(f"the boot loader still starts {self.booted_kernel}", minor=True)
-            yield Loss(RESEMBLES, waiting, f"the new kernel {waiting} was not booted", lack=lack)
+            lack = TwinLimitation(f"the boot loader still starts {self.booted_kernel}", minor=True)
+            yield TwinRegression(
+                RESEMBLES, waiting, f"the new kernel {waiting} was not booted", lack=lack
+            )

@@ -5,12 +5,18 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from blackstart.drills.faults.base import FaultPlan, Final, Proof, Unobserved, poll_until_proven
+from blackstart.drills.faults.base import (
+    Confirmation,
+    FaultPlan,
+    FinalConfirmation,
+    UnobservedFaultResult,
+    poll_until_proven,
+)
 from blackstart.drills.faults.container_steps import RestoreContainer
 from blackstart.drills.faults.planned_undo import undo_host
-from blackstart.drills.faults.restore.status import READ_TIMEOUT_S, Status, read_statuses
+from blackstart.drills.faults.restore.status import READ_TIMEOUT_S, RestoreStepStatus, read_statuses
 from blackstart.drills.faults.restore.steps import RestoreService, restore_steps
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.pace import paced
 
@@ -21,8 +27,8 @@ STARTING_S = paced(300.0)
 
 
 @dataclass(frozen=True, slots=True)
-class NotReturned(Proof):
-    """A negative ``Proof`` with a sentence for each independent cause, by its service's key."""
+class ServicesNotRecovered(Confirmation):
+    """A negative ``Confirmation`` with a sentence for each independent cause, by service key."""
 
     causes: Mapping[str, str]
 
@@ -32,7 +38,7 @@ def side_effects(plan: FaultPlan) -> list[RestoreService]:
     return [step for step in restore_steps(plan.undo) if step.is_side_effect]
 
 
-def require_still_running(site: Site, plan: FaultPlan) -> None:
+def require_still_running(site: SiteDrivers, plan: FaultPlan) -> None:
     """Raise ``Rejected`` if the undo would start something that is down before the fault."""
     host = undo_host(plan)
     steps = [step for step in restore_steps(plan.undo) if step.service]
@@ -42,28 +48,30 @@ def require_still_running(site: Site, plan: FaultPlan) -> None:
             raise Rejected(f"{host}: the fault was not injected, because {problem} already")
 
 
-def prove_side_effects_ended(site: Site, plan: FaultPlan) -> Proof:
+def prove_side_effects_ended(site: SiteDrivers, plan: FaultPlan) -> Confirmation:
     """Wait until everything that went down with the target has returned by itself."""
     host, steps = undo_host(plan), [step for step in restore_steps(plan.undo) if step.service]
-    pending: list[Status] = []
+    pending: list[RestoreStepStatus] = []
     active_at = site.clock.monotonic()
 
-    def check_running() -> Proof:
+    def check_running() -> Confirmation:
         nonlocal active_at
         pending.clear()
         pending.extend(item for item in read_statuses(site, host, steps) if item.state != "running")
         if not any(status.step.is_side_effect for status in pending):
-            return Proof(True, f"{host}: what went down with the target has returned by itself")
+            return Confirmation(
+                True, f"{host}: what went down with the target has returned by itself"
+            )
         if any(_is_returning(site, host, status) for status in pending):
             active_at = site.clock.monotonic()
         is_idle = site.clock.monotonic() - active_at >= IDLE_S
-        return (Final if is_idle else Proof)(False, "")
+        return (FinalConfirmation if is_idle else Confirmation)(False, "")
 
     proof = poll_until_proven(site, check_running, bound_s=STARTING_S, host=host)
     if proof.holds:
         return proof
     if not pending:
-        return Unobserved(False, proof.detail)
+        return UnobservedFaultResult(False, proof.detail)
     causes: dict[str, str] = {}
     for status in pending:  # a service comes after those that it requires
         step = status.step
@@ -73,14 +81,14 @@ def prove_side_effects_ended(site: Site, plan: FaultPlan) -> Proof:
             problem, fix = _describe(site, host, status)
             text = f"{problem}, and did not recover by itself"
             causes[step.service.key] = f"{text} ({fix})" if fix else text
-    return NotReturned(False, f"{host}: {'; '.join(causes.values())}", causes)
+    return ServicesNotRecovered(False, f"{host}: {'; '.join(causes.values())}", causes)
 
 
-def _succeeds(site: Site, host: str, test: str) -> bool:
+def _succeeds(site: SiteDrivers, host: str, test: str) -> bool:
     return site.runner.run(host, test, timeout_s=READ_TIMEOUT_S).ok
 
 
-def _is_returning(site: Site, host: str, status: Status) -> bool:
+def _is_returning(site: SiteDrivers, host: str, status: RestoreStepStatus) -> bool:
     service, step = status.step.service, status.step.step
     if status.state != "down" or service is None:
         return status.state == "starting"
@@ -89,7 +97,7 @@ def _is_returning(site: Site, host: str, status: Status) -> bool:
     return _succeeds(site, host, service.restarting_test())
 
 
-def _describe(site: Site, host: str, status: Status) -> tuple[str, str]:
+def _describe(site: SiteDrivers, host: str, status: RestoreStepStatus) -> tuple[str, str]:
     """Return what is wrong with a service, and how to make it return by itself."""
     step, label = status.step.step, status.step.label
     if status.state == "waiting":

@@ -9,24 +9,24 @@ from pydantic import ValidationError
 
 from blackstart.drills.faults.base import AFFECTED, FaultPlan, Reversibility, manual_command
 from blackstart.drills.faults.container_steps import RestoreContainer, StartContainer
-from blackstart.drills.faults.oom_restart import RestartKilled
-from blackstart.drills.faults.oom_victims import StartKilled, Workloads
+from blackstart.drills.faults.oom_restart import RestartKilledServices
+from blackstart.drills.faults.oom_victims import RunningWorkloads, StartKilledServices
 from blackstart.drills.faults.restore.roles import find_role_conflict, read_roles
 from blackstart.drills.faults.restore.steps import RestoreService
 from blackstart.drills.faults.restore.stopped import plan_suspensions
 from blackstart.drills.faults.service_reference import ServiceReference
 from blackstart.drills.faults.unit_steps import StartMainProcess
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.service_target import service_key
-from blackstart.model.faults.steps import Undo
+from blackstart.model.faults.steps import UndoStep
 from blackstart.model.faults.undo import ENGINE_UNITS, StartUnit
 from blackstart.observe.services.collect import read_services
 from blackstart.observe.services.effects import stopped_wants, taken_along, why_not_restorable
-from blackstart.observe.services.model import HostServices, Service, key_of
+from blackstart.observe.services.model import HostService, HostServices, key_of
 
 
-def with_side_effects(site: Site, plan: FaultPlan) -> FaultPlan:
+def with_side_effects(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
     """Add to a plan what goes down with the services that its undo starts.
 
     Raises ``DriverError`` if the host's services cannot be read.
@@ -84,7 +84,9 @@ def with_side_effects(site: Site, plan: FaultPlan) -> FaultPlan:
     )
 
 
-def _require_readable_standbys(site: Site, host: str, steps: Sequence[RestoreService]) -> None:
+def _require_readable_standbys(
+    site: SiteDrivers, host: str, steps: Sequence[RestoreService]
+) -> None:
     """Raise ``Rejected`` if the undo of a stop is certain to leave a primary stopped."""
     for step in steps:
         if conflict := find_role_conflict(site, step.roles):
@@ -94,7 +96,9 @@ def _require_readable_standbys(site: Site, host: str, steps: Sequence[RestoreSer
             )
 
 
-def undo_for_any_victim(site: Site, host: str, workloads: Workloads) -> tuple[Undo, ...]:
+def undo_for_any_victim(
+    site: SiteDrivers, host: str, workloads: RunningWorkloads
+) -> tuple[UndoStep, ...]:
     """Return the undo of a fault in which the OOM killer may choose any running service.
 
     Raises ``DriverError``.
@@ -106,7 +110,7 @@ def undo_for_any_victim(site: Site, host: str, workloads: Workloads) -> tuple[Un
     running = services.running
     roles = read_roles(site, services.host, running)
     omitted = {service.key for service in running if service.is_job or service.controller}
-    steps: list[Undo] = []
+    steps: list[UndoStep] = []
     # The start of a dependent would also start its former primary.
     guarded = [
         service
@@ -128,7 +132,7 @@ def undo_for_any_victim(site: Site, host: str, workloads: Workloads) -> tuple[Un
                 )
             )
     omitted |= {service.key for service in guarded}
-    start = StartKilled(
+    start = StartKilledServices(
         units=tuple(unit for unit in workloads.units if unit not in omitted),
         containers=tuple(
             container
@@ -140,23 +144,23 @@ def undo_for_any_victim(site: Site, host: str, workloads: Workloads) -> tuple[Un
     return RestoreService(step=start), RestoreService(step=restart), *steps
 
 
-def _only(restart: RestartKilled, keys: Collection[str]) -> RestartKilled:
+def _only(restart: RestartKilledServices, keys: Collection[str]) -> RestartKilledServices:
     expected = (entry for entry in restart.expected if key_of(entry.service, entry.kind) in keys)
     return restart.model_copy(update={"expected": tuple(expected)})
 
 
-def _started_key(step: Undo) -> str:
+def _started_key(step: UndoStep) -> str:
     """Return the key of the service that an undo step starts, or an empty string."""
     if isinstance(step, StartUnit | StartMainProcess):
         return step.unit
     if isinstance(step, StartContainer):
         return service_key(step.container, "docker")
-    if isinstance(step, RestartKilled):
+    if isinstance(step, RestartKilledServices):
         return key_of(step.expected[0].service, step.expected[0].kind)
     return ""
 
 
-def _find(services: HostServices, key: str) -> Service:
+def _find(services: HostServices, key: str) -> HostService:
     for service in services.by_key.values():
         if key in (service.key, *service.aliases):
             return service
@@ -164,12 +168,12 @@ def _find(services: HostServices, key: str) -> Service:
 
 
 def _find_requirements(
-    services: HostServices, affected: Sequence[Service]
-) -> dict[Service, list[Service]]:
+    services: HostServices, affected: Sequence[HostService]
+) -> dict[HostService, list[HostService]]:
     """Return the services in the order of their start, each with those that must run before it."""
     along = {service: {*taken_along(services, service)} for service in affected}
 
-    def must_precede(first: Service, second: Service) -> bool:
+    def must_precede(first: HostService, second: HostService) -> bool:
         # systemd does not start a socket whose service is already running.
         if second.key in first.triggers or second not in along[first]:
             return False
@@ -181,11 +185,11 @@ def _find_requirements(
     return dict(sorted(requirements.items(), key=lambda item: len(item[1])))
 
 
-def _reference(service: Service) -> ServiceReference:
+def _reference(service: HostService) -> ServiceReference:
     return ServiceReference(manager=service.manager, name=service.name)
 
 
-def _start_step(services: HostServices, service: Service) -> Undo:
+def _start_step(services: HostServices, service: HostService) -> UndoStep:
     try:
         if service.kind == "unit":
             return StartUnit(unit=service.name)
@@ -199,7 +203,7 @@ def _start_step(services: HostServices, service: Service) -> Undo:
 
 
 def _describe_limits(
-    steps: Sequence[RestoreService], obstacles: Mapping[Service, str]
+    steps: Sequence[RestoreService], obstacles: Mapping[HostService, str]
 ) -> Iterator[str]:
     """Yield a notice for each service that the undo may leave stopped."""
     for reason in dict.fromkeys(obstacles.values()):
@@ -217,7 +221,7 @@ def _describe_limits(
             )
 
 
-def _manual_commands(site: Site, host: str, undo: Sequence[Undo]) -> Iterator[str]:
+def _manual_commands(site: SiteDrivers, host: str, undo: Sequence[UndoStep]) -> Iterator[str]:
     for step in undo:
         command = manual_command(site.inventory, host, step.by_hand())
         if isinstance(step, RestoreService) and (step.roles or step.controller):

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
-from blackstart.model.snapshots.cluster import ExclusiveRole, View
+from blackstart.model.snapshots.cluster import ExclusiveRole, MachineClusterReport
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.promotion import exclusive_roles, reason_not_to_start
 from blackstart.observe.clusters.read import read_with_peers
-from blackstart.observe.services.model import Service
+from blackstart.observe.services.model import HostService
 from blackstart.observe.services.protected import holds_containers, is_database
 
 _SUPERVISORS = frozenset({"patroni", "pg_autoctl"})
@@ -18,7 +18,7 @@ _SUPERVISORS = frozenset({"patroni", "pg_autoctl"})
 
 
 def read_roles(
-    site: Site, host: str, services: Sequence[Service]
+    site: SiteDrivers, host: str, services: Sequence[HostService]
 ) -> dict[str, tuple[ExclusiveRole, ...]]:
     """Return the roles that a standby could take from these services, by the service's key.
 
@@ -34,7 +34,7 @@ def read_roles(
     ]
     if reader is None or not databases:
         return {}
-    views: dict[str, View] = {}
+    views: dict[str, MachineClusterReport] = {}
     read_with_peers(reader, views, {host}, {service.key for service in databases})
     if host in views and views[host].error:
         raise Rejected(f"{host}: the roles of its databases could not be read: {views[host].error}")
@@ -47,7 +47,7 @@ def read_roles(
     }
 
 
-def find_role_conflict(site: Site, roles: Sequence[ExclusiveRole]) -> str | None:
+def find_role_conflict(site: SiteDrivers, roles: Sequence[ExclusiveRole]) -> str | None:
     """Read the other members, and return why the holder of these roles must stay stopped."""
     reader = site.cluster_views
     for role in roles:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from blackstart.drills.faults.restore.roles import find_role_conflict
 from blackstart.drills.faults.restore.steps import RestoreService
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.deadman import START_RECORDS
 from blackstart.observe.hoststate.logs import best_line, clean, clean_lines, read_failure_reason
@@ -18,7 +18,7 @@ READ_TIMEOUT_S = paced(30.0)
 PER_SERVICE_S = paced(5.0)
 
 
-class Status(NamedTuple):
+class RestoreStepStatus(NamedTuple):
     """The progress of a step.
 
     ``state`` is ``running``, ``starting``, ``down``, or ``waiting`` for a service that it requires.
@@ -29,7 +29,9 @@ class Status(NamedTuple):
     attempts: int
 
 
-def read_statuses(site: Site, host: str, steps: Sequence[RestoreService]) -> list[Status]:
+def read_statuses(
+    site: SiteDrivers, host: str, steps: Sequence[RestoreService]
+) -> list[RestoreStepStatus]:
     """Read the status of each step in one round trip. Raises ``DriverError``."""
     if not steps:
         return []
@@ -38,13 +40,13 @@ def read_statuses(site: Site, host: str, steps: Sequence[RestoreService]) -> lis
     result = site.runner.run(host, "sh -s", stdin=script, timeout_s=timeout_s)
     try:
         rows = zip(steps, map(str.split, result.stdout.splitlines()), strict=True)
-        return [Status(step, state, int(attempts)) for step, (state, attempts) in rows]
+        return [RestoreStepStatus(step, state, int(attempts)) for step, (state, attempts) in rows]
     except ValueError:
         reason = clean(result.stderr)
         raise Rejected(f"{host}: the state of its services could not be read: {reason}") from None
 
 
-def describe_started(site: Site, host: str, steps: Sequence[RestoreService]) -> list[str]:
+def describe_started(site: SiteDrivers, host: str, steps: Sequence[RestoreService]) -> list[str]:
     """Return the names of the services that run because the undo started them. Does not raise."""
     with suppress(DriverError):
         statuses = read_statuses(site, host, steps)
@@ -55,7 +57,7 @@ def describe_started(site: Site, host: str, steps: Sequence[RestoreService]) -> 
     return []
 
 
-def describe_unrestored(site: Site, host: str, steps: Sequence[RestoreService]) -> str:
+def describe_unrestored(site: SiteDrivers, host: str, steps: Sequence[RestoreService]) -> str:
     """Return why these services do not run, with their own errors. Raises ``DriverError``."""
     statuses = read_statuses(site, host, steps)
     sentences = [
@@ -66,7 +68,7 @@ def describe_unrestored(site: Site, host: str, steps: Sequence[RestoreService]) 
     return "; ".join(sentences)
 
 
-def _explain(site: Site, host: str, status: Status) -> str:
+def _explain(site: SiteDrivers, host: str, status: RestoreStepStatus) -> str:
     step = status.step
     if conflict := find_role_conflict(site, step.roles):
         return (
@@ -86,7 +88,7 @@ def _explain(site: Site, host: str, status: Status) -> str:
     return f"{text}: {error}" if error else text
 
 
-def reset_attempts(site: Site, host: str) -> None:
+def reset_attempts(site: SiteDrivers, host: str) -> None:
     """Allow new attempts to start the services of a host. Does not raise."""
     with suppress(DriverError):
         site.runner.run(host, f"rm -rf {START_RECORDS}", timeout_s=READ_TIMEOUT_S)

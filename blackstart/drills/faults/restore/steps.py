@@ -13,7 +13,7 @@ from blackstart.drills.faults.steps import read_undo
 from blackstart.drivers.sections import ShellFile
 from blackstart.linux.systemd import quote_units
 from blackstart.model.faults.deadman import START_RECORDS
-from blackstart.model.faults.steps import Undo
+from blackstart.model.faults.steps import UndoStep
 from blackstart.model.snapshots.cluster import ExclusiveRole
 from blackstart.pace import paced_seconds
 
@@ -25,7 +25,7 @@ STABLE_S = 4
 _SH = ShellFile(__file__)
 
 
-class RestoreService(Undo):
+class RestoreService(UndoStep):
     """Undo step: run ``step`` if its service is down, at most twice.
 
     Attributes:
@@ -39,7 +39,7 @@ class RestoreService(Undo):
     """
 
     kind: Literal["restore-service"] = "restore-service"
-    step: Annotated[SerializeAsAny[Undo], BeforeValidator(read_undo)]
+    step: Annotated[SerializeAsAny[UndoStep], BeforeValidator(read_undo)]
     service: ServiceReference | None = None
     requires: tuple[ServiceReference, ...] = ()
     roles: tuple[ExclusiveRole, ...] = ()
@@ -97,11 +97,11 @@ class RestoreService(Undo):
         return f"(\nset -- {action}\n{script})"
 
 
-def restore_steps(actions: Iterable[Undo]) -> list[RestoreService]:
+def restore_steps(actions: Iterable[UndoStep]) -> list[RestoreService]:
     """Return the actions that restore a service."""
     return [action for action in actions if isinstance(action, RestoreService)]
 
 
-def unwrap(action: Undo) -> Undo:
+def unwrap(action: UndoStep) -> UndoStep:
     """Return the step that an action runs, which is the action itself unless it restores one."""
     return action.step if isinstance(action, RestoreService) else action

@@ -15,9 +15,9 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.container_steps import ContainerName, inspect_command
 from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
 from blackstart.drills.faults.oom_victims import ContainerId
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
-from blackstart.model.faults.steps import Undo
+from blackstart.model.faults.steps import UndoStep
 from blackstart.model.faults.undo import ENGINE_RUNS, ENGINE_UNITS
 
 _POLICY = "{{.HostConfig.RestartPolicy.Name}}"
@@ -28,7 +28,7 @@ _LIST_STOPPED = (
 )
 
 
-class ResumeRestartPolicy(Undo):
+class ResumeRestartPolicy(UndoStep):
     """Undo step: give a stopped container its restart policy back, once Docker has started."""
 
     kind: Literal["resume-restart-policy"] = "resume-restart-policy"
@@ -53,7 +53,7 @@ class ResumeRestartPolicy(Undo):
         return f"{{ {ENGINE_RUNS} && {policy} | grep -qE '^(always|on-f|unless)|No such cont'; }}"
 
 
-def plan_suspensions(site: Site, host: str) -> list[ResumeRestartPolicy]:
+def plan_suspensions(site: SiteDrivers, host: str) -> list[ResumeRestartPolicy]:
     """Return a step for each stopped container that Docker would start. Raises ``DriverError``."""
     result = site.runner.run(host, _LIST_STOPPED, timeout_s=CHANGE_TIMEOUT_S)
     if not result.ok:
@@ -70,7 +70,7 @@ def plan_suspensions(site: Site, host: str) -> list[ResumeRestartPolicy]:
     ]
 
 
-def suspend_restart_policies(site: Site, plan: FaultPlan) -> None:
+def suspend_restart_policies(site: SiteDrivers, plan: FaultPlan) -> None:
     """Suspend the policies that the plan's undo resumes. Raises ``DriverError``."""
     if ids := [step.container for step in plan.undo if isinstance(step, ResumeRestartPolicy)]:
         command = f"docker update --restart no {' '.join(ids)}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from datetime import UTC, datetime
 
-from blackstart.drills.safety.guards.base import GuardResult, Pass, Request
+from blackstart.drills.safety.guards.base import GuardApproval, GuardContext, GuardResult
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.impact import impact
 from blackstart.model.results.finding import valid_acceptances
@@ -19,7 +19,7 @@ class NoCriticalAlert:
 
     name = "alerts"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse for each alert that is neither accepted nor waived as ``alerts:NAME``."""
         site = request.site
         reader: MonitorReader | None = site.monitors
@@ -43,4 +43,4 @@ class NoCriticalAlert:
         if problems:
             return "; ".join(problems)
         reads = (own.problem if own.error else f"read {own.server}" for own in snapshots)
-        return Pass("; ".join((*reads, *allowed)))
+        return GuardApproval("; ".join((*reads, *allowed)))

@@ -6,31 +6,31 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.safety.options import Terms
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
-from blackstart.model.outages.impact import Impact, impact
+from blackstart.model.outages.impact import OperationImpact, impact
 from blackstart.model.site.without_ssh import is_nas_without_login
-from blackstart.model.snapshots.cluster import Cluster, View
+from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.read import read_with_peers
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class GuardContext:
     """The input of a guard: the site, the run's options, the fault's plan and the current facts."""
 
-    site: Site
-    terms: Terms
+    site: SiteDrivers
+    terms: DrillOptions
     plan: FaultPlan
     facts: SiteFacts
-    views: dict[str, View] = field(default_factory=dict)
+    views: dict[str, MachineClusterReport] = field(default_factory=dict)
     """The machines' views of their clusters, which the guards of one run share."""
 
     @property
-    def impact(self) -> Impact:
+    def impact(self) -> OperationImpact:
         """What the fault takes down, with each guest on the node where it runs now."""
         return impact(self.plan, self.site.inventory, self.facts)
 
@@ -86,13 +86,13 @@ class Request:
 
 
 @dataclass(frozen=True, slots=True)
-class Pass:
+class GuardApproval:
     """A guard's approval, with the evidence for it."""
 
     because: str
 
 
-class AsksOwner(str):
+class PermissionRequired(str):
     """A refusal that only the user can lift, by giving permission.
 
     A simulated drill reports such a refusal, but runs anyway.
@@ -106,7 +106,7 @@ IN_MEMORY = "the drill is simulated, so nothing real is broken"
 
 Reports recognise such refusals by this exact value, so it must not change.
 """
-GuardResult = str | Pass | None
+GuardResult = str | GuardApproval | None
 """A guard's result: a refusal message, an approval with evidence, or ``None`` to approve."""
 
 
@@ -115,7 +115,7 @@ class Guard(Protocol):
 
     name: str
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Return a refusal message with its fix, or an approval. May raise ``DriverError``."""
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from blackstart.drills.safety.guards.base import Pass, Request
+from blackstart.drills.safety.guards.base import GuardApproval, GuardContext
 from blackstart.runtime.invocation import blackstart_command
 
 MAX_NAMED = 3
@@ -16,13 +16,13 @@ class NoKnownBlocker:
 
     name: str = "blockers"
 
-    def refuse(self, request: Request) -> str | Pass | None:
+    def refuse(self, request: GuardContext) -> str | GuardApproval | None:
         """Return the first blockers with their remedies, if they refuse the drill."""
         blockers = request.terms.blockers(request.plan)
         if not blockers:
             return None
         if not request.terms.refuse_blockers:
-            return Pass("open blockers are only a warning without --refuse-blockers")
+            return GuardApproval("open blockers are only a warning without --refuse-blockers")
         named = [*blockers[:MAX_NAMED]]
         if others := len(blockers) - len(named):
             named.append(f"{others} more; see: {blackstart_command('findings list')}")

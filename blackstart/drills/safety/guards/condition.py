@@ -8,11 +8,16 @@ from dataclasses import dataclass
 from functools import partial
 
 from blackstart.drills.faults.daemons import MAAS_DHCP
-from blackstart.drills.preconditions.dependents import Reach
+from blackstart.drills.preconditions.dependents import BlastRadius
 from blackstart.drills.preconditions.locks import lock_problems
 from blackstart.drills.preconditions.never_down import never_down_problems
-from blackstart.drills.preconditions.problem import Effect
-from blackstart.drills.safety.guards.base import GuardResult, Pass, Request, skipped_hosts_note
+from blackstart.drills.preconditions.problem import PreconditionSeverity
+from blackstart.drills.safety.guards.base import (
+    GuardApproval,
+    GuardContext,
+    GuardResult,
+    skipped_hosts_note,
+)
 from blackstart.drills.safety.guards.undeclared import undeclared_problems
 from blackstart.model.faults.drift_mark import MARK, print_marker_command
 from blackstart.model.faults.table import kind_of
@@ -20,7 +25,7 @@ from blackstart.model.hosts.fstab import server_in
 from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, missing_agent_hint
 from blackstart.model.network.maas_health import describe_dead_services
-from blackstart.model.outages.impact import Disruption, Impact, impact
+from blackstart.model.outages.impact import Disruption, OperationImpact, impact
 from blackstart.model.outages.subjects import mounts_to_probe
 from blackstart.model.site.without_ssh import GRANT, is_nas_without_login, node_names_and_address
 from blackstart.model.snapshots.differences import tolerates
@@ -33,7 +38,7 @@ Mounted = Mapping[str, Observed[tuple[Mount, ...]]]
 
 
 @dataclass(frozen=True, slots=True)
-class Served:
+class InferredNasHealth:
     """The health of each NAS without a login, as inferred from its clients' mounts.
 
     ``ill`` has the reasons to refuse a drill, and ``well`` the evidence of health.
@@ -43,7 +48,7 @@ class Served:
     well: tuple[str, ...]
 
     @classmethod
-    def by(cls, request: Request) -> Served:
+    def by(cls, request: GuardContext) -> InferredNasHealth:
         """Read the mounts of every node, and of every running guest with ``ssh: true``."""
         closed, inventory = request.unaffected_nas_without_login, request.site.inventory
         if not closed:
@@ -77,7 +82,7 @@ class Served:
 
 
 def _client_mounts_of_nas(
-    request: Request, nas: str, clients: Mounted
+    request: GuardContext, nas: str, clients: Mounted
 ) -> Iterator[tuple[str, bool]]:
     """Yield each place where a share of this NAS is mounted, and whether the mount responds."""
     names = node_names_and_address(request.site.inventory, nas)
@@ -95,12 +100,12 @@ def _client_mounts_of_nas(
 LOOK_S = paced(10.0)
 
 
-class Healthy:
+class SiteHealthy:
     """Requires a healthy site, so that a drill neither worsens nor hides an existing problem."""
 
     name = "healthy"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse if a host, guest, mount or MAAS is down or unreadable, whether declared or not.
 
         For a NAS without a login, all of its clients' mounts must respond.
@@ -116,7 +121,7 @@ class Healthy:
         ill_hosts += self._mount_problems(request)
         ill_hosts += self._maas_problems(request)
         ill_hosts += dict.fromkeys(undeclared_problems(request))
-        served = Served.by(request)
+        served = InferredNasHealth.by(request)
         ill_hosts += served.ill
         if ill_hosts:
             return "the site is not healthy: " + "; ".join([*ill_hosts, *ill_guests.values()])
@@ -130,9 +135,9 @@ class Healthy:
             )
         if ill_guests:
             return "the site is not healthy: " + "; ".join(ill_guests.values()) + hints
-        return Pass("; ".join(served.well)) if served.well else None
+        return GuardApproval("; ".join(served.well)) if served.well else None
 
-    def _maas_problems(self, request: Request) -> Iterable[str]:
+    def _maas_problems(self, request: GuardContext) -> Iterable[str]:
         maas = request.facts.maas
         # A twin's MAAS may still be starting, and misses the controllers that have no twin.
         if maas is None or request.site.twin:
@@ -142,7 +147,7 @@ class Healthy:
         tolerated = partial(tolerates, request.site.inventory, request.facts.taken_at)
         yield from describe_dead_services(maas.racks.value or (), tolerated)
 
-    def _mount_problems(self, request: Request) -> Iterable[str]:
+    def _mount_problems(self, request: GuardContext) -> Iterable[str]:
         for name, mount in mounts_to_probe(request.site.inventory).items():
             seen = request.facts.mounts.get(name)
             where = f"mount {name} ({mount.path} on {mount.host})"
@@ -153,7 +158,7 @@ class Healthy:
             elif not all(item.answers for item in seen.value):
                 yield f"{where} does not respond"
 
-    def _guest_problems(self, request: Request) -> Iterable[tuple[str, str]]:
+    def _guest_problems(self, request: GuardContext) -> Iterable[tuple[str, str]]:
         """Yield the name and problem of each declared guest that is not running and booted."""
         for name, guest in request.site.inventory.guests.items():
             if not guest.running:
@@ -176,13 +181,13 @@ class Healthy:
                 yield name, f"guest {name} is running but has not booted"
 
 
-def _missing_agent_hint(request: Request, guest: str) -> str:
+def _missing_agent_hint(request: GuardContext, guest: str) -> str:
     facts = request.facts.guests.get(guest)
     silent = facts is not None and facts.status.value == "running" and facts.booted.value is False
     return missing_agent_hint(request.site.inventory, guest) if silent else ""
 
 
-def _start_or_console_command(request: Request, guest: str) -> str:
+def _start_or_console_command(request: GuardContext, guest: str) -> str:
     """Return the command that starts or resumes a guest, or opens its console if it is running."""
     inventory, facts = request.site.inventory, request.facts.guests.get(guest)
     own, node = guest_id_and_tool(inventory, guest), inventory.guests[guest].node
@@ -193,7 +198,7 @@ def _start_or_console_command(request: Request, guest: str) -> str:
     return f"{own.tool.console.format(id=name)} on {node}"
 
 
-def _no_login_hint(request: Request, host: str) -> str:
+def _no_login_hint(request: GuardContext, host: str) -> str:
     """Return the extra explanation for an affected NAS that has no login, or an empty string."""
     if not is_nas_without_login(request.site.inventory, host):
         return ""
@@ -208,9 +213,9 @@ class GuestsUnlocked:
 
     name = "guest-locks"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse if a guest in the blast radius has a lock in its configuration."""
-        problems = lock_problems(Reach(request.impact), request.facts)
+        problems = lock_problems(BlastRadius(request.impact), request.facts)
         if unreadable := [problem.text for problem in problems if not problem.fix]:
             return unreadable[0]
         if locked := [
@@ -218,15 +223,15 @@ class GuestsUnlocked:
             for problem in problems
         ]:
             return f"{'; '.join(locked)}; unlock a guest only if no task is still working on it"
-        return Pass(f"no affected guest is locked ({len(request.impact.guests)} checked)")
+        return GuardApproval(f"no affected guest is locked ({len(request.impact.guests)} checked)")
 
 
-class NoLeftovers:
+class NoLeftoverTimers:
     """Requires that no other drill's dead-man timer, which could undo this fault, is installed."""
 
     name = "leftovers"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse if an affected host has files or units of a dead-man timer."""
         hosts = dict.fromkeys((*request.affected_nodes, request.plan.undo_host))
         found = [
@@ -245,18 +250,18 @@ class NoLeftovers:
                 f"another drill left a dead-man timer on {'; '.join(found)}; on the machine that "
                 f"ran that drill, run: {blackstart_command('recover')}"
             )
-        return Pass(
+        return GuardApproval(
             "no leftover dead-man timer on "
             f"{', '.join(host for host in hosts if host) or 'any host'}"
         )
 
 
-class NoDrift:
+class NoReplayDrift:
     """Requires that no incident replay has misconfigured the rack, which would skew the result."""
 
     name = "drift"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse while a replay's marker file is on the rack; other sites always pass."""
         inventory = request.site.inventory
         if inventory.rack is None:
@@ -274,7 +279,7 @@ class NoDrift:
                 "incident replay that is running or was killed; wait for the replay to finish, "
                 f"or run: {blackstart_command('rack reset')}"
             )
-        return Pass(f"no incident replay has modified the rack (checked on {keeper})")
+        return GuardApproval(f"no incident replay has modified the rack (checked on {keeper})")
 
 
 class NeverDownSurvives:
@@ -282,7 +287,7 @@ class NeverDownSurvives:
 
     name = "never-down"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse if the fault would leave a group without a working member, except in a cold start.
 
         A member that the facts do not show counts as working, because the probes test it next.
@@ -292,11 +297,13 @@ class NeverDownSurvives:
             problem
             for effect in _independent_impacts(request)
             for problem in never_down_problems(effect, request.facts)
-            if problem.effect not in (Effect.UNPROVEN, Effect.GAP)
+            if problem.effect not in (PreconditionSeverity.UNPROVEN, PreconditionSeverity.GAP)
         ]
         if not problems:
             return (
-                Pass(f"every never_down group keeps a running member ({len(groups)} declared)")
+                GuardApproval(
+                    f"every never_down group keeps a running member ({len(groups)} declared)"
+                )
                 if groups
                 else None
             )
@@ -304,14 +311,16 @@ class NeverDownSurvives:
             f"{problem.key} ({', '.join(groups[problem.key].any_of)})" for problem in problems
         )
         if kind_of(request.plan.fault).takes_all_down:
-            return Pass(f"a cold start deliberately takes down these never_down groups: {named}")
+            return GuardApproval(
+                f"a cold start deliberately takes down these never_down groups: {named}"
+            )
         fixes = "; ".join(dict.fromkeys(problem.fix for problem in problems))
         if clients := ", ".join(request.lease_clients):
             fixes += f", or give one a static address: the leases of {clients} would end"
         return f"the fault would take down every member of a never_down group: {named}; {fixes}"
 
 
-def _independent_impacts(request: Request) -> list[Impact]:
+def _independent_impacts(request: GuardContext) -> list[OperationImpact]:
     """Return what a fault takes down; if it stops only DHCP, the server and its clients apart.
 
     The server's other services, such as DNS, keep answering while its clients are offline.

@@ -8,16 +8,16 @@ from pathlib import Path
 
 from blackstart.drills.faults.base import ONLY_BY_NAME, SERVICE, FaultPlan
 from blackstart.drills.safety.drill_cache import DrillCache
-from blackstart.drills.safety.guards.base import GuardResult, Pass, Request
+from blackstart.drills.safety.guards.base import GuardApproval, GuardContext, GuardResult
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.journal import FILE_NAME, journals
 from blackstart.drills.safety.open_faults import find_open_faults
-from blackstart.drills.safety.options import Terms
-from blackstart.drivers.base import Site
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.faults.parameters import BY_NAME, UNITS, Value, is_at_least
 from blackstart.model.faults.service_target import ServiceTarget
-from blackstart.model.faults.strength import Strength
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.site.consent_entry import Consent
 from blackstart.model.site.consent_hint import consent_hint
 from blackstart.model.site.site_kind import SiteKind
@@ -60,18 +60,18 @@ def _last_entry_time(directory: Path) -> float:
 _LAST_ENTRY_TIMES = DrillCache("end-times", float, _last_entry_time)
 
 
-class Armed:
+class SiteArmed:
     """Requires that the command line names this site with ``--arm``."""
 
     name = "armed"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse unless ``--arm`` has exactly the name of this site."""
         site = request.site.inventory.site
         if request.terms.armed == site:
             return None
         if request.terms.plan_only and request.terms.armed is None:
-            return Pass(f"a plan changes nothing; to run the drill, add --arm {site}")
+            return GuardApproval(f"a plan changes nothing; to run the drill, add --arm {site}")
         given = (
             "the site is not armed for drills"
             if request.terms.armed is None
@@ -80,12 +80,12 @@ class Armed:
         return f"{given}; to allow faults on this site, add --arm {site}"
 
 
-class Consented:
+class TargetsConsented:
     """Requires an unexpired ``may_break:`` entry for the fault on every target."""
 
     name = "consent"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse if a target has no consent for this fault in the inventory, or it has expired."""
         plan, inventory = request.plan, request.site.inventory
         now = request.site.clock.wall()
@@ -104,7 +104,7 @@ class Consented:
                     "`until:` under its may_break in the inventory"
                 )
             if excess:
-                values = Strength(values=excess).describe()
+                values = FaultStrength(values=excess).describe()
                 return f"the consent of {target} to {plan.fault} does not allow {values}; {hint}"
         if (why := plan.parameters.get(ONLY_BY_NAME)) and not request.terms.named:
             scenario = request.terms.scenario.partition("[")[0]
@@ -112,7 +112,7 @@ class Consented:
         return _refuse_service(request.site, plan, today)
 
 
-def _refuse_service(site: Site, plan: FaultPlan, today: date) -> str | None:
+def _refuse_service(site: SiteDrivers, plan: FaultPlan, today: date) -> str | None:
     """Refuse unless ``units:`` allows the plan's service, as the host runs it now."""
     if SERVICE not in plan.parameters or site.kind is not SiteKind.REAL:
         return None
@@ -148,7 +148,7 @@ class NotHalted:
 
     name = "not-halted"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse between ``blackstart halt`` and ``blackstart resume``."""
         reason = halt_reason(request.terms.leases, request.site.inventory.site)
         return (
@@ -158,17 +158,17 @@ class NotHalted:
         )
 
 
-class NothingOpen:
+class NoOpenFaults:
     """Requires that no earlier drill of this site has left a fault open."""
 
     name = "nothing-open"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse while a fault is open or a journal is unreadable."""
         return describe_open_faults(request.site, request.terms)
 
 
-def describe_open_faults(site: Site, terms: Terms) -> str | None:
+def describe_open_faults(site: SiteDrivers, terms: DrillOptions) -> str | None:
     """Describe the faults that earlier drills left open and how to fix them, or return ``None``."""
     name = site.inventory.site
     found = find_open_faults(terms.drills, name, terms.leases, since=site.made_at)
@@ -183,16 +183,16 @@ def describe_open_faults(site: Site, terms: Terms) -> str | None:
     return "; ".join(said) or None
 
 
-class WithinWindow:
+class WithinMaintenanceWindow:
     """Requires that the drill's whole time budget fits into the declared maintenance window."""
 
     name = "window"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse outside the window, or if it closes before the drill's budget is used up."""
         window = request.site.inventory.window
         if window is None:
-            return Pass("the inventory declares no maintenance window")
+            return GuardApproval("the inventory declares no maintenance window")
         declared = (
             f"{', '.join(window.days)} {window.opens:%H:%M}-{window.closes:%H:%M} {window.timezone}"
         )
@@ -208,4 +208,6 @@ class WithinWindow:
                 f"the maintenance window ({declared}) closes in {format_duration(left_s)}, but "
                 f"the drill may take {format_duration(longest_s)}; start earlier"
             )
-        return Pass(f"the maintenance window is open for another {format_duration(left_s)}")
+        return GuardApproval(
+            f"the maintenance window is open for another {format_duration(left_s)}"
+        )

@@ -6,7 +6,12 @@ import shlex
 
 from blackstart.drills.faults.base import manual_command
 from blackstart.drills.safety import etc_pve
-from blackstart.drills.safety.guards.base import GuardResult, Pass, Request, unreadable_refusal
+from blackstart.drills.safety.guards.base import (
+    GuardApproval,
+    GuardContext,
+    GuardResult,
+    unreadable_refusal,
+)
 from blackstart.errors import DriverError
 from blackstart.model.site.inventory import Backup, Inventory
 from blackstart.model.values.durations import format_duration
@@ -24,10 +29,10 @@ class EtcPveBackedUp:
 
     name = "etc-pve-backup"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse if the declared backup is missing or old, or no usable copy can be made."""
         if not request.members_down:
-            return Pass("no Proxmox node goes down")
+            return GuardApproval("no Proxmox node goes down")
         declared = request.site.inventory.backups.etc_pve
         return (
             _check_copy_possible(request)
@@ -36,7 +41,7 @@ class EtcPveBackedUp:
         )
 
 
-def _check_copy_possible(request: Request) -> GuardResult:
+def _check_copy_possible(request: GuardContext) -> GuardResult:
     for node in () if request.site.simulated else request.members_down:
         try:
             encrypted = etc_pve.read(request.site.runner, node).encrypted
@@ -47,10 +52,10 @@ def _check_copy_possible(request: Request) -> GuardResult:
                 f"backups on {', '.join(encrypted)} cannot be restored without their key in "
                 f"/etc/pve/priv, and the drill's own copy of /etc/pve has no keys; {DECLARE}"
             )
-    return Pass("the drill first saves a copy of /etc/pve, without keys and passwords")
+    return GuardApproval("the drill first saves a copy of /etc/pve, without keys and passwords")
 
 
-def _check_declared_backup(request: Request, declared: Backup) -> GuardResult:
+def _check_declared_backup(request: GuardContext, declared: Backup) -> GuardResult:
     seen = request.site.circumstances.newest_file(declared.host, declared.path)
     where = f"{declared.host}:{declared.path}"
     command = backup_command(request.site.inventory, request.members_down[0], declared)
@@ -71,7 +76,7 @@ def _check_declared_backup(request: Request, declared: Backup) -> GuardResult:
             f"the newest backup of /etc/pve in {where} is {age_s / 86400:.1f} days old (limit: "
             f"{declared.max_age / 86400:.1f}); make a backup before the drill: {command}"
         )
-    return Pass(
+    return GuardApproval(
         f"the newest backup of /etc/pve in {where} is {format_duration(max(age_s, 0.0))} old"
     )
 

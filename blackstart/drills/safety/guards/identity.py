@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from blackstart.drills.safety.guards.base import GuardResult, Pass, Request
-from blackstart.model.hypervisors.guest_ids import Identity, guest_id_and_tool
+from blackstart.drills.safety.guards.base import GuardApproval, GuardContext, GuardResult
+from blackstart.model.hypervisors.guest_ids import GuestIdentity, guest_id_and_tool
 from blackstart.model.hypervisors.guest_network import nic_macs
 from blackstart.model.site.inventory import Guest
 from blackstart.model.site.placement import declared_node
@@ -13,12 +13,12 @@ _BY_HYPERVISOR = ("guest-stop", "containers-lost", "guest-reboot")
 """The faults that a node carries out, and that affect nothing but the guest."""
 
 
-class GuestsAreMeant:
+class GuestIdsMatch:
     """Requires that each affected guest's id still belongs to the declared guest."""
 
     name = "guest-identity"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse if a guest's kind or MAC address differs from the inventory.
 
         Names often differ between hypervisor and inventory, so they only count for a guest without
@@ -43,14 +43,14 @@ class GuestsAreMeant:
             wrong += self._node_mismatches(request)
         if wrong:
             return f"{'; '.join(wrong)}; correct `guests:` in the inventory, or the guest itself"
-        return Pass(
+        return GuardApproval(
             f"every affected guest matches the inventory ({len(touched)} checked)"
             if touched
             else "no guest is affected"
         )
 
     def _identity_mismatches(
-        self, name: str, own: Identity, declared: Guest, facts: GuestFacts
+        self, name: str, own: GuestIdentity, declared: Guest, facts: GuestFacts
     ) -> list[str]:
         config = facts.config.value or {}
         seen = {*nic_macs(config), *(mac.lower() for mac in facts.interfaces.value or {})}
@@ -63,7 +63,7 @@ class GuestsAreMeant:
             f"{called or 'a guest without a name'} ({has})"
         ]
 
-    def _node_mismatches(self, request: Request) -> list[str]:
+    def _node_mismatches(self, request: GuardContext) -> list[str]:
         """Check the target's node. Its consent covers only its declared node's other guests."""
         plan, name = request.plan, request.plan.target
         guest, facts = request.site.inventory.guests[name], request.facts.guests.get(name)

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from blackstart.drills.safety.guards.base import Request
+from blackstart.drills.safety.guards.base import GuardContext
 from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.site.hosting import maas_hosts
-from blackstart.model.snapshots.precondition_facts import Here
+from blackstart.model.snapshots.precondition_facts import LocalMachine
 from blackstart.observe.collect.dhcp_clients import read_maas_backends
 
 
-def refuse_leased_undo(request: Request, here: Here) -> str | None:
+def refuse_leased_undo(request: GuardContext, here: LocalMachine) -> str | None:
     """Return a refusal if a machine that the undo needs would lose its lease.
 
     Raises ``DriverError``.
@@ -36,7 +36,7 @@ def refuse_leased_undo(request: Request, here: Here) -> str | None:
     return None
 
 
-def _needed_addresses(request: Request, here: Here) -> Iterator[tuple[str, str]]:
+def _needed_addresses(request: GuardContext, here: LocalMachine) -> Iterator[tuple[str, str]]:
     target, inventory = request.plan.target, request.site.inventory
     yield target, str((inventory.nodes | inventory.guests)[target].address)
     yield from (("this computer", str(address)) for address in here.addresses)

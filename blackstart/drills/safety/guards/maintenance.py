@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from blackstart.drills.preconditions.dependents import Reach
+from blackstart.drills.preconditions.dependents import BlastRadius
 from blackstart.drills.preconditions.power import declared_readings, power_problems
 from blackstart.drills.preconditions.running_work import work_problems
 from blackstart.drills.preconditions.storage import storage_problems
 from blackstart.drills.safety.guards.base import (
+    GuardApproval,
+    GuardContext,
     GuardResult,
-    Pass,
-    Request,
     skipped_hosts_note,
     unreadable_refusal,
 )
@@ -19,12 +19,12 @@ from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.site.hosting import dhcp_hosts, maas_hosts
 
 
-class NothingAtWork:
+class NoMaintenanceRunning:
     """Requires that no backup, migration, snapshot, scrub, resilver or upgrade is running."""
 
     name = "busy"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse while a task or maintenance is running, or if that cannot be determined."""
         site = request.site
         tasks = site.cluster.running_tasks()
@@ -41,20 +41,20 @@ class NothingAtWork:
             if name not in request.unaffected_nas_without_login
         ]
         hosts = site.circumstances.running_maintenance((*nodes, *inside))
-        problems = work_problems(Reach(request.impact), tasks, hosts)
+        problems = work_problems(BlastRadius(request.impact), tasks, hosts)
         if busy := [*(problem.text for problem in problems), *_interrupted_deployments(request)]:
             return (
                 f"maintenance may be running: {'; '.join(busy)}; wait for it to finish, then try "
                 "again"
             )
         unseen_work = skipped_hosts_note("maintenance on", request.unaffected_nas_without_login)
-        return Pass(
+        return GuardApproval(
             "no cluster task is running, and no maintenance is running on "
             f"{', '.join(hosts)}{unseen_work}"
         )
 
 
-def _interrupted_deployments(request: Request) -> list[str]:
+def _interrupted_deployments(request: GuardContext) -> list[str]:
     """Describe the machines that MAAS is working on, if the fault affects MAAS or DHCP."""
     maas, inventory = request.facts.maas, request.site.inventory
     servers = (*maas_hosts(inventory), *dhcp_hosts(inventory))
@@ -66,12 +66,12 @@ def _interrupted_deployments(request: Request) -> list[str]:
     return [f"{node.hostname} has the status {node.activity} in MAAS" for node in busy]
 
 
-class StorageSound:
+class StorageHealthy:
     """Requires that no array, pool or storage is degraded, so a drill is not the second failure."""
 
     name = "storage"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse if an array or pool is degraded, or a storage is inactive."""
         site = request.site
         stores = site.cluster.stores()
@@ -93,19 +93,19 @@ class StorageSound:
         unseen_disks = skipped_hosts_note(
             "arrays, pools and disks of", request.unaffected_nas_without_login
         )
-        return Pass(f"{len(stores.value)} storages are active; {looked}{unseen_disks}")
+        return GuardApproval(f"{len(stores.value)} storages are active; {looked}{unseen_disks}")
 
 
-class OnMains:
+class UpsOnMains:
     """Requires that every UPS is on mains power, since a battery might not last for the drill."""
 
     name = "ups"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse if a declared UPS is on battery, offers no protection, or cannot be read."""
         inventory = request.site.inventory
         if not inventory.supplies:
-            return Pass("no UPS is declared")
+            return GuardApproval("no UPS is declared")
         statuses = {
             label: request.site.circumstances.ups_status(*query)
             for label, query in ups_queries(inventory).items()
@@ -113,6 +113,6 @@ class OnMains:
         for problem in power_problems(declared_readings(inventory, statuses), inventory.nodes):
             waive = ", or waive the guard 'ups' with a reason"
             return f"{problem.text}; {problem.fix}{waive if problem.key not in statuses else ''}"
-        return Pass(
+        return GuardApproval(
             "; ".join(f"the UPS {label} reports {seen.value}" for label, seen in statuses.items())
         )

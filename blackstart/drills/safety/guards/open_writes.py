@@ -8,9 +8,18 @@ from pathlib import Path
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.nas_clients import affected_mounts
-from blackstart.drills.preconditions.open_writes import MAX_HARD_WAIT_S, Outage, WritesAtRisk
-from blackstart.drills.safety.guards.base import GuardResult, Pass, Request, unreadable_refusal
-from blackstart.drills.safety.options import Terms
+from blackstart.drills.preconditions.open_writes import (
+    MAX_HARD_WAIT_S,
+    PlannedShareOutage,
+    WritesAtRisk,
+)
+from blackstart.drills.safety.guards.base import (
+    GuardApproval,
+    GuardContext,
+    GuardResult,
+    unreadable_refusal,
+)
+from blackstart.drills.safety.options import DrillOptions
 from blackstart.model.faults.parameters import PROTOCOLS
 from blackstart.model.faults.stalls import client_stall_s
 from blackstart.model.faults.table import ShareScope, kind_of
@@ -29,11 +38,11 @@ class NoOpenWrites:
 
     name = "open-writes"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse if the outage could corrupt an open file, or if that cannot be determined."""
         scope = kind_of(request.plan.fault).interrupts_shares
         if scope is None:
-            return Pass("the fault is not an outage of a NAS")
+            return GuardApproval("the fault is not an outage of a NAS")
         inventory, outage = request.site.inventory, _outage_of(request, scope)
         required = dict.fromkeys([outage.target, *(mount.host for mount in outage.mounts)])
         hosts, query = list(required), None
@@ -53,10 +62,12 @@ class NoOpenWrites:
         if risks or unknown:
             return self._refusal(request, rules, risks, unknown)
         clients = f", and {outage.target} reports no other client that writes" if query else ""
-        return Pass(f"no disk image or database is at risk on {', '.join(readable)}{clients}")
+        return GuardApproval(
+            f"no disk image or database is at risk on {', '.join(readable)}{clients}"
+        )
 
     def _refusal(
-        self, request: Request, rules: WritesAtRisk, risks: list[str], unknown: list[str]
+        self, request: GuardContext, rules: WritesAtRisk, risks: list[str], unknown: list[str]
     ) -> str:
         listed = risks[:MAX_LISTED]
         if len(risks) > MAX_LISTED:
@@ -73,7 +84,7 @@ class NoOpenWrites:
         return text + twin_advice(request.site.inventory, request.terms, request.plan)
 
 
-def twin_advice(inventory: Inventory, terms: Terms, plan: FaultPlan) -> str:
+def twin_advice(inventory: Inventory, terms: DrillOptions, plan: FaultPlan) -> str:
     """Return a sentence to append, with the command that runs an outage of shares on twins."""
     # A twin is read over ssh, so a NAS without a login cannot have one.
     if any(inventory.ssh_of(mount.server) is None for mount in affected_mounts(inventory, plan)):
@@ -100,7 +111,7 @@ def _longest_safe_duration_s(plan: FaultPlan, rules: WritesAtRisk) -> int | None
     return None
 
 
-def _outage_of(request: Request, scope: ShareScope) -> Outage:
+def _outage_of(request: GuardContext, scope: ShareScope) -> PlannedShareOutage:
     plan, strength = request.plan, request.plan.strength
     mounts = affected_mounts(request.site.inventory, plan)
     protocols = {mount.protocol for mount in mounts}
@@ -108,7 +119,7 @@ def _outage_of(request: Request, scope: ShareScope) -> Outage:
         protocols |= {protocol for protocol in _PROTOCOLS if protocol in chosen}
     stall_s = client_stall_s(plan.fault, strength.duration_s)
     is_long = _is_open_ended(plan) or strength.duration_s > MAX_HARD_WAIT_S
-    return Outage(scope, plan.target, mounts, frozenset(protocols), is_long, stall_s)
+    return PlannedShareOutage(scope, plan.target, mounts, frozenset(protocols), is_long, stall_s)
 
 
 def _hosts_with_login(inventory: Inventory) -> list[str]:

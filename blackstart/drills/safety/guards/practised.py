@@ -8,11 +8,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from blackstart.drills.safety.guards.base import GuardResult, Pass, Request
+from blackstart.drills.safety.guards.base import GuardApproval, GuardContext, GuardResult
 from blackstart.drills.safety.guards.switches import require_proven_switches
 from blackstart.drills.safety.journal import journals, read
 from blackstart.errors import JournalError
-from blackstart.model.faults.strength import STEP, Strength
+from blackstart.model.faults.strength import STEP, FaultStrength
 from blackstart.model.results.verdict import Verdict
 from blackstart.runtime.invocation import blackstart_command
 
@@ -22,7 +22,7 @@ WATCHED = "without --unattended, a pass counts as attended"
 UNWATCHED = "in CI without a terminal, a pass does not count as attended"
 
 
-class Practised:
+class PassedAttendedRuns:
     """Requires that a drill has passed three times while watched before it runs unattended.
 
     It also requires that a power switch has been used once while someone attended.
@@ -30,17 +30,17 @@ class Practised:
 
     name = "practised"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse a drill whose scenario or power switch has too few passes on record."""
         terms = request.terms
         if refusal := require_proven_switches(request):
             return refusal
         if not terms.unattended:
-            return Pass(WATCHED if terms.watched else UNWATCHED)
+            return GuardApproval(WATCHED if terms.watched else UNWATCHED)
         site, strength = request.site.inventory.site, request.plan.strength
         passed = count_watched_passes(terms.drills, site, terms.scenario, strength)
         if passed >= NEEDED:
-            return Pass(f"this drill has passed {NEEDED} times while a person watched")
+            return GuardApproval(f"this drill has passed {NEEDED} times while a person watched")
         values = f" with at least {strength.describe()}" if strength.values else ""
         if terms.schedule:
             return (
@@ -54,7 +54,7 @@ class Practised:
 
 
 def count_watched_passes(
-    drills: Path, site: str, scenario: str, strength: Strength | None = None
+    drills: Path, site: str, scenario: str, strength: FaultStrength | None = None
 ) -> int:
     """Count the passes of a scenario while a person watched, up to ``NEEDED``.
 
@@ -75,7 +75,7 @@ def count_watched_passes(
             steps[-1].data if (steps := reading.of(step)) else {} for step in (STEP, "drill.end")
         )
         if end.get("verdict") == Verdict.PASS:
-            passed += Strength.model_validate(values).covers(strength or Strength())
+            passed += FaultStrength.model_validate(values).covers(strength or FaultStrength())
     return passed
 
 

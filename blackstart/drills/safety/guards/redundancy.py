@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from blackstart.drills.faults.base import SERVICE
-from blackstart.drills.safety.guards.base import GuardResult, Pass, Request
+from blackstart.drills.safety.guards.base import GuardApproval, GuardContext, GuardResult
 from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.model.faults.table import kind_of
 from blackstart.model.site.site_kind import SiteKind
-from blackstart.model.snapshots.cluster import View
+from blackstart.model.snapshots.cluster import MachineClusterReport
 from blackstart.observe.clusters.kind import REDUNDANCY_GUARD
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.rules import (
     MemberLossOutcome,
-    Ruling,
+    MemberLossVerdict,
     lost_redundancy,
     rulings_for,
 )
@@ -24,7 +24,7 @@ class ClustersSurvive:
 
     name = REDUNDANCY_GUARD
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse if a healthy cluster would survive the fault, and this one would not."""
         rulings = rulings_for_fault(request, self.name)
         gaps = describe_unjudged(request.views, {request.plan.target, *request.expected_down})
@@ -32,10 +32,10 @@ class ClustersSurvive:
             [*(ruling.text for ruling in rulings), *_left_to_other_guards(request), *gaps]
         )
         refusal = refuse_if_degraded(rulings) or _refuse_unsaved_data(request)
-        return refusal or Pass(texts or "no cluster loses a member")
+        return refusal or GuardApproval(texts or "no cluster loses a member")
 
 
-def _left_to_other_guards(request: Request) -> list[str]:
+def _left_to_other_guards(request: GuardContext) -> list[str]:
     """Name the clusters that lose a member, but have a guard of their own."""
     if kind_of(request.plan.fault).takes_all_down:
         return ["the whole site goes down"]
@@ -47,7 +47,7 @@ def _left_to_other_guards(request: Request) -> list[str]:
     ]
 
 
-def _refuse_unsaved_data(request: Request) -> str | None:
+def _refuse_unsaved_data(request: GuardContext) -> str | None:
     """Refuse to erase the data of a server without peers, unless the consent names the target."""
     plan = request.plan
     if SERVICE not in plan.parameters or request.site.kind is not SiteKind.REAL:
@@ -56,7 +56,7 @@ def _refuse_unsaved_data(request: Request) -> str | None:
     target = ServiceTarget(plan.target, **plan.parameters[SERVICE])
     if consent and {target.name, target.short_name}.intersection(consent.units):
         return None
-    for report in request.views.get(plan.target, View()).clusters:
+    for report in request.views.get(plan.target, MachineClusterReport()).clusters:
         for member in () if report.needs_quorum else report.members:
             if member.hazard and member.stops_with(plan.stopped_services):
                 return (
@@ -67,7 +67,7 @@ def _refuse_unsaved_data(request: Request) -> str | None:
     return None
 
 
-def rulings_for_fault(request: Request, guard: str) -> list[Ruling]:
+def rulings_for_fault(request: GuardContext, guard: str) -> list[MemberLossVerdict]:
     """Return what a fault would do to the clusters for which one guard is responsible."""
     plan, kinds = request.plan, all_kinds()
     if kind_of(plan.fault).takes_all_down:
@@ -79,7 +79,7 @@ def rulings_for_fault(request: Request, guard: str) -> list[Ruling]:
     return [*on_target, *rulings_for(clusters, request.lease_clients)]
 
 
-def refuse_unless_intact(request: Request, guard: str) -> str | None:
+def refuse_unless_intact(request: GuardContext, guard: str) -> str | None:
     """Return a refusal if one of a guard's clusters is damaged, even if the fault spares it."""
     if reader := request.site.cluster_views:
         request.views.update(reader.read(request.site.inventory.nodes.keys() - request.views))
@@ -91,7 +91,7 @@ def refuse_unless_intact(request: Request, guard: str) -> str | None:
     )
 
 
-def refuse_if_degraded(rulings: list[Ruling]) -> str | None:
+def refuse_if_degraded(rulings: list[MemberLossVerdict]) -> str | None:
     """Return a refusal for the clusters that are degraded, or whose status is unknown."""
     refused = (
         it

@@ -6,16 +6,21 @@ import shlex
 from pathlib import Path
 
 from blackstart.drills.faults.outlets import SWITCHES
-from blackstart.drills.safety.guards.base import AsksOwner, GuardResult, Pass, Request
-from blackstart.drills.safety.journal import Reading, journals, read
+from blackstart.drills.safety.guards.base import (
+    GuardApproval,
+    GuardContext,
+    GuardResult,
+    PermissionRequired,
+)
+from blackstart.drills.safety.journal import ParsedJournal, journals, read
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.errors import JournalError
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.runtime.invocation import blackstart_command
 
 
-def require_timer_or_person(request: Request) -> GuardResult:
+def require_timer_or_person(request: GuardContext) -> GuardResult:
     """Refuse a cut through a switch or BMC without a timer, unless a person attends."""
     plan = request.plan
     if unwitnessed := plan.parameters.get("unwitnessed"):
@@ -23,16 +28,18 @@ def require_timer_or_person(request: Request) -> GuardResult:
     back_on_by = plan.parameters["back_on_by"]
     untimed = ", ".join(node for node in plan.nodes_down if back_on_by[node] != "timer")
     if not untimed:
-        return Pass("a timer in each power switch restores the power, even if blackstart dies")
+        return GuardApproval(
+            "a timer in each power switch restores the power, even if blackstart dies"
+        )
     if request.terms.attended:
-        return Pass(f"someone is attending and can restore the power of {untimed}")
-    return AsksOwner(
+        return GuardApproval(f"someone is attending and can restore the power of {untimed}")
+    return PermissionRequired(
         f"no timer restores the power of {untimed}, so it would stay off if blackstart or the "
         "network failed; stay beside the machines and add --attended"
     )
 
 
-def require_proven_switches(request: Request) -> str | None:
+def require_proven_switches(request: GuardContext) -> str | None:
     """Refuse, unless a person attends, a switch that is not yet known to cut exactly its node."""
     if request.terms.attended:
         return None
@@ -47,7 +54,7 @@ def require_proven_switches(request: Request) -> str | None:
     first = shlex.join(
         ["drill", "-k", f"test_power_cut[{unproven[0]}]", "--arm", site, "--attended"]
     )
-    return AsksOwner(
+    return PermissionRequired(
         f"no drill has shown that the present power switch of {', '.join(unproven)} cuts that "
         "node and nothing else. Stay beside the machines for one power cut of each: "
         f"{blackstart_command(first)}"
@@ -82,8 +89,12 @@ def is_switch_proven(drills: Path, site: str, node: str, identity: str) -> bool:
     return False
 
 
-def _casts_doubt(reading: Reading) -> bool:
+def _casts_doubt(reading: ParsedJournal) -> bool:
     """Return whether a drill's cut had no effect, hit something else or left a node down."""
-    harms = (Reason.OUTSIDE_RADIUS, Reason.STOP_CONDITION, Reason.NOT_REVERTED)
+    harms = (
+        EngineVerdictReason.OUTSIDE_RADIUS,
+        EngineVerdictReason.STOP_CONDITION,
+        EngineVerdictReason.NOT_REVERTED,
+    )
     judged = (entry.data.get("name") for entry in reading.of("judgement"))
     return bool(reading.of("fault.inactive")) or any(name in harms for name in judged)

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 from blackstart.drills.faults.outlets import uses_switches
-from blackstart.drills.safety.guards.base import AsksOwner, GuardResult, Pass, Request
+from blackstart.drills.safety.guards.base import (
+    GuardApproval,
+    GuardContext,
+    GuardResult,
+    PermissionRequired,
+)
 from blackstart.drills.safety.guards.switches import require_timer_or_person
 from blackstart.model.faults.table import kind_of
 
 
-class Witnessed:
+class PowerOnGuaranteed:
     """Requires that every machine that is switched off comes on again even if blackstart dies."""
 
     name = "witness"
 
-    def refuse(self, request: Request) -> GuardResult:
+    def refuse(self, request: GuardContext) -> GuardResult:
         """Refuse unless each machine's power control has its own timer, or a person attends.
 
         A BMC with neither a timer nor power commands is always refused, because nothing shows that
@@ -25,35 +30,35 @@ class Witnessed:
         if kind_of(plan.fault).stays_off:
             return self._require_attendance(request)
         if not kind_of(plan.fault).takes_all_down:
-            return Pass("no machine is left switched off, so nobody needs to attend")
+            return GuardApproval("no machine is left switched off, so nobody needs to attend")
         return self._check_cold_start(request)
 
-    def _check_cold_start(self, request: Request) -> GuardResult:
+    def _check_cold_start(self, request: GuardContext) -> GuardResult:
         plan = request.plan
         unwitnessed, back_on_by = plan.parameters["unwitnessed"], plan.parameters["back_on_by"]
         if unwitnessed:
             return "; ".join(unwitnessed.values())
         alone = ", ".join(host for host in plan.nodes_down if back_on_by[host] == "command")
         if not alone:
-            return Pass("each machine's BMC switches it on again with its own timer")
+            return GuardApproval("each machine's BMC switches it on again with its own timer")
         if request.terms.attended:
-            return Pass(f"someone is attending and can switch on {alone}")
+            return GuardApproval(f"someone is attending and can switch on {alone}")
         return (
             f"{alone} cannot be switched on by a timer, so it would stay off if blackstart "
             "crashed; stay next to the machines and add --attended"
         )
 
-    def _require_attendance(self, request: Request) -> GuardResult:
+    def _require_attendance(self, request: GuardContext) -> GuardResult:
         """Refuse a UPS shutdown drill unless a person is present to switch the node on.
 
         Nothing else is dependable: a BMC's timer would cut the power, and wake alarms can fail.
         """
         nodes = ", ".join(request.plan.nodes_down)
         if request.terms.attended:
-            return Pass(f"someone is attending and can switch on {nodes}")
+            return GuardApproval(f"someone is attending and can switch on {nodes}")
         if request.site.inventory.rack is not None:
-            return Pass(f"{nodes} is a practice machine of the rack (built-in VMs)")
-        return AsksOwner(
+            return GuardApproval(f"{nodes} is a practice machine of the rack (built-in VMs)")
+        return PermissionRequired(
             f"{nodes} might stay off if blackstart crashed; stay within reach of the power button "
             "and add --attended"
         )

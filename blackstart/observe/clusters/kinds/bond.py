@@ -12,7 +12,7 @@ from shlex import quote
 from typing import Any
 
 from blackstart.drivers.sections import shell_section
-from blackstart.model.snapshots.cluster import Cluster, Health, Member
+from blackstart.model.snapshots.cluster import Cluster, ClusterMember, MemberHealth
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 
 NAME = "bond"
@@ -34,12 +34,17 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
             continue
         name = bond["ifname"]
         ports = [(*_status(port, bond), port) for port in links if port.get("master") == name]
-        ports.sort(key=lambda entry: (entry[0] is not Health.HEALTHY, [*Health].index(entry[0])))
+        ports.sort(
+            key=lambda entry: (
+                entry[0] is not MemberHealth.HEALTHY,
+                [*MemberHealth].index(entry[0]),
+            )
+        )
         members = (
-            Member(
+            ClusterMember(
                 instance=f"link {number}",
                 health=health,
-                is_unconfirmed=health is Health.UNKNOWN,
+                is_unconfirmed=health is MemberHealth.UNKNOWN,
                 problem=problem and f"({port['ifname']}) of {name} {problem}",
                 fix=f"cat {quote(f'/proc/net/bonding/{name}')}" if problem else "ip -br link",
             )
@@ -56,20 +61,20 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
         )
 
 
-def _status(port: _Link, bond: _Link) -> tuple[Health, str]:
+def _status(port: _Link, bond: _Link) -> tuple[MemberHealth, str]:
     details = port.get("linkinfo", {}).get("info_slave_data", {})
     monitor = details.get("mii_status", "UP")
     if monitor == "GOING_BACK":
-        return Health.RECOVERING, "is waiting for the bond's updelay"
+        return MemberHealth.RECOVERING, "is waiting for the bond's updelay"
     # A bond without link monitoring reports every port as up.
     if monitor != "UP" or port.get("operstate", "UP") not in ("UP", "UNKNOWN"):
-        return Health.UNHEALTHY, "is down"
+        return MemberHealth.UNHEALTHY, "is down"
     active = bond["linkinfo"].get("info_data", {}).get("ad_info", {}).get("aggregator")
     if active is not None and details.get("ad_aggregator_id", active) != active:
-        return Health.UNHEALTHY, "is not in the active LACP aggregator"
+        return MemberHealth.UNHEALTHY, "is not in the active LACP aggregator"
     if "mii_status" not in details and port.get("operstate") != "UP":
-        return Health.UNKNOWN, "reports no link state"
-    return Health.HEALTHY, ""
+        return MemberHealth.UNKNOWN, "reports no link state"
+    return MemberHealth.HEALTHY, ""
 
 
 KIND = ClusterKind(NAME, "the bonds", sections=(INTERFACES,), parse=_parse)

@@ -19,13 +19,13 @@ from typing import Any, NamedTuple
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.linux.cgroups import GUEST, locate
 from blackstart.model.snapshots.cluster import (
-    Blindspot,
     Cluster,
-    Defect,
-    Health,
-    Member,
-    Resource,
-    StopAnswer,
+    ClusterDefect,
+    ClusterMember,
+    ClusterVisibilityGap,
+    FailoverResource,
+    MemberHealth,
+    OkToStopResult,
 )
 from blackstart.observe.clusters.kind import ClusterKind, Lines, unjudged_cluster
 from blackstart.pace import paced_seconds
@@ -44,7 +44,7 @@ _TITLES = {
 _REFUSED, _TIMED_OUT, _NOT_INSTALLED = 16, (124, 137), 127
 _NO_ACCESS = re.compile(r"\[errno (1|2|13|95)\]|EACCES|conf_read_file")
 """Matches the errors for a key or a configuration that is missing, unreadable or rejected."""
-_ACTIVE_MANAGER = Resource(
+_ACTIVE_MANAGER = FailoverResource(
     name="active", title="the role of Ceph's active manager", fix="start a Ceph manager"
 )
 _SERVING_MDS = ("up:active", "up:standby", "up:standby-replay")
@@ -54,7 +54,7 @@ _STUCK = frozenset(
 )
 """The states of a placement group that time alone does not end."""
 _SHOW_HEALTH = "ceph health detail"
-_OTHER_MANAGER = Blindspot(
+_OTHER_MANAGER = ClusterVisibilityGap(
     text="its status is read only for packages and cephadm, not for MicroCeph or Rook",
     fix="check `ceph status` and `ceph osd ok-to-stop` before you begin",
 )
@@ -68,7 +68,7 @@ class _Unit(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class _Reply:
+class _CephCommandResult:
     """The result of one ``ceph`` command."""
 
     text: str
@@ -82,7 +82,7 @@ class _Reply:
         return summary[1][:200] if summary else f"exit {self.status}"
 
 
-class _Host:
+class _CephHostOutput:
     """The output of one host, in which each line starts with a tag."""
 
     def __init__(self, lines: Lines) -> None:
@@ -101,16 +101,16 @@ class _Host:
     def value(self, tag: str) -> str:
         return "".join(self._tagged.get(tag, ()))
 
-    def reply(self, tag: str) -> _Reply:
+    def reply(self, tag: str) -> _CephCommandResult:
         *lines, last = self._tagged[tag]
-        return _Reply("\n".join(lines), int(last.removeprefix("exit ")))
+        return _CephCommandResult("\n".join(lines), int(last.removeprefix("exit ")))
 
     def daemons(self, role: str) -> list[str]:
         return [daemon for daemon in self.units if daemon.startswith(f"{role}.")]
 
     def member(
-        self, daemon: str, health: Health, problem: str = "", machine: str = "", **fields: Any
-    ) -> Member:
+        self, daemon: str, health: MemberHealth, problem: str = "", machine: str = "", **fields: Any
+    ) -> ClusterMember:
         """Return a daemon as a member. A local one that is not running is unhealthy regardless.
 
         Ceph's maps lag behind, so they may still show such a daemon as up.
@@ -121,13 +121,13 @@ class _Host:
         is_local = own is not None or (role == "osd" and machine == self.name)
         fix = f"journalctl -b -n 50 -u {unit}.service"
         if is_local and (own is None or own.state != "running"):
-            health, problem = Health.UNHEALTHY, "is not running"
+            health, problem = MemberHealth.UNHEALTHY, "is not running"
             fields["holds"] = ()
             if own and own.state == "dead":
                 fix = f"systemctl start {own.name}"
             elif not own and not self.uses_cephadm:
                 fix += " -u 'ceph-volume@*'"
-        return Member(
+        return ClusterMember(
             # Only the name of an OSD says nothing about its host.
             name=machine or (self.name if role == "osd" else name),
             instance=daemon,
@@ -139,23 +139,26 @@ class _Host:
             **fields,
         )
 
-    def with_absent(self, role: str, listed: Sequence[Member]) -> list[Member]:
+    def with_absent(self, role: str, listed: Sequence[ClusterMember]) -> list[ClusterMember]:
         """Add the local daemons of a role that a map does not list, as it drops failed ones."""
         known = {member.instance for member in listed}
         absent = (daemon for daemon in self.daemons(role) if daemon not in known)
-        return [*listed, *(self.member(it, Health.UNHEALTHY, "has not joined") for it in absent)]
+        return [
+            *listed,
+            *(self.member(it, MemberHealth.UNHEALTHY, "has not joined") for it in absent),
+        ]
 
-    def stop_answers(self, role: str) -> tuple[StopAnswer, ...]:
+    def stop_answers(self, role: str) -> tuple[OkToStopResult, ...]:
         """Return Ceph's answer to whether the running daemons of a role may stop, if any run."""
         if not any(self.units[daemon].state == "running" for daemon in self.daemons(role)):
             return ()
         reply = self.reply(role)
         if reply.status == 0:
-            return (StopAnswer(is_safe=True),)
+            return (OkToStopResult(is_safe=True),)
         is_safe = False if reply.status == _REFUSED else None
-        return (StopAnswer(is_safe=is_safe, reason=f"ceph {role} ok-to-stop: {reply.error}"),)
+        return (OkToStopResult(is_safe=is_safe, reason=f"ceph {role} ok-to-stop: {reply.error}"),)
 
-    def cluster(self, role: str, members: Iterable[Member], **fields: Any) -> Cluster:
+    def cluster(self, role: str, members: Iterable[ClusterMember], **fields: Any) -> Cluster:
         return Cluster(
             kind=NAME,
             name=role,
@@ -169,7 +172,7 @@ class _Host:
 
 
 def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
-    host = _Host(sections[NAME])
+    host = _CephHostOutput(sections[NAME])
     if not host.units:
         if host.processes:
             units = tuple(sorted({process.unit for process in host.processes} - {""}))
@@ -181,7 +184,7 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
         return
     if reply.status:
         error = f"ceph report: {reply.error}"
-        unanswered = (StopAnswer(is_safe=None, reason=error),)
+        unanswered = (OkToStopResult(is_safe=None, reason=error),)
         yield from _local_daemons(host, error=error, stop_answers=unanswered)
         return
     report, _ = json.JSONDecoder().raw_decode(reply.text, reply.text.index("{"))
@@ -198,22 +201,24 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
     yield from (cluster for cluster in clusters if cluster.members)
 
 
-def _local_daemons(host: _Host, **fields: Any) -> Iterator[Cluster]:
+def _local_daemons(host: _CephHostOutput, **fields: Any) -> Iterator[Cluster]:
     """Yield what systemd knows, for a host that cannot query the monitors."""
     for role in _TITLES:
-        if members := [host.member(daemon, Health.UNKNOWN) for daemon in host.daemons(role)]:
+        if members := [host.member(daemon, MemberHealth.UNKNOWN) for daemon in host.daemons(role)]:
             yield host.cluster(role, members, lists_all_members=False, **fields)
 
 
-def _blindspot(host: _Host, reply: _Reply) -> Blindspot:
+def _blindspot(host: _CephHostOutput, reply: _CephCommandResult) -> ClusterVisibilityGap:
     if reply.status == _NOT_INSTALLED:
         install = "cephadm install" if host.uses_cephadm else "install the package"
         text = f"{host.name} does not have the ceph command"
-        return Blindspot(text=text, fix=f"on {host.name}: {install} ceph-common")
+        return ClusterVisibilityGap(text=text, fix=f"on {host.name}: {install} ceph-common")
     fix = f"copy ceph.client.admin.keyring to /etc/ceph on {host.name}, and log in there as root"
     if host.uses_cephadm:
         fix = f"on an admin host: ceph orch host label add {host.name} _admin"
-    return Blindspot(text=f"the login on {host.name} has no admin keyring for Ceph", fix=fix)
+    return ClusterVisibilityGap(
+        text=f"the login on {host.name} has no admin keyring for Ceph", fix=fix
+    )
 
 
 def _addresses(endpoint: str) -> tuple[str, ...]:
@@ -222,11 +227,11 @@ def _addresses(endpoint: str) -> tuple[str, ...]:
     return (address,) if address.strip("0.:") else ()
 
 
-def _health(is_up: bool, problem: str) -> tuple[Health, str]:
-    return (Health.HEALTHY, "") if is_up else (Health.UNHEALTHY, problem)
+def _health(is_up: bool, problem: str) -> tuple[MemberHealth, str]:
+    return (MemberHealth.HEALTHY, "") if is_up else (MemberHealth.UNHEALTHY, problem)
 
 
-def _monitors(host: _Host, report: Json) -> Cluster:
+def _monitors(host: _CephHostOutput, report: Json) -> Cluster:
     members = [
         host.member(
             f"mon.{monitor['name']}",
@@ -241,36 +246,38 @@ def _monitors(host: _Host, report: Json) -> Cluster:
     )
 
 
-def _managers(host: _Host) -> Cluster:
+def _managers(host: _CephHostOutput) -> Cluster:
     """Parse a line such as ``mgr: a(active, since 2m), standbys: b, c``.
 
     The managers' map in JSON is far larger, since it describes every option of every module.
     """
     reply = host.reply("status")
     if reply.status:
-        members = [host.member(daemon, Health.UNKNOWN) for daemon in host.daemons("mgr")]
+        members = [host.member(daemon, MemberHealth.UNKNOWN) for daemon in host.daemons("mgr")]
         return host.cluster("mgr", members, error=f"ceph status: {reply.error}")
     members = []
     if active := re.match(r"mgr: +(\S+)\(active(, starting)?", reply.text):
-        state = (Health.RECOVERING, "is starting") if active[2] else (Health.HEALTHY, "")
+        state = (
+            (MemberHealth.RECOVERING, "is starting") if active[2] else (MemberHealth.HEALTHY, "")
+        )
         members.append(host.member(f"mgr.{active[1]}", *state, holds=(_ACTIVE_MANAGER.name,)))
     standbys = reply.text.partition("standbys: ")[2].replace(",", " ").split()
-    members += (host.member(f"mgr.{name}", Health.HEALTHY) for name in standbys)
+    members += (host.member(f"mgr.{name}", MemberHealth.HEALTHY) for name in standbys)
     return host.cluster("mgr", host.with_absent("mgr", members), resources=(_ACTIVE_MANAGER,))
 
 
-def _metadata_servers(host: _Host, fsmap: Json) -> Cluster:
+def _metadata_servers(host: _CephHostOutput, fsmap: Json) -> Cluster:
     maps = [filesystem["mdsmap"] for filesystem in fsmap["filesystems"]]
     daemons = [*(info for mdsmap in maps for info in mdsmap["info"].values()), *fsmap["standbys"]]
     members = []
     for daemon in daemons:
         health, problem = _health("laggy_since" not in daemon, "does not answer")
         if not problem and daemon["state"] not in _SERVING_MDS:
-            health, problem = Health.RECOVERING, f"is taking over ({daemon['state']})"
+            health, problem = MemberHealth.RECOVERING, f"is taking over ({daemon['state']})"
         addresses = _addresses(daemon["addr"])
         members.append(host.member(f"mds.{daemon['name']}", health, problem, addresses=addresses))
     defects = tuple(
-        Defect(
+        ClusterDefect(
             key=f"ranks/{mdsmap['fs_name']}",
             text=f"a rank of the CephFS {mdsmap['fs_name']} has no metadata server",
             fix=_SHOW_HEALTH,
@@ -283,7 +290,7 @@ def _metadata_servers(host: _Host, fsmap: Json) -> Cluster:
     return host.cluster("mds", host.with_absent("mds", members), needed=needed, defects=defects)
 
 
-def _osds(host: _Host, report: Json) -> Cluster:
+def _osds(host: _CephHostOutput, report: Json) -> Cluster:
     # An OSD that has never started has no metadata.
     machines = {entry["id"]: entry.get("hostname") for entry in report["osd_metadata"]}
     in_use = {entry["osd"] for entry in report["num_pg_by_osd"] if entry["num_acting_pg"]}
@@ -316,16 +323,18 @@ def _osds(host: _Host, report: Json) -> Cluster:
     )
 
 
-def _osd(host: _Host, osd: Json, machine: str, votes: int, *, is_stale: bool) -> Member:
+def _osd(
+    host: _CephHostOutput, osd: Json, machine: str, votes: int, *, is_stale: bool
+) -> ClusterMember:
     daemon = f"osd.{osd['osd']}"
     health, problem = _health(osd["up"], "is down")
     if osd["up"] and is_stale and daemon in host.units:
-        health, problem = Health.UNHEALTHY, "has not rejoined since the boot"
+        health, problem = MemberHealth.UNHEALTHY, "has not rejoined since the boot"
     addresses = _addresses(osd["public_addr"])
     return host.member(daemon, health, problem, machine, addresses=addresses, votes=votes)
 
 
-def _predates_boot(host: _Host, report: Json) -> bool:
+def _predates_boot(host: _CephHostOutput, report: Json) -> bool:
     """Return whether no OSD has come up since this host booted, whatever the map says of its own.
 
     After a reset or a power failure, nothing may have marked them down yet.
@@ -349,8 +358,8 @@ def _spare_hosts(pool: Json, hosts: int) -> int:
 
 
 def _qualify(
-    answer: StopAnswer, spare: Mapping[str, int], *, is_outdated: bool
-) -> StopAnswer | None:
+    answer: OkToStopResult, spare: Mapping[str, int], *, is_outdated: bool
+) -> OkToStopResult | None:
     """Return Ceph's answer about the OSDs, or ``None`` where counting them is more accurate."""
     if answer.is_safe:
         # It rests on statistics that still count on an OSD that is down.
@@ -376,7 +385,7 @@ def _classify(states: Collection[str]) -> str:
     return "" if "clean" in states else "rebalancing"
 
 
-def _placement_defects(report: Json) -> Iterator[Defect]:
+def _placement_defects(report: Json) -> Iterator[ClusterDefect]:
     """Yield a defect for each condition, so that an old one does not hide a new one."""
     counts: Counter[str] = Counter()
     causes: set[str] = set()
@@ -394,7 +403,7 @@ def _placement_defects(report: Json) -> Iterator[Defect]:
     for condition, detail in details.items():
         if counts[condition]:
             verb = "is" if counts[condition] == 1 else "are"
-            yield Defect(
+            yield ClusterDefect(
                 key=f"pgs/{condition}",
                 text=f"{counts[condition]} of Ceph's {counts.total()} placement groups {verb} "
                 f"{condition}{detail}",

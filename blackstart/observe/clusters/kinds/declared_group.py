@@ -10,18 +10,23 @@ from collections.abc import Iterator, Mapping
 from blackstart.model.outages.subjects import host_of_subject
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.redundancy import GROUP, NEVER_DOWN, declared_groups
-from blackstart.model.snapshots.cluster import Blindspot, Cluster, Health, Member
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterMember,
+    ClusterVisibilityGap,
+    MemberHealth,
+)
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kind import ClusterKind
 
 _SERVERS = {"dns": "DNS server", "dhcp": "DHCP server"}
-_Status = tuple[Health, str]
-_HEALTHY: _Status = (Health.HEALTHY, "")
+_Status = tuple[MemberHealth, str]
+_HEALTHY: _Status = (MemberHealth.HEALTHY, "")
 
 
 def observe_members(
     inventory: Inventory, facts: SiteFacts, subjects: tuple[str, ...]
-) -> dict[str, Member]:
+) -> dict[str, ClusterMember]:
     """Return the member for each subject, except those in guests that are meant to be off.
 
     The ``problem`` of a member of unknown health says why it is unknown.
@@ -32,7 +37,7 @@ def observe_members(
         if host in inventory.guests and not inventory.guests[host].running:
             continue
         health, problem = _status(inventory, facts, subject)
-        members[subject] = Member(
+        members[subject] = ClusterMember(
             name="" if host else subject,
             instance=subject if host and name != host else "",
             host=host or "",
@@ -47,8 +52,8 @@ def _status(inventory: Inventory, facts: SiteFacts, subject: str) -> _Status:
     of_host = _host_status(inventory, facts, host_of_subject(inventory, subject))
     own = _own_status(inventory, facts, subject)
     if own is None and of_host == _HEALTHY and not subject.startswith(("node/", "guest/")):
-        return Health.UNKNOWN, "is on a machine that is up, but was not queried"
-    if own is None or (own != _HEALTHY and of_host[0] is Health.UNHEALTHY):
+        return MemberHealth.UNKNOWN, "is on a machine that is up, but was not queried"
+    if own is None or (own != _HEALTHY and of_host[0] is MemberHealth.UNHEALTHY):
         return of_host
     return own
 
@@ -61,24 +66,26 @@ def _own_status(inventory: Inventory, facts: SiteFacts, subject: str) -> _Status
         return _dhcp_status(inventory, facts, name)
     if kind == "mount" and (mounts := facts.mounts.get(name)) and mounts.value is not None:
         works = mounts.value and all(mount.answers for mount in mounts.value)
-        return _HEALTHY if works else (Health.UNHEALTHY, "is not mounted, or does not respond")
+        return (
+            _HEALTHY if works else (MemberHealth.UNHEALTHY, "is not mounted, or does not respond")
+        )
     return None
 
 
 def _host_status(inventory: Inventory, facts: SiteFacts, host: str | None) -> _Status:
     if host in inventory.nodes and inventory.ssh_of(host) is not None and host in facts.hosts:
         is_up = facts.hosts[host].boot_id.known
-        return _HEALTHY if is_up else (Health.UNHEALTHY, "does not answer")
+        return _HEALTHY if is_up else (MemberHealth.UNHEALTHY, "does not answer")
     if host not in inventory.guests or host not in facts.guests:
-        return Health.UNKNOWN, "is on a machine that blackstart does not read"
+        return MemberHealth.UNKNOWN, "is on a machine that blackstart does not read"
     guest = facts.guests[host]
     if guest.status.value is not None:
         is_up = guest.status.value == "running"
-        return _HEALTHY if is_up else (Health.UNHEALTHY, f"is {guest.status.value}")
+        return _HEALTHY if is_up else (MemberHealth.UNHEALTHY, f"is {guest.status.value}")
     node = guest.node.value or inventory.guests[host].node
-    if _host_status(inventory, facts, node)[0] is Health.UNHEALTHY:
-        return Health.UNHEALTHY, f"is on {node}, which does not answer"
-    return Health.UNKNOWN, f"could not be read ({guest.status.error})"
+    if _host_status(inventory, facts, node)[0] is MemberHealth.UNHEALTHY:
+        return MemberHealth.UNHEALTHY, f"is on {node}, which does not answer"
+    return MemberHealth.UNKNOWN, f"could not be read ({guest.status.error})"
 
 
 def _dns_status(facts: SiteFacts, server: str) -> _Status | None:
@@ -88,30 +95,33 @@ def _dns_status(facts: SiteFacts, server: str) -> _Status | None:
     if any(answer.value for answer in answers):
         return _HEALTHY
     if any(answer.known for answer in answers):
-        return Health.UNHEALTHY, "resolves none of the declared names"
-    return Health.UNHEALTHY, "does not answer"
+        return MemberHealth.UNHEALTHY, "resolves none of the declared names"
+    return MemberHealth.UNHEALTHY, "does not answer"
 
 
 def _dhcp_status(inventory: Inventory, facts: SiteFacts, name: str) -> _Status:
     server = inventory.dhcp[name]
     offers = facts.dhcp_offers.get(server.interface)
     if offers is None or offers.value is None:
-        return Health.UNKNOWN, f"could not be queried ({offers.error if offers else 'no data'})"
+        return (
+            MemberHealth.UNKNOWN,
+            f"could not be queried ({offers.error if offers else 'no data'})",
+        )
     if str(server.address) in offers.value:
         return _HEALTHY
     if any(str(partner.address) in offers.value for partner in inventory.dhcp.values()):
-        return Health.UNKNOWN, "left the request to its partner, as a standby does"
-    return Health.UNHEALTHY, "offers no address"
+        return MemberHealth.UNKNOWN, "left the request to its partner, as a standby does"
+    return MemberHealth.UNHEALTHY, "offers no address"
 
 
-def _cluster(name: str, members: Mapping[str, Member]) -> Cluster:
+def _cluster(name: str, members: Mapping[str, ClusterMember]) -> Cluster:
     server = _SERVERS.get(name.partition("/")[0])
     blindspots = (
-        Blindspot(
+        ClusterVisibilityGap(
             text=f"{subject} {member.problem}", fix=f"confirm that {subject} works before you begin"
         )
         for subject, member in members.items()
-        if member.health is Health.UNKNOWN
+        if member.health is MemberHealth.UNKNOWN
     )
     return Cluster(
         kind=GROUP,

@@ -17,11 +17,17 @@ from urllib.parse import urlsplit
 
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import Blindspot, Cluster, Defect, Health, Member
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterDefect,
+    ClusterMember,
+    ClusterVisibilityGap,
+    MemberHealth,
+)
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.k3s_facts import K3sNode, K3sServer
 from blackstart.observe.clusters.kind import ClusterKind, Lines
-from blackstart.observe.clusters.owners import FUNCTIONS, Output
+from blackstart.observe.clusters.owners import FUNCTIONS, ServerScriptOutput
 from blackstart.pace import paced_seconds
 
 NAME = "etcd"
@@ -31,14 +37,14 @@ MAX_LAG = 5000
 _EMBEDDED = {K3S: "k3s", "rke2": "RKE2"}
 _K3S_PORTS = ("2379/tcp", "2380/tcp", "2381/tcp", "2382/tcp")
 _REFUSED, _TIMED_OUT = 7, 28  # exit statuses of the script's requests
-_UNVERIFIED = Blindspot(
+_UNVERIFIED = ClusterVisibilityGap(
     text="etcd's certificate has expired, is not from its trusted CA, or lacks its address",
     fix="issue a certificate for the member's advertised URLs from the CA in its trusted-ca-file",
 )
 _REQUEST_GAPS = {
     51: _UNVERIFIED,
     60: _UNVERIFIED,
-    127: Blindspot(text="etcd's status needs curl or GNU wget", fix="install curl"),
+    127: ClusterVisibilityGap(text="etcd's status needs curl or GNU wget", fix="install curl"),
 }
 _ALARM = re.compile(r"(?:alarm:|ALARM )([A-Z]+)")
 _ALARM_FIXES = {
@@ -46,14 +52,14 @@ _ALARM_FIXES = {
     "the alarm",
     "CORRUPT": "replace the corrupt member; then disarm the alarm",
 }
-_PEERS_UNSEEN = Blindspot(
+_PEERS_UNSEEN = ClusterVisibilityGap(
     text="a member that is down or cut off cannot judge its peers",
     fix="name the other hosts that run etcd on the command line, or in the inventory",
 )
-_Status = tuple[Health, str]
-_HEALTHY: _Status = (Health.HEALTHY, "")
-_UNKNOWN: _Status = (Health.UNKNOWN, "")
-_SILENT: _Status = (Health.UNHEALTHY, "does not answer")
+_Status = tuple[MemberHealth, str]
+_HEALTHY: _Status = (MemberHealth.HEALTHY, "")
+_UNKNOWN: _Status = (MemberHealth.UNKNOWN, "")
+_SILENT: _Status = (MemberHealth.UNHEALTHY, "does not answer")
 
 
 @dataclass(frozen=True)
@@ -71,7 +77,7 @@ class _Peer:
 
 
 @dataclass
-class _Instance:
+class _EtcdInstanceOutput:
     """The script's lines about one etcd, by their first word."""
 
     flavor: str
@@ -143,11 +149,11 @@ class _Instance:
 
 
 def _parse(sections: Mapping[str, Lines]) -> list[Cluster]:
-    instances: list[_Instance] = []
+    instances: list[_EtcdInstanceOutput] = []
     for line in sections[NAME]:
         tag, _, text = line.partition(" ")
         if tag == "instance":
-            instances.append(_Instance(text))
+            instances.append(_EtcdInstanceOutput(text))
         else:
             instances[-1].lines.setdefault(tag, []).append(text)
     reports = [_report(instance) for instance in instances if _is_present(instance)]
@@ -156,21 +162,21 @@ def _parse(sections: Mapping[str, Lines]) -> list[Cluster]:
     return [report for report in reports if not (report.is_dormant and report.name in in_use)]
 
 
-def _is_present(instance: _Instance) -> bool:
+def _is_present(instance: _EtcdInstanceOutput) -> bool:
     """Return false for the script's last resort, the unit, on a machine that has no such thing."""
     return instance.flavor != "unit" or bool(instance.lines.keys() - {"unit"})
 
 
-def _report(instance: _Instance) -> Cluster:
+def _report(instance: _EtcdInstanceOutput) -> Cluster:
     """Build one member's report. That of an etcd without peers counts only if others list it."""
     blindspot = _find_blindspot(instance)
     health, problem = _UNKNOWN if blindspot else _own_status(instance)
-    own = Member(
+    own = ClusterMember(
         is_local=True,
         health=health,
         problem=problem,
         fix=_log_command(instance),
-        units=Output(instance.lines).services,
+        units=ServerScriptOutput(instance.lines).services,
     )
     name = instance.flavor if instance.flavor in _EMBEDDED else ""
     if len(instance.peers) < 2 or instance.own is None:
@@ -184,7 +190,7 @@ def _report(instance: _Instance) -> Cluster:
             }
         )
     members = [_member(instance, peer, own) for peer in instance.peers]
-    has_unknown = any(member.health is Health.UNKNOWN for member in members)
+    has_unknown = any(member.health is MemberHealth.UNKNOWN for member in members)
     cluster_id = re.search(r"(?i)cluster-id: (\w+)", instance.body("members"))
     return _cluster(name, members, instance.majority).model_copy(
         update={
@@ -195,12 +201,14 @@ def _report(instance: _Instance) -> Cluster:
     )
 
 
-def _find_blindspot(instance: _Instance) -> Blindspot | None:
+def _find_blindspot(instance: _EtcdInstanceOutput) -> ClusterVisibilityGap | None:
     """Return why the status cannot be read, unless that is the member's own failure."""
     if "denied" in instance.lines:
-        return Blindspot(text="only root can read etcd's settings", fix="let the user run sudo")
+        return ClusterVisibilityGap(
+            text="only root can read etcd's settings", fix="let the user run sudo"
+        )
     if "active" in instance.lines:
-        return Blindspot(
+        return ClusterVisibilityGap(
             text="etcd.service runs no etcd in the host's network",
             fix="run etcd's container in the host's network",
         )
@@ -217,7 +225,7 @@ def _find_blindspot(instance: _Instance) -> Blindspot | None:
     reason = f"error {status}" if status else instance.first(request).partition(" ")[2]
     if reason.startswith(("401", "403")):
         reason = "it needs a password"
-    return Blindspot(
+    return ClusterVisibilityGap(
         text=f"etcd's /{request} could not be read ({reason})",
         fix="set etcd's listen-metrics-urls to http://127.0.0.1:2381"
         if instance.peers
@@ -225,55 +233,55 @@ def _find_blindspot(instance: _Instance) -> Blindspot | None:
     )
 
 
-def _own_status(instance: _Instance) -> _Status:
+def _own_status(instance: _EtcdInstanceOutput) -> _Status:
     if len(instance.peers) == 1:
-        return Health.UNHEALTHY, "has left its peers, and runs as a cluster of its own"
+        return MemberHealth.UNHEALTHY, "has left its peers, and runs as a cluster of its own"
     if not instance.metrics:
         is_running = instance.peers or instance.exit_status("members") == _TIMED_OUT
-        return _SILENT if is_running else (Health.UNHEALTHY, "is not running")
+        return _SILENT if is_running else (MemberHealth.UNHEALTHY, "is not running")
     if instance.has_leader:
         return _status_with_leader(instance)
     if instance.reachable_votes >= instance.majority:
-        return Health.RECOVERING, "has no leader yet"
+        return MemberHealth.RECOVERING, "has no leader yet"
     votes = f"{instance.reachable_votes} of the {instance.majority} votes that it needs"
-    return Health.UNHEALTHY, f"has no quorum: it reaches {votes}"
+    return MemberHealth.UNHEALTHY, f"has no quorum: it reaches {votes}"
 
 
-def _status_with_leader(instance: _Instance) -> _Status:
+def _status_with_leader(instance: _EtcdInstanceOutput) -> _Status:
     committed, applied = (
         instance.metrics.get(f"etcd_server_proposals_{stage}_total", 0)
         for stage in ("committed", "applied")
     )
     if committed - applied > MAX_LAG:
-        return Health.RECOVERING, f"has {committed - applied:.0f} entries left to apply"
+        return MemberHealth.RECOVERING, f"has {committed - applied:.0f} entries left to apply"
     # Not unhealthy, because it still votes: its reboot can cost the cluster its quorum.
     if _fails_health_check(instance) and not _alarms(instance):
         reason = re.search(r'"reason":"([^"]+)', instance.body("health"))
         if reason or "200" in instance.first("alarms") or instance.exit_status("health"):
             detail = f": {reason[1]}" if reason else ""
-            return Health.RECOVERING, f"does not pass its health check yet{detail}"
+            return MemberHealth.RECOVERING, f"does not pass its health check yet{detail}"
     return _HEALTHY
 
 
-def _peer_status(instance: _Instance, peer: _Peer) -> _Status:
+def _peer_status(instance: _EtcdInstanceOutput, peer: _Peer) -> _Status:
     if not instance.has_leader and instance.reachable_votes < instance.majority:
         return _UNKNOWN
     if not peer.name:
-        return Health.UNHEALTHY, "was added, but has never started"
+        return MemberHealth.UNHEALTHY, "was added, but has never started"
     if not instance.reaches(peer):
         return _SILENT
     if (lag := instance.entries_behind(peer)) > MAX_LAG:
-        return Health.RECOVERING, f"is {lag} entries behind the leader"
+        return MemberHealth.RECOVERING, f"is {lag} entries behind the leader"
     return _HEALTHY
 
 
-def _member(instance: _Instance, peer: _Peer, own: Member) -> Member:
+def _member(instance: _EtcdInstanceOutput, peer: _Peer, own: ClusterMember) -> ClusterMember:
     if peer == instance.own:
         member = own
     else:
         health, problem = _peer_status(instance, peer)
         # The peer's unit is unknown, but is probably named like this one.
-        member = Member(health=health, problem=problem, fix=own.fix)
+        member = ClusterMember(health=health, problem=problem, fix=own.fix)
     has_neighbor = sum(other.addresses == peer.addresses for other in instance.peers) > 1
     return member.model_copy(
         update={
@@ -285,27 +293,27 @@ def _member(instance: _Instance, peer: _Peer, own: Member) -> Member:
     )
 
 
-def _fails_health_check(instance: _Instance) -> bool:
+def _fails_health_check(instance: _EtcdInstanceOutput) -> bool:
     is_late = instance.exit_status("health") == _TIMED_OUT
     return is_late or '"health":"false"' in instance.body("health")
 
 
-def _alarms(instance: _Instance) -> list[str]:
+def _alarms(instance: _EtcdInstanceOutput) -> list[str]:
     return sorted({*_ALARM.findall(instance.body("health") + instance.body("alarms"))})
 
 
-def _defects(instance: _Instance, title: str) -> Iterator[Defect]:
+def _defects(instance: _EtcdInstanceOutput, title: str) -> Iterator[ClusterDefect]:
     alarms = _alarms(instance)
     for alarm in alarms:
         text = f"{title} has raised the alarm {alarm}, and refuses writes"
-        yield Defect(key=f"alarms/{alarm}", text=text, fix=_ALARM_FIXES.get(alarm, ""))
+        yield ClusterDefect(key=f"alarms/{alarm}", text=text, fix=_ALARM_FIXES.get(alarm, ""))
     # Without its gRPC gateway, etcd 3.4 does not say why it fails.
     if not alarms and _fails_health_check(instance) and _own_status(instance) == _HEALTHY:
         text = f"{title} fails its health check, probably because of an alarm"
-        yield Defect(key="alarms/unknown", text=text, fix="look for an alarm in etcd's log")
+        yield ClusterDefect(key="alarms/unknown", text=text, fix="look for an alarm in etcd's log")
 
 
-def _log_command(instance: _Instance) -> str:
+def _log_command(instance: _EtcdInstanceOutput) -> str:
     if unit := instance.first("unit"):
         return f"journalctl -b -n 50 -u {unit}"
     return "crictl ps -a --name etcd" if instance.flavor == "pod" else "read etcd's log"
@@ -315,7 +323,7 @@ def _title(name: str) -> str:
     return f"the etcd of {_EMBEDDED[name]}" if name else NAME
 
 
-def _cluster(name: str, members: Iterable[Member], needed: int) -> Cluster:
+def _cluster(name: str, members: Iterable[ClusterMember], needed: int) -> Cluster:
     return Cluster(
         kind=NAME,
         name=name,
@@ -359,16 +367,18 @@ def _server_status(server: K3sServer) -> _Status:
     if server.failing.value is None:
         return _SILENT
     if any(check.startswith(NAME) for check in server.failing.value):
-        return Health.UNHEALTHY, "fails the API server's readiness check"
+        return MemberHealth.UNHEALTHY, "fails the API server's readiness check"
     return _HEALTHY
 
 
 def _node_status(node: K3sNode) -> _Status:
-    return _HEALTHY if node.ready else (Health.UNHEALTHY, "is on a node that is not ready")
+    return _HEALTHY if node.ready else (MemberHealth.UNHEALTHY, "is on a node that is not ready")
 
 
-def _k3s_member(name: str, addresses: Sequence[str], status: _Status, host: str = "") -> Member:
-    return Member(
+def _k3s_member(
+    name: str, addresses: Sequence[str], status: _Status, host: str = ""
+) -> ClusterMember:
+    return ClusterMember(
         name=name,
         addresses=tuple(addresses),
         host=host,

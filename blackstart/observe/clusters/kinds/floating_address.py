@@ -11,11 +11,23 @@ from collections.abc import Iterable, Iterator, Mapping
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.model.site.inventory import Inventory, VirtualAddress
 from blackstart.model.site.virtual_addresses import reported_addresses, strip_prefix_length
-from blackstart.model.snapshots.cluster import Blindspot, Cluster, Health, Member, Resource, View
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterMember,
+    ClusterVisibilityGap,
+    FailoverResource,
+    MachineClusterReport,
+    MemberHealth,
+)
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kind import ClusterKind, Lines
-from blackstart.observe.clusters.owners import FUNCTIONS, Output
-from blackstart.observe.clusters.vrrp import Instance, Log, parse_instances, parse_log
+from blackstart.observe.clusters.owners import FUNCTIONS, ServerScriptOutput
+from blackstart.observe.clusters.vrrp import (
+    KeepalivedLogState,
+    VrrpInstance,
+    parse_instances,
+    parse_log,
+)
 
 NAME = "address"
 UNIT = "keepalived.service"
@@ -24,14 +36,14 @@ _MISSED = 4
 _OF_ADDRESS = ("answers", "ports", "behaviour", "routes")
 """The parts of a host's state whose items may be named after an address."""
 _FRESH_LOG = "restart keepalived while it holds no address, so that it logs its state again"
-_UNSEEN_PEERS = Blindspot(
+_UNSEEN_PEERS = ClusterVisibilityGap(
     text="a VRRP router does not see its backups",
     fix="name the other hosts that run keepalived on the command line, or in the inventory",
 )
 
 
 def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
-    output = Output()
+    output = ServerScriptOutput()
     for line in sections["keepalived"]:
         output.add(line)
     hostname = output.lines["hostname"][0].partition(".")[0]
@@ -47,7 +59,13 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
             )
 
 
-def _member(output: Output, log: Log, name: str, instance: Instance, address: str) -> Member:
+def _member(
+    output: ServerScriptOutput,
+    log: KeepalivedLogState,
+    name: str,
+    instance: VrrpInstance,
+    address: str,
+) -> ClusterMember:
     is_holder, state = address in output.all("address"), log.states.get(name)
     # Without a weight, a failure changes the state, so a working state is the later evidence.
     failed = [
@@ -64,9 +82,9 @@ def _member(output: Output, log: Log, name: str, instance: Instance, address: st
         problem = f"cannot take {address}: a tracked script or interface has failed"
     elif state == "MASTER" and not is_holder:
         problem = f"is the master, but does not have {address}"
-    member = Member(
+    member = ClusterMember(
         is_local=True,
-        health=Health.UNHEALTHY if problem else Health.HEALTHY,
+        health=MemberHealth.UNHEALTHY if problem else MemberHealth.HEALTHY,
         problem=problem,
         fix=output.log_command or f"journalctl -b -n 50 -u {UNIT}",
         holds=(address,) if is_holder else (),
@@ -86,8 +104,10 @@ def _member(output: Output, log: Log, name: str, instance: Instance, address: st
     return member.as_unconfirmed(f"has no {missing} in its log", _FRESH_LOG)
 
 
-def _resource(address: str, routes: Iterable[str] = (), *, has_remote_holder: bool) -> Resource:
-    return Resource(
+def _resource(
+    address: str, routes: Iterable[str] = (), *, has_remote_holder: bool
+) -> FailoverResource:
+    return FailoverResource(
         name=address,
         title=f"the address {address}",
         address=address,
@@ -106,7 +126,7 @@ def _resource(address: str, routes: Iterable[str] = (), *, has_remote_holder: bo
     )
 
 
-def _cluster(resource: Resource, members: Iterable[Member]) -> Cluster:
+def _cluster(resource: FailoverResource, members: Iterable[ClusterMember]) -> Cluster:
     return Cluster(
         kind=NAME,
         name=resource.name,
@@ -122,9 +142,9 @@ def _declared(declared: VirtualAddress, addresses: Mapping[str, Iterable[str]]) 
     """Return the cluster of a declared address, given those of the machines that were read."""
     address, members = str(declared.address), []
     for name in declared.held_by:
-        member = Member(host=name, health=Health.UNKNOWN)
+        member = ClusterMember(host=name, health=MemberHealth.UNKNOWN)
         if address in addresses.get(name, ()):
-            member = Member(host=name, health=Health.HEALTHY, holds=(address,))
+            member = ClusterMember(host=name, health=MemberHealth.HEALTHY, holds=(address,))
         elif name in addresses:
             member = member.as_unconfirmed(
                 f"is up, but nothing shows that it would take {address}",
@@ -147,7 +167,7 @@ def declared_cluster(declared: VirtualAddress, facts: SiteFacts) -> Cluster:
     return _declared(declared, addresses)
 
 
-def _from_view(inventory: Inventory, machine: str, view: View) -> Iterator[Cluster]:
+def _from_view(inventory: Inventory, machine: str, view: MachineClusterReport) -> Iterator[Cluster]:
     for declared in inventory.virtual_addresses.values():
         if machine in declared.held_by:
             yield _declared(declared, {machine: view.names})

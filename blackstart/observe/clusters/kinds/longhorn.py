@@ -14,7 +14,13 @@ from typing import Any, NamedTuple
 
 from blackstart.drivers.kubectl import KUBECONFIGS, find_kubectl
 from blackstart.drivers.sections import ShellFile, builtin_section, shell_section
-from blackstart.model.snapshots.cluster import Blindspot, Cluster, Defect, Health, Member
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterDefect,
+    ClusterMember,
+    ClusterVisibilityGap,
+    MemberHealth,
+)
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 from blackstart.observe.clusters.rules import join_names
 
@@ -27,7 +33,7 @@ _RUNS = "runs longhorn-manage longhorn-instan"
 _TRUE = "True"
 _KUBELET_LOG = "journalctl -b -n 50 -u 'k3s*' -u 'rke2-*' -u 'k0s*' -u '*kubelet*' -u '*kubelite*'"
 _MANAGER_LOG = "sh -c 'tail -n 50 /var/log/pods/*_longhorn-manager-*/longhorn-manager/*.log'"
-_NO_SERVER = Blindspot(
+_NO_SERVER = ClusterVisibilityGap(
     text="its status comes from a control plane node, and none that was read lists this node",
     fix="name a control plane node of Kubernetes too, with a root login",
 )
@@ -87,9 +93,11 @@ class _Volume(NamedTuple):
     def is_attached(self) -> bool:
         return self.state == "attached"
 
-    def defect(self, problem: str, missing_copies: int, *, is_recovering: bool = False) -> Defect:
+    def defect(
+        self, problem: str, missing_copies: int, *, is_recovering: bool = False
+    ) -> ClusterDefect:
         describe = ["kubectl", "describe", "-n", self.namespace, "volumes.longhorn.io", self.name]
-        return Defect(
+        return ClusterDefect(
             key=self.key,
             text=f"Longhorn's volume {self.title} {problem}",
             fix=shlex.join(describe),
@@ -99,7 +107,7 @@ class _Volume(NamedTuple):
         )
 
 
-class _Status:
+class _LonghornStatus:
     """The objects of one installation, from rows of the form ``TAG|FIELD|...``."""
 
     def __init__(self, lines: Lines) -> None:
@@ -138,26 +146,26 @@ class _Status:
             return f"is not ready ({node.reason or 'no reason given'})", _MANAGER_LOG
         return None
 
-    def members(self) -> Iterator[Member]:
+    def members(self) -> Iterator[ClusterMember]:
         copies: dict[str, dict[str, str]] = defaultdict(dict)
         for volume in self.volumes:
             for replica in self._healthy_replicas(volume):
                 copies[replica.node][volume.key] = volume.title
         for node in self.nodes:
             problem, fix = self._problem(node) or ("", _MANAGER_LOG)
-            yield Member(
+            yield ClusterMember(
                 name=node.name,
                 addresses=tuple(self._addresses.get(node.name, ())),
-                health=Health.UNHEALTHY if problem else Health.HEALTHY,
+                health=MemberHealth.UNHEALTHY if problem else MemberHealth.HEALTHY,
                 problem=problem,
                 fix=fix,
                 copies=copies[node.name],
             )
 
-    def defects(self) -> Iterator[Defect]:
+    def defects(self) -> Iterator[ClusterDefect]:
         for disk in self.disks:
             if disk.ready != _TRUE and disk.node in self._ready_nodes:
-                yield Defect(
+                yield ClusterDefect(
                     key=f"disks/{disk.node}/{disk.name}",
                     text=f"Longhorn's disk {disk.path or disk.name} on {disk.node} is not ready "
                     f"({disk.reason or 'no reason given'})",
@@ -185,7 +193,7 @@ class _Status:
         nodes.update(replica.node for replica in replicas)
         return min(int(volume.replicas), max(len(nodes), len(replicas), 1))
 
-    def _volume_defect(self, volume: _Volume) -> Defect | None:
+    def _volume_defect(self, volume: _Volume) -> ClusterDefect | None:
         replicas, healthy = self._replicas[volume.name], self._healthy_replicas(volume)
         if volume.robustness == "faulted":
             return volume.defect("is faulted", int(volume.replicas) + 1)
@@ -219,7 +227,7 @@ class _Status:
         return volume.defect(problem, wanted - len(healthy), is_recovering=bool(rebuilding))
 
 
-def _cluster(members: tuple[Member, ...], **fields: Any) -> Cluster:
+def _cluster(members: tuple[ClusterMember, ...], **fields: Any) -> Cluster:
     return Cluster(
         kind=NAME,
         id=NAME,
@@ -233,16 +241,22 @@ def _cluster(members: tuple[Member, ...], **fields: Any) -> Cluster:
 
 def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
     # The local member merges with its listed node. If none matches, it stays unknown.
-    local = (Member(is_local=True, health=Health.UNKNOWN),) if sections[_LOCAL_NODE] else ()
+    local = (
+        (ClusterMember(is_local=True, health=MemberHealth.UNKNOWN),)
+        if sections[_LOCAL_NODE]
+        else ()
+    )
     # A server that runs no part of Longhorn and cannot be queried may well have no Longhorn.
     unread = {"lists_all_members": False, "is_dormant": not local}
     tag, _, reason = "".join(sections[NAME][-1:]).partition("|")
     if tag == "error":
         yield _cluster(local, error=f"kubectl get: {reason[:200] or 'failed'}", **unread)
     elif tag == "unavailable":
-        gap = Blindspot(text=reason, fix="log in as root to a control plane node that has kubectl")
+        gap = ClusterVisibilityGap(
+            text=reason, fix="log in as root to a control plane node that has kubectl"
+        )
         yield _cluster(local, blindspots=(gap,), **unread)
-    elif (status := _Status(sections[NAME])).nodes:
+    elif (status := _LonghornStatus(sections[NAME])).nodes:
         yield _cluster((*status.members(), *local), defects=tuple(status.defects()))
     elif local:
         yield _cluster(local, blindspots=(_NO_SERVER,), **unread)

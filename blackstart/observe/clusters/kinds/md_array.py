@@ -12,8 +12,8 @@ from collections.abc import Iterator, Mapping
 
 from blackstart.drivers.sections import ShellFile, builtin_section
 from blackstart.model.hosts.raid_status import SYNOLOGY, read_arrays
-from blackstart.model.hosts.storage import Array
-from blackstart.model.snapshots.cluster import Cluster, Defect, Health, Member
+from blackstart.model.hosts.storage import RaidArray
+from blackstart.model.snapshots.cluster import Cluster, ClusterDefect, ClusterMember, MemberHealth
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 
 NAME = "md"
@@ -43,7 +43,7 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
         name = f"{name}-{seen[name]}" if seen[name] > 1 else name
         title = f"RAID array {array.name}"
         text = f"{title} is resynchronizing ({_progress(entry)})"
-        resync = Defect(key="resync", text=text, fix=_SHOW_ALL, is_recovering=True)
+        resync = ClusterDefect(key="resync", text=text, fix=_SHOW_ALL, is_recovering=True)
         yield Cluster(
             kind=NAME,
             name=name,
@@ -56,19 +56,21 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
         )
 
 
-def _members(array: Array, entry: str, slots: str) -> Iterator[Member]:
+def _members(array: RaidArray, entry: str, slots: str) -> Iterator[ClusterMember]:
     """Yield a member for each slot that should have a disk, and for each spare."""
     spares = len(_WORKING_DISK.findall(entry)) - slots.count("U")
     for number, slot in enumerate(slots):
-        member = Member(instance=f"slot {number}", health=Health.HEALTHY, fix=_SHOW_ALL)
+        member = ClusterMember(
+            instance=f"slot {number}", health=MemberHealth.HEALTHY, fix=_SHOW_ALL
+        )
         if slot == "U":
             yield member
         elif array.present != array.disks:  # otherwise an empty bay of a NAS
             if spares > 0 and array.work in ("recovery", "resync"):
                 spares -= 1
-                health, problem = Health.RECOVERING, f"is being rebuilt ({_progress(entry)})"
+                health, problem = MemberHealth.RECOVERING, f"is being rebuilt ({_progress(entry)})"
             else:
-                health, problem = Health.UNHEALTHY, f"is missing or has failed: [{slots}]"
+                health, problem = MemberHealth.UNHEALTHY, f"is missing or has failed: [{slots}]"
             yield member.model_copy(
                 update={
                     "health": health,
@@ -78,7 +80,9 @@ def _members(array: Array, entry: str, slots: str) -> Iterator[Member]:
             )
     # A disk that waits for an empty slot is not yet a spare.
     for number in range(spares if array.present == array.disks else 0):
-        yield Member(instance=f"spare slot {number}", health=Health.HEALTHY, fix=_SHOW_ALL, votes=0)
+        yield ClusterMember(
+            instance=f"spare slot {number}", health=MemberHealth.HEALTHY, fix=_SHOW_ALL, votes=0
+        )
 
 
 def _progress(entry: str) -> str:

@@ -10,13 +10,20 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from blackstart.drivers.sections import ShellFile
-from blackstart.model.snapshots.cluster import Blindspot, Cluster, Defect, Health, Member, Resource
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterDefect,
+    ClusterMember,
+    ClusterVisibilityGap,
+    FailoverResource,
+    MemberHealth,
+)
 from blackstart.observe.clusters.colocated import link_servers
 from blackstart.observe.clusters.kind import ClusterKind, Lines
-from blackstart.observe.clusters.owners import Output
+from blackstart.observe.clusters.owners import ServerScriptOutput
 from blackstart.observe.clusters.replication import (
     MAX_LAG_S,
-    Server,
+    ReplicationMember,
     instance_at,
     peer,
     replication_section,
@@ -55,7 +62,7 @@ _ERRORS = {
     "2013": "the connection was lost",
     "13114": "the source cannot send the binary log",
 }
-_LOCKED = Blindspot(
+_LOCKED = ClusterVisibilityGap(
     text="the status of MariaDB or MySQL needs a password",
     fix=f"write a [client] section with `user` and `password` to {OPTION_FILE} on the server's "
     "machine or in its container, with mode 600",
@@ -66,7 +73,7 @@ _Row = dict[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class _Status:
+class _ReplicationStatus:
     """The results of the statements, with MySQL's names for the columns."""
 
     variables: Mapping[str, str]
@@ -81,7 +88,7 @@ class _Status:
         return any(replica["server_id"] in sources for replica in self.replicas)
 
 
-def _parse_status(output: Output) -> _Status:
+def _parse_status(output: ServerScriptOutput) -> _ReplicationStatus:
     rows: dict[str, list[_Row]] = {"variable_name": [], "source_host": [], "server_id": []}
     rows["dump_host"] = []
     row: _Row = {}
@@ -91,7 +98,7 @@ def _parse_status(output: Output) -> _Status:
         if key in rows:
             rows[key].append(row := {})
         row[key] = value
-    return _Status(
+    return _ReplicationStatus(
         variables={row["variable_name"]: row["value"] for row in rows["variable_name"]},
         channels=rows["source_host"],
         replicas=rows["server_id"],
@@ -104,7 +111,7 @@ def _strip_port(endpoint: str) -> str:
     return (host if port.isdigit() else endpoint).strip("[]")
 
 
-def _peer(address: str, port: str, health: Health) -> Member:
+def _peer(address: str, port: str, health: MemberHealth) -> ClusterMember:
     return peer(address, health, instance=instance_at(port, _PORT))
 
 
@@ -114,24 +121,26 @@ def _describe_error(number: str) -> str:
     return f": error {number}, {_ERRORS[number]}" if number in _ERRORS else f": error {number}"
 
 
-def _read_channel(server: Server, channel: _Row) -> None:
+def _read_channel(server: ReplicationMember, channel: _Row) -> None:
     source, is_linked = channel["source_host"], channel["replica_io_running"] == "Yes"
-    health = Health.HEALTHY if is_linked else Health.UNKNOWN
+    health = MemberHealth.HEALTHY if is_linked else MemberHealth.UNKNOWN
     server.sources.append(_peer(source, channel["source_port"], health))
     io_error, lag = _describe_error(channel["last_io_errno"]), channel["seconds_behind_source"]
     if channel["replica_sql_running"] != "Yes":
         error = _describe_error(channel["last_sql_errno"])
-        server.report(Health.UNHEALTHY, f"has stopped applying the changes of {source}{error}")
+        server.report(
+            MemberHealth.UNHEALTHY, f"has stopped applying the changes of {source}{error}"
+        )
     elif channel["replica_io_running"] == "No":
-        server.report(Health.UNHEALTHY, f"has stopped receiving from {source}{io_error}")
+        server.report(MemberHealth.UNHEALTHY, f"has stopped receiving from {source}{io_error}")
     elif not is_linked:
-        server.report(Health.UNHEALTHY, f"cannot connect to {source}{io_error}")
+        server.report(MemberHealth.UNHEALTHY, f"cannot connect to {source}{io_error}")
         server.retry_s = float(channel["connect_retry"])
     elif lag.isdigit() and int(lag) - int(channel["sql_delay"]) > MAX_LAG_S:
-        server.report(Health.RECOVERING, f"is catching up, and is {lag} s behind")
+        server.report(MemberHealth.RECOVERING, f"is catching up, and is {lag} s behind")
 
 
-def _replicas(status: _Status) -> list[Member]:
+def _replicas(status: _ReplicationStatus) -> list[ClusterMember]:
     """Return the registered replicas, which excludes clients such as mysqlbinlog."""
     hosts = [row["host"] for row in status.replicas]
     ports = [row["port"] for row in status.replicas]
@@ -141,16 +150,20 @@ def _replicas(status: _Status) -> list[Member]:
     pairs = zip(hosts, ports, strict=True)
     problem = "is connected, but only its own status shows whether it applies the changes"
     fix = f"let blackstart log in there, and use {OPTION_FILE} if the status needs a password"
-    replicas = (_peer(host, port, Health.UNKNOWN) for host, port in pairs if host)
+    replicas = (_peer(host, port, MemberHealth.UNKNOWN) for host, port in pairs if host)
     return [replica.as_unconfirmed(problem, fix) for replica in replicas]
 
 
-def _read_server(output: Output, status: _Status | None) -> Server:
+def _read_server(
+    output: ServerScriptOutput, status: _ReplicationStatus | None
+) -> ReplicationMember:
     port = status.variables["port"] if status else output.last("option-port")
     instance = instance_at(port, _PORT)
-    server = Server(output, output.last("flavour"), instance=instance, default_port=_PORT)
+    server = ReplicationMember(
+        output, output.last("flavour"), instance=instance, default_port=_PORT
+    )
     if status:
-        server.health = Health.HEALTHY
+        server.health = MemberHealth.HEALTHY
         for channel in status.channels:
             _read_channel(server, channel)
         server.replicas = _replicas(status)
@@ -159,32 +172,34 @@ def _read_server(output: Output, status: _Status | None) -> Server:
         server.is_read_only = status.variables["read_only"] != "OFF"
         return server
     for address, port in map(str.split, output.all("source")):
-        server.sources.append(_peer(address, port, Health.UNKNOWN))
+        server.sources.append(_peer(address, port, MemberHealth.UNKNOWN))
     if not output.is_running:
-        server.report(Health.UNHEALTHY, "is not running")
+        server.report(MemberHealth.UNHEALTHY, "is not running")
     elif "starting" in output:
-        server.report(Health.RECOVERING, "is starting")
+        server.report(MemberHealth.RECOVERING, "is starting")
         server.is_primary = not server.sources
     else:
-        failed = Blindspot(text="the client could not read the status", fix=output.log_command)
+        failed = ClusterVisibilityGap(
+            text="the client could not read the status", fix=output.log_command
+        )
         server.blindspot = _LOCKED if "locked" in output else failed
     return server
 
 
-def _with_mutual_roles(cluster: Cluster, server: Server) -> Cluster:
+def _with_mutual_roles(cluster: Cluster, server: ReplicationMember) -> Cluster:
     """Return the report of a server that both follows and leads its peer.
 
     Either may accept writes, or both. Without the first role, a pair that has lost one direction
     would look like the result of a failover.
     """
-    mutual = Resource(
+    mutual = FailoverResource(
         name="mutual",
         title=f"the role of a mutual primary of {server.engine}",
         minimum=2,
         maximum=_ANY_NUMBER,
         fix="restore the replication in both directions",
     )
-    writer = Resource(
+    writer = FailoverResource(
         name="writer",
         title=f"the writable role of {server.engine}",
         maximum=_ANY_NUMBER,
@@ -194,7 +209,7 @@ def _with_mutual_roles(cluster: Cluster, server: Server) -> Cluster:
     own, *peers = cluster.members
     holds = (mutual.name,) if server.is_read_only else (mutual.name, writer.name)
     # A passive server cannot tell whether a peer that is not read accepts writes.
-    unread = {"health": Health.UNKNOWN, "is_unconfirmed": False, "problem": ""}
+    unread = {"health": MemberHealth.UNKNOWN, "is_unconfirmed": False, "problem": ""}
     unseen = (member.model_copy(update=unread) for member in peers)
     return cluster.model_copy(
         update={
@@ -209,35 +224,37 @@ def _galera_addresses(url: str) -> list[str]:
     return [_strip_port(endpoint.strip()) for endpoint in listed.split(",") if endpoint.strip()]
 
 
-def _galera_node(variables: Mapping[str, str]) -> tuple[Health, str]:
+def _galera_node(variables: Mapping[str, str]) -> tuple[MemberHealth, str]:
     if variables["wsrep_cluster_status"] != "Primary":
-        return Health.UNHEALTHY, "is outside the primary component, and refuses queries"
+        return MemberHealth.UNHEALTHY, "is outside the primary component, and refuses queries"
     # A donor, or a node that a backup has desynchronised, has all data and votes.
     if (state := variables["wsrep_local_state_comment"]) in ("Synced", "Donor/Desynced"):
-        return Health.HEALTHY, ""
+        return MemberHealth.HEALTHY, ""
     if state.startswith("Join"):
         queue = variables["wsrep_local_recv_queue"]
-        return Health.RECOVERING, f"is catching up, and has {queue} write sets to apply"
-    return Health.UNHEALTHY, f"is in the state {state}"
+        return MemberHealth.RECOVERING, f"is catching up, and has {queue} write sets to apply"
+    return MemberHealth.UNHEALTHY, f"is in the state {state}"
 
 
-def _galera_peers(configured: Sequence[str], present: Sequence[str]) -> Iterator[Member]:
+def _galera_peers(configured: Sequence[str], present: Sequence[str]) -> Iterator[ClusterMember]:
     """Yield the nodes of the configuration and of the primary component."""
     # The two lists may name one node differently, and a minority is itself what has left.
     is_comparable = {*present} <= {*configured} and 2 * len(present) > len(configured)
     for address in configured:
         if is_comparable and address not in present:
-            yield peer(address, Health.UNHEALTHY, "has left the primary component")
+            yield peer(address, MemberHealth.UNHEALTHY, "has left the primary component")
         else:
-            yield peer(address, Health.UNKNOWN)
+            yield peer(address, MemberHealth.UNKNOWN)
     for address in present:
         if not address:
-            yield Member(name="garbd", noun="Galera's arbitrator", health=Health.HEALTHY)
+            yield ClusterMember(
+                name="garbd", noun="Galera's arbitrator", health=MemberHealth.HEALTHY
+            )
         elif address != "AUTO":
-            yield peer(address, Health.HEALTHY)
+            yield peer(address, MemberHealth.HEALTHY)
 
 
-def _starts_new_cluster(output: Output, running_url: str) -> bool:
+def _starts_new_cluster(output: ServerScriptOutput, running_url: str) -> bool:
     """Return whether a node's next start has an empty address, which bootstraps a cluster."""
     arguments, options = output.all("argument-address"), output.all("option-wsrep_cluster_address")
     # A container keeps its arguments. Those of a unit may be left over from the bootstrap.
@@ -245,7 +262,9 @@ def _starts_new_cluster(output: Output, running_url: str) -> bool:
     return not any(map(_galera_addresses, urls or [running_url])) and bool(urls or running_url)
 
 
-def _read_galera(server: Server, status: _Status | None) -> Server | None:
+def _read_galera(
+    server: ReplicationMember, status: _ReplicationStatus | None
+) -> ReplicationMember | None:
     """Return a server as a node of Galera. That needs a majority, as a node may crash."""
     output, variables = server.output, status.variables if status else {}
     is_on = variables.get("wsrep_on", "") if status else output.last("option-wsrep_on")
@@ -253,7 +272,7 @@ def _read_galera(server: Server, status: _Status | None) -> Server | None:
         return None
     url = variables.get("wsrep_cluster_address") or output.last("option-wsrep_cluster_address")
     configured = _galera_addresses(url)
-    node = Server(output, "Galera", name="galera", blindspot=server.blindspot)
+    node = ReplicationMember(output, "Galera", name="galera", blindspot=server.blindspot)
     node.report(*(_galera_node(variables) if status else (server.health, server.problem)))
     node.is_primary = variables.get("wsrep_cluster_status") == "Primary"
     size = int(variables["wsrep_cluster_size"]) if node.is_primary else 0
@@ -267,7 +286,7 @@ def _read_galera(server: Server, status: _Status | None) -> Server | None:
     if node.needed == size < len(configured) and not any(own.is_impaired for own in node.sources):
         text = f"only {size} of Galera's {len(configured)} nodes are in the primary component"
         fix = "start the missing nodes"
-        node.defects.append(Defect(key="size", text=text, fix=fix, reduces_redundancy=True))
+        node.defects.append(ClusterDefect(key="size", text=text, fix=fix, reduces_redundancy=True))
     if _starts_new_cluster(output, url):
         node.details |= {
             "hazard": "has an empty wsrep_cluster_address, so it would not rejoin the other nodes",
@@ -276,8 +295,8 @@ def _read_galera(server: Server, status: _Status | None) -> Server | None:
     return node
 
 
-def _galera_cluster(node: Server) -> Cluster:
-    component = Resource(
+def _galera_cluster(node: ReplicationMember) -> Cluster:
+    component = FailoverResource(
         name=_COMPONENT,
         title="the lead of Galera's primary component",
         fix="find the node with the latest data, back up the others, and let them join it",

@@ -12,13 +12,18 @@ import shlex
 from collections.abc import Iterator, Mapping
 
 from blackstart.drivers.sections import ShellFile
-from blackstart.model.snapshots.cluster import Blindspot, Cluster, Defect, Health
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterDefect,
+    ClusterVisibilityGap,
+    MemberHealth,
+)
 from blackstart.observe.clusters.colocated import link_servers
 from blackstart.observe.clusters.kind import ClusterKind, Lines
-from blackstart.observe.clusters.owners import Output
+from blackstart.observe.clusters.owners import ServerScriptOutput
 from blackstart.observe.clusters.replication import (
     MAX_LAG_S,
-    Server,
+    ReplicationMember,
     describe_lag,
     peer,
     replication_section,
@@ -60,7 +65,7 @@ _REASONS = (
 """The only phrases of the log that leave the host, because its lines may quote a password."""
 
 
-def _configured_sources(output: Output) -> list[str]:
+def _configured_sources(output: ServerScriptOutput) -> list[str]:
     """Return the primary's host. Of several, which are tried in turn, that is the first."""
     host = (output.last("conninfo") or output.last("uri")).partition(",")[0]
     if host.count(":") == 1:
@@ -72,10 +77,10 @@ def _as_address(host: str) -> str:
     return "localhost" if host.startswith(("/", "@")) else host
 
 
-def _missing_signal(output: Output) -> Defect:
+def _missing_signal(output: ServerScriptOutput) -> ClusterDefect:
     path = f"{output.last('data')}/standby.signal"
     touch = shlex.join(["touch", path])
-    return Defect(
+    return ClusterDefect(
         key="standby-signal",
         text=f"a standby of {ENGINE} has no {path}, so it would start as a second primary",
         fix=f"in its container, {touch}" if "container" in output else touch,
@@ -83,31 +88,33 @@ def _missing_signal(output: Output) -> Defect:
     )
 
 
-def _read_standby(server: Server) -> None:
+def _read_standby(server: ReplicationMember) -> None:
     output = server.output
     paused, delay, size, age_s, position, wait = output.last("replay").split()
     status, _, source = output.last("receiver").partition(" ")
     if status == "streaming":
-        server.sources = [peer(_as_address(source), Health.HEALTHY)]
+        server.sources = [peer(_as_address(source), MemberHealth.HEALTHY)]
         if "standby" not in output:
             server.defects.append(_missing_signal(output))
         is_late = int(size) > _MAX_LAG_BYTES and not 0 <= int(age_s) <= MAX_LAG_S
         if is_late and delay == "0":
-            server.report(Health.RECOVERING, describe_lag(int(size)))
+            server.report(MemberHealth.RECOVERING, describe_lag(int(size)))
     elif wait == "RecoveryApplyDelay":
-        server.report(Health.UNKNOWN, "connects only when it has applied its delayed WAL")
+        server.report(MemberHealth.UNKNOWN, "connects only when it has applied its delayed WAL")
     elif not server.sources:
-        server.report(Health.UNHEALTHY, "is a standby without a primary_conninfo")
+        server.report(MemberHealth.UNHEALTHY, "is a standby without a primary_conninfo")
     elif wait in _WAITS_FOR_WAL:
         problem = f"does not receive WAL from {server.sources[0].machine}"
-        server.report(Health.UNHEALTHY, ": ".join(filter(None, (problem, output.last("reason")))))
+        server.report(
+            MemberHealth.UNHEALTHY, ": ".join(filter(None, (problem, output.last("reason"))))
+        )
     else:
-        server.report(Health.RECOVERING, f"is replaying WAL, and has reached {position}")
+        server.report(MemberHealth.RECOVERING, f"is replaying WAL, and has reached {position}")
     if paused == "t":
-        server.report(Health.UNHEALTHY, "has paused its replay")
+        server.report(MemberHealth.UNHEALTHY, "has paused its replay")
 
 
-def _count_synchronous(output: Output) -> int:
+def _count_synchronous(output: ServerScriptOutput) -> int:
     """Return how many standbys must confirm a commit."""
     level, _, names = output.last("synchronous").partition(" ")
     if level in ("off", "local") or not names:
@@ -116,9 +123,9 @@ def _count_synchronous(output: Output) -> int:
     return int(count[1]) if count else 1
 
 
-def _read_status(server: Server) -> None:
+def _read_status(server: ReplicationMember) -> None:
     in_recovery, read_only = server.output.last("role").split()
-    server.health = Health.HEALTHY
+    server.health = MemberHealth.HEALTHY
     server.is_primary, server.is_read_only = in_recovery == "f", read_only == "on"
     synchronous, asynchronous = _count_synchronous(server.output), []
     for line in server.output.all("sender"):
@@ -126,9 +133,9 @@ def _read_status(server: Server) -> None:
         if is_standby == "f":
             synchronous -= sync_state in ("sync", "quorum")
             continue
-        replica = peer(address, Health.HEALTHY)
+        replica = peer(address, MemberHealth.HEALTHY)
         if state != "streaming":
-            replica = peer(address, Health.RECOVERING, describe_lag(int(size)))
+            replica = peer(address, MemberHealth.RECOVERING, describe_lag(int(size)))
         server.replicas.append(replica)
         if sync_state == "async":
             asynchronous.append(replica)
@@ -144,30 +151,30 @@ def _read_status(server: Server) -> None:
         _read_standby(server)
 
 
-def _blindspot(output: Output) -> Blindspot:
+def _blindspot(output: ServerScriptOutput) -> ClusterVisibilityGap:
     if "locked" in output:
         user = output.last("locked")
-        return Blindspot(
+        return ClusterVisibilityGap(
             text="the status of PostgreSQL needs a password",
             fix=f"make `local postgres {user} peer` the first rule in pg_hba.conf, and reload",
         )
     if "failed" in output:
-        return Blindspot(text="psql could not read the status", fix=output.log_command)
-    return Blindspot(text="a standby accepts no queries", fix="set `hot_standby = on`")
+        return ClusterVisibilityGap(text="psql could not read the status", fix=output.log_command)
+    return ClusterVisibilityGap(text="a standby accepts no queries", fix="set `hot_standby = on`")
 
 
-def _read_server(output: Output) -> Server:
-    server = Server(output, ENGINE, name=output.last("identifier"))
+def _read_server(output: ServerScriptOutput) -> ReplicationMember:
+    server = ReplicationMember(output, ENGINE, name=output.last("identifier"))
     state = output.last("state")
     # A server reads standby.signal only when it starts.
     is_standby = "standby" in output or ("recovery" in output and state != "starting")
     if is_standby:
         hosts = _configured_sources(output)
-        server.sources = [peer(_as_address(host), Health.UNKNOWN) for host in hosts]
+        server.sources = [peer(_as_address(host), MemberHealth.UNKNOWN) for host in hosts]
     if not output.is_running or state == "stopping":
-        server.report(Health.UNHEALTHY, "is not running")
+        server.report(MemberHealth.UNHEALTHY, "is not running")
     elif state == "starting":
-        server.report(Health.RECOVERING, "is starting")
+        server.report(MemberHealth.RECOVERING, "is starting")
         server.is_primary = not is_standby
     elif "role" in output and "failed" not in output:
         _read_status(server)
@@ -175,7 +182,7 @@ def _read_server(output: Output) -> Server:
         server.blindspot = _blindspot(output)
     else:
         server.is_primary = True
-        server.health = Health.HEALTHY if state == "ready" else Health.UNKNOWN
+        server.health = MemberHealth.HEALTHY if state == "ready" else MemberHealth.UNKNOWN
         server.blindspot = _blindspot(output) if "locked" in output or "failed" in output else None
     return server
 

@@ -16,7 +16,14 @@ from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.hypervisors.proxmox_facts import VOTING_QDEVICE_STATES, ClusterVotes
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import Blindspot, Cluster, Defect, Health, Member, Resource
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterDefect,
+    ClusterMember,
+    ClusterVisibilityGap,
+    FailoverResource,
+    MemberHealth,
+)
 from blackstart.model.snapshots.facts import ProxmoxClusterFacts, SiteFacts
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 
@@ -38,7 +45,7 @@ _ROW = re.compile(r"\s*(0x[0-9a-f]+|\d+)\s+(\d+)\s+(\S.*)")
 _DISCONNECTED = re.compile(r"\s*nodeid:?\s+(\d+):.*(disconnected|connected:0)")
 _NODE_FIX = "journalctl -b -n 50 -u corosync -u pve-cluster"
 _DEVICE_FIX = "systemctl status corosync-qnetd; and on each node: corosync-qdevice-tool -s"
-_NEEDS_ROOT = Blindspot(
+_NEEDS_ROOT = ClusterVisibilityGap(
     text="only root can query corosync", fix="log in as root, or as a user with sudo"
 )
 
@@ -116,10 +123,10 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
     ]
     own: dict[str, Any] = {"is_local": True}
     if not (quorum.is_quorate or is_blind):
-        own |= {"health": Health.UNHEALTHY, "problem": _explain_isolation(tagged, quorum)}
+        own |= {"health": MemberHealth.UNHEALTHY, "problem": _explain_isolation(tagged, quorum)}
         own |= _wait_of_guests(tagged, nodes, quorum)
-    resources: tuple[Resource, ...] = ()
-    defects: list[Defect] = []
+    resources: tuple[FailoverResource, ...] = ()
+    defects: list[ClusterDefect] = []
     if quorum.is_quorate:
         defects += _link_defects(tagged.get("links", ()), nodes, quorum, own_id)
         defects += _replication_defects(tagged, local)
@@ -174,14 +181,14 @@ def _wait_of_guests(tagged: _Tagged, nodes: Mapping[int, _Node], quorum: _Quorum
     }
 
 
-def _health(is_working: bool | None) -> Health:
+def _health(is_working: bool | None) -> MemberHealth:
     if is_working is None:
-        return Health.UNKNOWN
-    return Health.HEALTHY if is_working else Health.UNHEALTHY
+        return MemberHealth.UNKNOWN
+    return MemberHealth.HEALTHY if is_working else MemberHealth.UNHEALTHY
 
 
-def _node_member(node: _Node, is_online: bool | None) -> Member:
-    return Member(
+def _node_member(node: _Node, is_online: bool | None) -> ClusterMember:
+    return ClusterMember(
         name=node.name,
         addresses=tuple(node.links.values()),
         health=_health(is_online),
@@ -192,8 +199,8 @@ def _node_member(node: _Node, is_online: bool | None) -> Member:
     )
 
 
-def _device_member(addresses: Iterable[str], votes: int, is_voting: bool | None) -> Member:
-    return Member(
+def _device_member(addresses: Iterable[str], votes: int, is_voting: bool | None) -> ClusterMember:
+    return ClusterMember(
         instance=DEVICE,
         noun="the",
         addresses=tuple(dict.fromkeys(filter(None, addresses))),
@@ -205,11 +212,11 @@ def _device_member(addresses: Iterable[str], votes: int, is_voting: bool | None)
     )
 
 
-def _majority(members: Iterable[Member]) -> int:
+def _majority(members: Iterable[ClusterMember]) -> int:
     return sum(member.votes for member in members) // 2 + 1
 
 
-def _cluster(members: Iterable[Member], needed: int) -> Cluster:
+def _cluster(members: Iterable[ClusterMember], needed: int) -> Cluster:
     return Cluster(
         kind=NAME,
         title=TITLE,
@@ -227,7 +234,7 @@ def _cluster(members: Iterable[Member], needed: int) -> Cluster:
 
 def _link_defects(
     lines: Iterable[str], nodes: Mapping[int, _Node], quorum: _Quorum, own_id: int
-) -> Iterator[Defect]:
+) -> Iterator[ClusterDefect]:
     """Yield the links that are down, so that both of their ends blame the same node."""
     down: dict[int, list[int]] = {}
     peers, link = {number for number in quorum.votes if number in nodes} - {own_id}, 0
@@ -246,7 +253,7 @@ def _link_defects(
         for blamed in ends:
             names = [node.name for node in blamed]
             addresses = " and ".join(node.links.get(link, node.name) for node in blamed)
-            yield Defect(
+            yield ClusterDefect(
                 key="/".join(("links", *names, str(link))),
                 text=f"corosync link {link} of {' and '.join(names)} is disconnected",
                 fix=f"check the cable, switch port and VLAN of {addresses}, then: "
@@ -255,8 +262,8 @@ def _link_defects(
             )
 
 
-def _master_role(*, is_needed: bool) -> Resource:
-    return Resource(
+def _master_role(*, is_needed: bool) -> FailoverResource:
+    return FailoverResource(
         name=MASTER,
         title="the role of the HA master",
         minimum=int(is_needed),
@@ -265,11 +272,11 @@ def _master_role(*, is_needed: bool) -> Resource:
     )
 
 
-def _ha_defects(tagged: _Tagged, manager: Mapping[str, Any], local: str) -> Iterator[Defect]:
+def _ha_defects(tagged: _Tagged, manager: Mapping[str, Any], local: str) -> Iterator[ClusterDefect]:
     requests = manager.get("node_request", {})
     drained = [node for node, request in sorted(requests.items()) if request.get("maintenance")]
     for node in drained:
-        yield Defect(
+        yield ClusterDefect(
             key=f"maintenance/{node}",
             text=f"node {node} is still in HA maintenance mode",
             fix=f"ha-manager crm-command node-maintenance disable {node}",
@@ -282,23 +289,27 @@ def _ha_defects(tagged: _Tagged, manager: Mapping[str, Any], local: str) -> Iter
     fix = "journalctl -b -n 50 -u pve-ha-lrm"
     if lrm.get("state") == "lost_agent_lock":
         text = f"the HA resource manager of {local} has lost its lock, so the node may be fenced"
-        yield Defect(key=f"lock/{local}", text=text, fix=fix, machine=local)
+        yield ClusterDefect(key=f"lock/{local}", text=text, fix=fix, machine=local)
     elif _age_s(tagged, lrm) > STALE_S:
         text = f"the HA resource manager of {local} does not report its status"
-        yield Defect(key=f"lrm/{local}", text=text, fix=fix, machine=local)
+        yield ClusterDefect(key=f"lrm/{local}", text=text, fix=fix, machine=local)
     elif status != "online" and local not in drained and not manager.get("disarm"):
         text = f"the HA master has not taken {local} back yet (its state is {status})"
-        yield Defect(key=f"lrm/{local}", text=text, fix=fix, machine=local, is_recovering=True)
+        yield ClusterDefect(
+            key=f"lrm/{local}", text=text, fix=fix, machine=local, is_recovering=True
+        )
     awaits_guests = local not in drained and float(tagged["uptime"][0]) < FAILBACK_S
     for sid, service in sorted(services.items()) if not manager.get("disarm") else ():
         is_returning = awaits_guests and service.get("maintenance_node") == local
         yield from _guest_defects(sid, service, returns_to=local if is_returning else "")
 
 
-def _guest_defects(sid: str, service: Mapping[str, Any], *, returns_to: str) -> Iterator[Defect]:
+def _guest_defects(
+    sid: str, service: Mapping[str, Any], *, returns_to: str
+) -> Iterator[ClusterDefect]:
     state, node, key = service.get("state"), str(service.get("node")), f"guests/{sid}"
     if state == "error":
-        yield Defect(
+        yield ClusterDefect(
             key=key,
             text=f"HA has given up on {sid}, which is in the error state on {node}",
             fix=f"repair the guest, then: ha-manager set {sid} --state disabled; sleep 20; "
@@ -313,10 +324,10 @@ def _guest_defects(sid: str, service: Mapping[str, Any], *, returns_to: str) -> 
         text = f"HA has not moved {sid} back to {returns_to} yet"
     else:
         return
-    yield Defect(key=key, text=text, fix="ha-manager status", is_recovering=True)
+    yield ClusterDefect(key=key, text=text, fix="ha-manager status", is_recovering=True)
 
 
-def _replication_defects(tagged: _Tagged, local: str) -> Iterator[Defect]:
+def _replication_defects(tagged: _Tagged, local: str) -> Iterator[ClusterDefect]:
     """Yield the enabled jobs of this node's guests whose last attempt failed."""
     states = _load(tagged, "pve-replication-state.json")
     config = "\n".join(tagged.get("replication.cfg", ()))
@@ -325,7 +336,7 @@ def _replication_defects(tagged: _Tagged, local: str) -> Iterator[Defect]:
         target = options.get("target")
         failures = int(states.get(vmid, {}).get(f"local/{target}", {}).get("fail_count", 0))
         if failures and options.get("disable", "0") == "0":
-            yield Defect(
+            yield ClusterDefect(
                 key=f"replication/{job}",
                 text=f"replication job {job} from {local} to {target} has failed since its last "
                 "sync",
@@ -367,7 +378,7 @@ def proxmox_cluster_of_node(clusters: Iterable[Cluster], node: str) -> Cluster |
         if cluster.kind != NAME or cluster.is_estimate or node not in cluster.hosts:
             continue
         is_out = any(it.host == node and it.is_impaired for it in cluster.members)
-        if is_out or all(member.health is not Health.UNKNOWN for member in cluster.members):
+        if is_out or all(member.health is not MemberHealth.UNKNOWN for member in cluster.members):
             return cluster
     return None
 

@@ -10,13 +10,19 @@ import shlex
 from collections.abc import Iterator, Mapping
 
 from blackstart.drivers.sections import ShellFile
-from blackstart.model.snapshots.cluster import Blindspot, Cluster, Defect, Health, Member
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterDefect,
+    ClusterMember,
+    ClusterVisibilityGap,
+    MemberHealth,
+)
 from blackstart.observe.clusters.colocated import link_servers
 from blackstart.observe.clusters.kind import ClusterKind, Lines, unjudged_cluster
-from blackstart.observe.clusters.owners import Output
+from blackstart.observe.clusters.owners import ServerScriptOutput
 from blackstart.observe.clusters.replication import (
     FAILOVER,
-    Server,
+    ReplicationMember,
     instance_at,
     peer,
     replication_section,
@@ -36,58 +42,60 @@ _REASONS = (
 )
 _KEYSPACE = re.compile(r"keys=(\d+),expires=(\d+)")
 _SH = ShellFile(__file__)
-_LOCKED = Blindspot(
+_LOCKED = ClusterVisibilityGap(
     text="the status of Redis needs a password",
     fix=f"write it to {PASSWORD_FILE} on the server's machine or in its container, with mode 600",
 )
-_UNREACHABLE = Blindspot(
+_UNREACHABLE = ClusterVisibilityGap(
     text="Redis does not answer on a TCP port without TLS",
     fix="let it listen on a `port` of the loopback address, and install bash",
 )
-_SHARDED = Blindspot(
+_SHARDED = ClusterVisibilityGap(
     text="its slots and failover are not judged", fix="check `CLUSTER INFO` before you begin"
 )
 
 
-def _peer(address: str, port: str, health: Health, problem: str = "") -> Member:
+def _peer(address: str, port: str, health: MemberHealth, problem: str = "") -> ClusterMember:
     return peer(address, health, problem, instance_at(port, _PORT))
 
 
-def _parse_replica(text: str) -> Iterator[Member]:
+def _parse_replica(text: str) -> Iterator[ClusterMember]:
     fields = dict(field.partition("=")[::2] for field in text.split(","))
     address, port = fields["ip"], fields["port"]
     if port == "0":  # a client that listens nowhere, such as `redis-cli --rdb`
         return
     if fields["state"] != "online":
-        yield _peer(address, port, Health.RECOVERING, "is receiving a full copy")
+        yield _peer(address, port, MemberHealth.RECOVERING, "is receiving a full copy")
     elif int(fields["lag"]) > _MAX_SILENCE_S:
-        yield _peer(address, port, Health.UNHEALTHY, "has stopped answering its primary")
+        yield _peer(address, port, MemberHealth.UNHEALTHY, "has stopped answering its primary")
     else:
-        yield _peer(address, port, Health.HEALTHY)
+        yield _peer(address, port, MemberHealth.HEALTHY)
 
 
-def _report_unlinked(server: Server, source: str) -> None:
+def _report_unlinked(server: ReplicationMember, source: str) -> None:
     problem = (f"is not connected to its primary {source}", server.output.last("reason"))
-    server.report(Health.UNHEALTHY, ": ".join(filter(None, problem)))
+    server.report(MemberHealth.UNHEALTHY, ": ".join(filter(None, problem)))
 
 
-def _read_replica(server: Server, info: Mapping[str, str]) -> None:
+def _read_replica(server: ReplicationMember, info: Mapping[str, str]) -> None:
     source = info["master_host"]
     is_linked = info["master_link_status"] == "up"
-    health = Health.HEALTHY if is_linked else Health.UNKNOWN
+    health = MemberHealth.HEALTHY if is_linked else MemberHealth.UNKNOWN
     server.sources = [_peer(source, info["master_port"], health)]
     if info["master_sync_in_progress"] == "1":
         size = int(info.get("master_sync_read_bytes", 0)) / (1 << 20)
-        server.report(Health.RECOVERING, f"is receiving a full copy, and has {size:.1f} MiB of it")
+        server.report(
+            MemberHealth.RECOVERING, f"is receiving a full copy, and has {size:.1f} MiB of it"
+        )
     elif not is_linked and info.get("loading") != "1":
         _report_unlinked(server, source)
 
 
-def _keeps_keys(output: Output) -> bool:
+def _keeps_keys(output: ServerScriptOutput) -> bool:
     return output.last("eviction").startswith(("noeviction", "volatile"))
 
 
-def _count_keys(output: Output, info: Mapping[str, str]) -> int | None:
+def _count_keys(output: ServerScriptOutput, info: Mapping[str, str]) -> int | None:
     """Return the number of keys that do not expire, or ``None`` for a cache that evicts any key."""
     if not _keeps_keys(output):
         return None
@@ -95,7 +103,7 @@ def _count_keys(output: Output, info: Mapping[str, str]) -> int | None:
     return sum(int(count[1]) - int(count[2]) for count in counts if count)
 
 
-def _report_unsaved(server: Server, detail: str) -> None:
+def _report_unsaved(server: ReplicationMember, detail: str) -> None:
     """Record the hazard. Sentinels do not remove it: a primary can restart before they notice."""
     persist = "CONFIG REWRITE"
     if "container" in server.output:
@@ -107,7 +115,7 @@ def _report_unsaved(server: Server, detail: str) -> None:
     }
 
 
-def _read_data(server: Server, info: Mapping[str, str]) -> None:
+def _read_data(server: ReplicationMember, info: Mapping[str, str]) -> None:
     server.details["entries"] = keys = _count_keys(server.output, info)
     saves_nothing = "unsaved" in server.output and info.get("aof_enabled") == "0"
     if keys and (saves_nothing or "starts-empty" in server.output) and server.is_primary:
@@ -115,11 +123,11 @@ def _read_data(server: Server, info: Mapping[str, str]) -> None:
         _report_unsaved(server, f"{keys} now")
 
 
-def _read_status(server: Server, info: Mapping[str, str]) -> None:
+def _read_status(server: ReplicationMember, info: Mapping[str, str]) -> None:
     for key, text in info.items():
         if key.removeprefix("slave").isdigit():
             server.replicas += _parse_replica(text)
-    server.health, server.is_primary = Health.HEALTHY, info["role"] == "master"
+    server.health, server.is_primary = MemberHealth.HEALTHY, info["role"] == "master"
     if server.is_primary:
         server.needed = 1 + int(server.output.last("needed") or 0)
         server.is_read_only = int(info.get("min_slaves_good_slaves", 0)) < server.needed - 1
@@ -127,16 +135,16 @@ def _read_status(server: Server, info: Mapping[str, str]) -> None:
         _read_replica(server, info)
     if info.get("loading") == "1":
         done = info.get("loading_loaded_perc", "0").removesuffix("%")
-        server.report(Health.RECOVERING, f"has loaded {done}% of its data")
+        server.report(MemberHealth.RECOVERING, f"has loaded {done}% of its data")
 
 
-def _blindspot(output: Output) -> Blindspot:
+def _blindspot(output: ServerScriptOutput) -> ClusterVisibilityGap:
     return _LOCKED if output.last("reply") in ("-NOAUTH", "-WRONGPASS", "-NOPERM") else _UNREACHABLE
 
 
-def _read_server(output: Output) -> Server:
+def _read_server(output: ServerScriptOutput) -> ReplicationMember:
     instance = instance_at(output.last("port"), _PORT)
-    server = Server(output, ENGINE, instance=instance, default_port=_PORT)
+    server = ReplicationMember(output, ENGINE, instance=instance, default_port=_PORT)
     info = dict(reply.partition(":")[::2] for reply in output.all("reply"))
     if "role" in info:
         _read_status(server, info)
@@ -145,7 +153,7 @@ def _read_server(output: Output) -> Server:
         return server
     match output.last("replicaof").replace('"', "").split():
         case [address, port, *_] if port.isdigit():
-            server.sources = [_peer(address, port, Health.UNKNOWN)]
+            server.sources = [_peer(address, port, MemberHealth.UNKNOWN)]
     if output.is_running:
         server.blindspot, server.is_primary = _blindspot(output), "primary" in output
         if "unsaved" in output and _keeps_keys(output) and not server.sources:
@@ -153,40 +161,40 @@ def _read_server(output: Output) -> Server:
         if server.sources and "unlinked" in output:
             _report_unlinked(server, server.sources[0].machine)
     else:
-        server.report(Health.UNHEALTHY, "is not running")
+        server.report(MemberHealth.UNHEALTHY, "is not running")
     return server
 
 
-def _read_sentinel(output: Output) -> Server:
+def _read_sentinel(output: ServerScriptOutput) -> ReplicationMember:
     """Return a Sentinel of one primary. A failover needs their quorum, and their majority."""
     columns = (output.all(f"sentinel-{key}") for key in ("ip", "port", "flags"))
     primary, *others = zip(*columns, strict=True)
-    server = Server(
+    server = ReplicationMember(
         output,
         SENTINEL,
         name=output.last("group"),
         instance=instance_at(output.last("port"), _SENTINEL_PORT),
         default_port=_SENTINEL_PORT,
-        health=Health.HEALTHY,
+        health=MemberHealth.HEALTHY,
         needed=max(int(output.last("sentinel-quorum")), (len(others) + 1) // 2 + 1),
     )
     is_cut_off = bool(others) and all("s_down" in flags for *_, flags in (primary, *others))
     if is_cut_off:
-        server.report(Health.UNHEALTHY, "reaches neither the primary nor another Sentinel")
+        server.report(MemberHealth.UNHEALTHY, "reaches neither the primary nor another Sentinel")
     if "failover_in_progress" in primary[-1]:
         text = f"Sentinel is promoting a replica of {server.name}"
-        server.defects.append(Defect(key=FAILOVER, text=text, is_recovering=True))
+        server.defects.append(ClusterDefect(key=FAILOVER, text=text, is_recovering=True))
     for address, port, flags in others:
-        health, problem = Health.HEALTHY, ""
+        health, problem = MemberHealth.HEALTHY, ""
         if is_cut_off:
-            health = Health.UNKNOWN
+            health = MemberHealth.UNKNOWN
         elif "s_down" in flags or "disconnected" in flags:
-            health, problem = Health.UNHEALTHY, "does not answer"
+            health, problem = MemberHealth.UNHEALTHY, "does not answer"
         server.sources.append(peer(address, health, problem, instance_at(port, _SENTINEL_PORT)))
     return server
 
 
-def _sentinel_group(server: Server) -> Cluster:
+def _sentinel_group(server: ReplicationMember) -> Cluster:
     return Cluster(
         kind=NAME,
         name=f"sentinel/{server.name}",

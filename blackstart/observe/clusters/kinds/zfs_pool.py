@@ -13,8 +13,8 @@ from shlex import quote
 
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.model.hosts.raid_status import read_pool
-from blackstart.model.hosts.storage import Pool
-from blackstart.model.snapshots.cluster import Cluster, Defect, Health, Member
+from blackstart.model.hosts.storage import MultiDiskPool
+from blackstart.model.snapshots.cluster import Cluster, ClusterDefect, ClusterMember, MemberHealth
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 
 NAME = "zfs"
@@ -38,7 +38,7 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
         yield _cluster(pool, statuses.get(pool.name, ""))
 
 
-def _cluster(pool: Pool, status: str) -> Cluster:
+def _cluster(pool: MultiDiskPool, status: str) -> Cluster:
     title, fix = f"ZFS pool {pool.name}", f"zpool status {quote(pool.name)}"
     is_online = pool.health == "ONLINE"
     disks = [] if is_online else [" is ".join(disk) for disk in _DAMAGED_DISK.findall(status)]
@@ -47,33 +47,33 @@ def _cluster(pool: Pool, status: str) -> Cluster:
     works = is_online or pool.health == "DEGRADED"
     if works and is_resilvering and new_disks >= len(disks):
         progress = re.search(r"[\d.]+% done(, .* to go)?", status)
-        health = Health.RECOVERING
+        health = MemberHealth.RECOVERING
         problem = f"is resilvering ({progress[0] if progress else 'just started'})"
     elif is_online:
-        health, problem = Health.HEALTHY, ""
+        health, problem = MemberHealth.HEALTHY, ""
     else:
-        health, problem = Health.UNHEALTHY, ": ".join([f"is {pool.health}", *disks[:1]])
+        health, problem = MemberHealth.UNHEALTHY, ": ".join([f"is {pool.health}", *disks[:1]])
     # These show that a pool which was degraded already has got worse.
     defects = [
-        Defect(
+        ClusterDefect(
             key=f"disks/{count}",
             text=f"{title} has {count} damaged disks: {', '.join(disks)}",
             fix=fix,
-            is_recovering=health is Health.RECOVERING,
+            is_recovering=health is MemberHealth.RECOVERING,
         )
         for count in range(2, len(disks) + 1)
     ]
     if not works:
-        defects.append(Defect(key="stopped", text=f"{title} no longer serves data", fix=fix))
+        defects.append(ClusterDefect(key="stopped", text=f"{title} no longer serves data", fix=fix))
     # A healthy pool's fix is printed only if the pool is gone.
-    fix = "zpool import" if health is Health.HEALTHY else fix
+    fix = "zpool import" if health is MemberHealth.HEALTHY else fix
     return Cluster(
         kind=NAME,
         name=pool.name,
         id=pool.name,
         title=title,
         noun="ZFS pool",
-        members=(Member(instance=pool.name, health=health, problem=problem, fix=fix),),
+        members=(ClusterMember(instance=pool.name, health=health, problem=problem, fix=fix),),
         defects=tuple(defects),
         is_within_host=True,
     )

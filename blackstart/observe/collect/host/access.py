@@ -2,7 +2,7 @@
 
 To a login that is not root, an unreadable file looks empty, and a file in a closed directory looks
 absent. A section that lacks access to one of its files fails, so that its checks are unproven.
-Files of ``Subject.files``, paths of ``only_if_path_exists``, and paths that a script tests with
+Files of ``FactTopic.files``, paths of ``only_if_path_exists``, and paths that a script tests with
 ``hidden`` or ``closed`` need no entry.
 """
 
@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from blackstart.drivers.sections import NO_RIGHT, Section, require_file_access
+from blackstart.drivers.sections import NO_RIGHT, ScriptSection, require_file_access
 
 _OWN_UNITS = (
     *("/etc/systemd/system/*.service", "/etc/systemd/system/*.service.d/*.conf"),
@@ -84,12 +84,12 @@ _NEEDS_UDEV = f"""\
 """
 
 
-def with_access_checks(sections: Iterable[Section]) -> tuple[Section, ...]:
+def with_access_checks(sections: Iterable[ScriptSection]) -> tuple[ScriptSection, ...]:
     """Return the sections, each made to fail if the login cannot read the files that it needs."""
     return tuple(map(_with_access_check, sections))
 
 
-def _with_access_check(section: Section) -> Section:
+def _with_access_check(section: ScriptSection) -> ScriptSection:
     if section.name == "devices":
         section = replace(section, line=_NEEDS_UDEV + section.line)
     return require_file_access(

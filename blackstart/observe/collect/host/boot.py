@@ -9,8 +9,8 @@ from functools import partial
 from typing import Any
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.reachability import Reachability
-from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, Section, SectionOutput, run
+from blackstart.drivers.reachability import UnreachableEndpoints
+from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, ScriptSection, SectionOutput, run
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hosts.boot import HostBootFacts
@@ -43,7 +43,7 @@ from blackstart.observe.collect.host.selinux import SELINUX
 from blackstart.observe.collect.host.services import SERVICES
 from blackstart.observe.collect.host.ssh_login import SSH_LOGIN
 from blackstart.observe.collect.host.storage import STORAGE
-from blackstart.observe.collect.host.subject import Reader
+from blackstart.observe.collect.host.subject import FactParser
 from blackstart.observe.collect.host.units import UNITS
 from blackstart.observe.collect.host.upgrades import UPGRADES
 from blackstart.observe.collect.host.ups import UPS
@@ -76,7 +76,7 @@ DEADLINE_S = paced(45.0)
 
 
 @dataclass(frozen=True, slots=True)
-class HostBoots:
+class HostBootFactsCollector:
     """Reads the boot facts of all hosts when called, allowing ``deadline_s`` seconds for each.
 
     A slow host that is making progress gets extra time, unless another host is unreachable.
@@ -87,9 +87,9 @@ class HostBoots:
     inventory: Inventory
     runner: CommandRunner
     deadline_s: float = DEADLINE_S
-    reachability: Reachability = field(default_factory=Reachability)
+    reachability: UnreachableEndpoints = field(default_factory=UnreachableEndpoints)
     only: tuple[str, ...] | None = None
-    sections: tuple[Section, ...] = SECTIONS
+    sections: tuple[ScriptSection, ...] = SECTIONS
 
     def __call__(self) -> Mapping[str, HostBootFacts]:
         """Read the boot facts of every node, and of every running guest that allows a login."""
@@ -123,7 +123,7 @@ def collect_boot_facts(
     *,
     timeout_s: float,
     until: float = 0.0,
-    sections: tuple[Section, ...] = SECTIONS,
+    sections: tuple[ScriptSection, ...] = SECTIONS,
 ) -> HostBootFacts:
     """Run the boot script on one host, with a timeout of ``timeout_s``, and parse its facts.
 
@@ -152,7 +152,7 @@ def collect_boot_facts(
 
 def parse_boot_facts(host: str, answers: Mapping[str, SectionOutput]) -> HostBootFacts:
     """Parse one host's output into boot facts; an unreadable fact has an error."""
-    reader = Reader(host, SECTIONS, answers)
+    reader = FactParser(host, SECTIONS, answers)
     facts: dict[str, Any] = {}
     for subject in SUBJECTS:
         facts |= subject.facts(reader)

@@ -12,10 +12,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell_section
-from blackstart.model.hosts.boot import VolatileUse
+from blackstart.model.hosts.boot import VolatilePathUse
 from blackstart.model.hosts.boot_commands import BootCommand
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 
 # --- What a boot uses and creates in the directories that start empty: /run, /tmp, /dev/shm
 #
@@ -25,14 +25,14 @@ _SH = ShellFile(__file__)
 _RUN = re.compile(r"^(%t|/var/run)/")
 
 
-def parse_volatile_uses(lines: Lines) -> tuple[VolatileUse, ...]:
+def parse_volatile_uses(lines: Lines) -> tuple[VolatilePathUse, ...]:
     """Parse which units and scripts use paths in /run, /tmp and /dev/shm. Raises ``ValueError``.
 
     Each use is a line ``volatile FILE KEY WORD...``. A line ``by FILE SCRIPT`` means that FILE
     calls SCRIPT, and the script's uses are then attributed to FILE.
     """
     by: dict[str, set[str]] = {}
-    uses: list[VolatileUse] = []
+    uses: list[VolatilePathUse] = []
     for kind, file, key, *words in map(str.split, lines):
         if kind == "by":
             by.setdefault(key, set()).update(by.get(file, {file}))
@@ -40,7 +40,7 @@ def parse_volatile_uses(lines: Lines) -> tuple[VolatileUse, ...]:
             flags = tuple(word for word in words if "/" not in word)
             paths = tuple(posixpath.normpath(_RUN.sub("/run/", it)) for it in words if "/" in it)
             uses += [
-                VolatileUse(file=origin, key=key, flags=flags, paths=paths)
+                VolatilePathUse(file=origin, key=key, flags=flags, paths=paths)
                 for origin in sorted(by.get(file, {file}))
             ]
     return tuple(uses)
@@ -74,14 +74,14 @@ def parse_boot_commands(lines: Lines) -> tuple[BootCommand, ...]:
     )
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "boot_commands": reader.fact("acts", parse_boot_commands),
         "volatile_path_uses": reader.fact("acts", parse_volatile_uses),
     }
 
 
-ACTS = Subject(
+ACTS = FactTopic(
     _parse_facts,
     (
         shell_section(

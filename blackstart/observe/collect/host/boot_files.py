@@ -19,7 +19,7 @@ from blackstart.drivers.sections import (
 from blackstart.model.hosts.boot_files import BootFile, GrubImage
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.kernel import LIST_KERNELS, PARTITIONS, PINS, read_kernels
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 
 _SH = ShellFile(__file__)
 
@@ -47,7 +47,7 @@ def _parse_listed_files(lines: Lines) -> list[list[str]]:
     return [line.split(" ", 3)[1:] for line in lines if line.startswith("path ")]
 
 
-def _boot_file_states(reader: Reader) -> Observed[tuple[BootFile, ...]]:
+def _boot_file_states(reader: FactParser) -> Observed[tuple[BootFile, ...]]:
     """Return the state of each file that the ``kernels`` section lists with its path."""
     listed = reader.fact("kernels", _parse_listed_files)
     if listed.value is None:
@@ -63,14 +63,14 @@ def read_grub_images(lines: Lines) -> tuple[GrubImage, ...]:
     return tuple(GrubImage.model_validate(dict(zip(keys, it.split(), strict=True))) for it in lines)
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "kernel_and_initrd_integrity": _boot_file_states(reader),
         "grub_images": reader.fact("grub_images", read_grub_images),
     }
 
 
-BOOT_FILES = Subject(
+BOOT_FILES = FactTopic(
     _parse_facts,
     (
         shell_section(

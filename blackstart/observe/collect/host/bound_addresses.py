@@ -15,11 +15,11 @@ from blackstart.model.hosts.boot import AddressBoundService
 from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.network import read_loopback
-from blackstart.observe.collect.host.subject import Files, Reader, Subject, derive_fact
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files, derive_fact
 
 
 @dataclass(frozen=True, slots=True)
-class _Server:
+class _ListenConfigSpec:
     """Describes where one kind of server configures the addresses that it listens on.
 
     - ``files``: a regex for its configuration files; the groups fill in the names in ``units``.
@@ -42,34 +42,42 @@ class _Server:
 _SQL = ("mariadb.service", "mysql.service", "mysqld.service")
 _MEMORY = ("redis-server.service", "redis.service", "valkey-server.service", "valkey.service")
 _SERVERS = (
-    _Server("/etc/nginx/", ("nginx.service",), "listen"),
-    _Server("/etc/apache2/", ("apache2.service",), "listen"),
-    _Server("/etc/httpd/", ("httpd.service",), "listen"),
-    _Server("/etc/lighttpd/", ("lighttpd.service",), r"server\.bind"),
-    _Server("/etc/haproxy/", ("haproxy.service",), "bind"),
-    _Server("/etc/caddy/", ("caddy.service",), "(?:default_)?bind"),
-    _Server(
+    _ListenConfigSpec("/etc/nginx/", ("nginx.service",), "listen"),
+    _ListenConfigSpec("/etc/apache2/", ("apache2.service",), "listen"),
+    _ListenConfigSpec("/etc/httpd/", ("httpd.service",), "listen"),
+    _ListenConfigSpec("/etc/lighttpd/", ("lighttpd.service",), r"server\.bind"),
+    _ListenConfigSpec("/etc/haproxy/", ("haproxy.service",), "bind"),
+    _ListenConfigSpec("/etc/caddy/", ("caddy.service",), "(?:default_)?bind"),
+    _ListenConfigSpec(
         r"/(?:etc|var/lib)/postgresql/([^/]+)/([^/]+)/",
         ("postgresql@{}-{}.service",),
         *("listen_addresses", True, True),
     ),
-    _Server(r"/var/lib/pgsql/data/", ("postgresql.service",), "listen_addresses", True, True),
-    _Server(r"/var/lib/pgsql/(\d+)/", ("postgresql-{}.service",), "listen_addresses", True, True),
-    _Server("/etc/(?:mysql/|my.cnf)", _SQL, "bind[-_]address", True),
-    _Server("/etc/(?:redis|valkey)", _MEMORY, "bind", True),
-    _Server("/etc/mosquitto/", ("mosquitto.service",), r"listener\s+\d+|bind_address"),
-    _Server("/etc/dnsmasq", ("dnsmasq.service",), "listen-address", only="bind-interfaces"),
-    _Server("/etc/dnsmasq", ("dnsmasq.service",), "interface", only="bind-interfaces", names=True),
-    _Server(
+    _ListenConfigSpec(
+        r"/var/lib/pgsql/data/", ("postgresql.service",), "listen_addresses", True, True
+    ),
+    _ListenConfigSpec(
+        r"/var/lib/pgsql/(\d+)/", ("postgresql-{}.service",), "listen_addresses", True, True
+    ),
+    _ListenConfigSpec("/etc/(?:mysql/|my.cnf)", _SQL, "bind[-_]address", True),
+    _ListenConfigSpec("/etc/(?:redis|valkey)", _MEMORY, "bind", True),
+    _ListenConfigSpec("/etc/mosquitto/", ("mosquitto.service",), r"listener\s+\d+|bind_address"),
+    _ListenConfigSpec(
+        "/etc/dnsmasq", ("dnsmasq.service",), "listen-address", only="bind-interfaces"
+    ),
+    _ListenConfigSpec(
+        "/etc/dnsmasq", ("dnsmasq.service",), "interface", only="bind-interfaces", names=True
+    ),
+    _ListenConfigSpec(
         *("/etc/unbound/", ("unbound.service",), "interface|ip-address"),
         unless=r"(?:ip-freebind|ip-transparent|interface-automatic)\s*:\s*yes",
     ),
-    _Server(
+    _ListenConfigSpec(
         *("/etc/unbound/", ("unbound.service",), "interface|ip-address"),
         unless=r"interface-automatic\s*:\s*yes",
         names=True,
     ),
-    _Server(
+    _ListenConfigSpec(
         *(r"/etc/systemd/system/([^/]+\.socket)", ("{}",), "Listen(?:Stream|Datagram)"),
         unless=r"FreeBind\s*=\s*(?:yes|true|on|1)",
     ),
@@ -101,7 +109,7 @@ def parse_listen_addresses(files: Files) -> tuple[AddressBoundService, ...]:
     return tuple(found for server in _SERVERS for found in _listeners_of_server(server, files))
 
 
-def _listeners_of_server(server: _Server, files: Files) -> Iterator[AddressBoundService]:
+def _listeners_of_server(server: _ListenConfigSpec, files: Files) -> Iterator[AddressBoundService]:
     option = re.compile(rf"\s*(?:{server.option})(?:\s*[=:]\s*|\s+)([^#]*)", re.IGNORECASE)
     found: dict[str, list[AddressBoundService]] = {}
     told: dict[str, str] = {}
@@ -160,7 +168,7 @@ def _parse_address_list(text: str) -> Iterator[str]:
             yield address
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     bound = reader.fact_from_files(
         "listen addresses in the server configurations in /etc", parse_listen_addresses
     )
@@ -174,4 +182,4 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-BOUND = Subject(_parse_facts, files=dict.fromkeys(_FILES, "bound"))
+BOUND = FactTopic(_parse_facts, files=dict.fromkeys(_FILES, "bound"))

@@ -42,7 +42,7 @@ _SERIAL = re.compile(
 
 
 @dataclass
-class Pseudonyms:
+class Anonymiser:
     """An anonymiser that consistently replaces the names and addresses that identify a host."""
 
     names: Mapping[str, str]
@@ -104,7 +104,7 @@ class Pseudonyms:
 
 def build_pseudonyms(
     answers: Mapping[str, SectionOutput], declared: Iterable[str], domain: str
-) -> Pseudonyms:
+) -> Anonymiser:
     """Build the anonymiser for a host's output.
 
     It replaces the host's name, the names in /etc/hosts, users with a home directory, the names of
@@ -134,7 +134,7 @@ def build_pseudonyms(
         other = names.setdefault(name, f"name{len(names)}")
         in_xml = html.escape(name).replace("&#x27;", "'")
         names |= dict.fromkeys((in_xml, in_xml.replace("'", "&apos;")), other)
-    return Pseudonyms(dict(sorted(names.items(), key=lambda item: -len(item[0]))))
+    return Anonymiser(dict(sorted(names.items(), key=lambda item: -len(item[0]))))
 
 
 def _hypervisor_names(answers: Mapping[str, SectionOutput]) -> Iterator[str]:
@@ -146,7 +146,7 @@ def _hypervisor_names(answers: Mapping[str, SectionOutput]) -> Iterator[str]:
         yield from driver.private_names(own, GENERIC) if own else ()
 
 
-def format_capture(answers: Mapping[str, SectionOutput], names: Pseudonyms) -> str:
+def format_capture(answers: Mapping[str, SectionOutput], names: Anonymiser) -> str:
     """Format all sections, anonymised, as a ``.look`` file for ``tests/looks``."""
     parts = [f"== {WHOLE}"]
     for section, answer in answers.items():

@@ -12,7 +12,7 @@ from blackstart.model.hosts.boot import FstabLine
 from blackstart.model.hosts.docker import DockerFacts
 from blackstart.model.hosts.storage import MountedFilesystem
 from blackstart.model.network.site_network import HostNetwork
-from blackstart.model.site.census import FoundMount
+from blackstart.model.site.census import UndeclaredMount
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.docker import ACTIVE, read_engine
@@ -23,7 +23,7 @@ from blackstart.observe.collect.host.neighbours import (
     NEIGHBOURS,
     parse_host_network,
 )
-from blackstart.observe.collect.host.subject import Reader, Subject, derive_fact
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, derive_fact
 from blackstart.observe.collect.host.survey import KINDS
 from blackstart.observe.collect.host.survey import SECTIONS as OF_SURVEY
 
@@ -43,41 +43,41 @@ done"""
 _DOCKER = tuple(it for it in OF_SURVEY if it.name == "docker")
 _SECTIONS = (
     builtin_section("kinds", KINDS + _LIBVIRT, source="files that identify hypervisors"),
-    files_section((Subject(lambda _: {}, files={FSTAB: "table"}),)),
+    files_section((FactTopic(lambda _: {}, files={FSTAB: "table"}),)),
     *(it for it in OF_SURVEY if it.name == "mounted"),
 )
 _ENGINE_DIRECTORIES = (*mounting.COMES_AND_GOES, "/var/lib/kubelet", "/var/lib/containers")
 
 
 @dataclass(frozen=True, slots=True)
-class HostContents:
+class HostWorkloads:
     """A host's hypervisors, and its undeclared mounts and containers.
 
     ``kinds`` names each hypervisor by its ``api:`` value, and libvirt by its URIs.
     """
 
     kinds: Observed[tuple[str, ...]]
-    mounts: Observed[tuple[FoundMount, ...]]
+    mounts: Observed[tuple[UndeclaredMount, ...]]
     containers: Observed[tuple[str, ...]] | None
     network: HostNetwork | None = None
 
 
 def read_contents(
     runner: CommandRunner, inventory: Inventory, host: str, *, containers: bool, timeout_s: float
-) -> HostContents:
+) -> HostWorkloads:
     """Read a host's hypervisors, mounts and, if requested, containers. Raises ``DriverError``."""
     neighbours = NEIGHBOURS if inventory.compare.requests else CACHED_NEIGHBOURS
     sections = (*_SECTIONS, neighbours, *(_DOCKER if containers else ()))
-    reader = Reader(host, sections, run(runner, host, sections, timeout_s=timeout_s))
+    reader = FactParser(host, sections, run(runner, host, sections, timeout_s=timeout_s))
     mounted = reader.fact("mounted", lambda lines: tuple(read_mounted(lines)))
     fstab = reader.fact_from_file(FSTAB, lambda rows: read_fstab(rows)[0])
     declared = {mount.path for mount in inventory.mounts.values() if mount.host == host}
 
-    def undeclared_mounts(now: Iterable[MountedFilesystem]) -> tuple[FoundMount, ...]:
+    def undeclared_mounts(now: Iterable[MountedFilesystem]) -> tuple[UndeclaredMount, ...]:
         found = {it.path: it for it in _network_mounts(now, fstab.value or ())}
         return tuple(mount for path, mount in found.items() if path not in declared)
 
-    return HostContents(
+    return HostWorkloads(
         kinds=reader.fact("kinds", tuple),
         mounts=derive_fact(mounted, undeclared_mounts) if fstab.known else propagate_unknown(fstab),
         containers=_undeclared_containers(reader, inventory, host) if containers else None,
@@ -89,12 +89,12 @@ def read_containers(
     runner: CommandRunner, host: str, *, inventory: Inventory, timeout_s: float
 ) -> Observed[tuple[str, ...]]:
     """Name the running containers outside declared Compose projects. Raises ``DriverError``."""
-    reader = Reader(host, _DOCKER, run(runner, host, _DOCKER, timeout_s=timeout_s))
+    reader = FactParser(host, _DOCKER, run(runner, host, _DOCKER, timeout_s=timeout_s))
     return _undeclared_containers(reader, inventory, host)
 
 
 def _undeclared_containers(
-    reader: Reader, inventory: Inventory, host: str
+    reader: FactParser, inventory: Inventory, host: str
 ) -> Observed[tuple[str, ...]]:
     projects = (it for it in inventory.compose.values() if it.guest == host)
     declared = tuple(f"{project.directory.rstrip('/')}/" for project in projects)
@@ -117,7 +117,7 @@ def _undeclared_containers(
 
 def _network_mounts(
     now: Iterable[MountedFilesystem], fstab: Iterable[FstabLine]
-) -> Iterator[FoundMount]:
+) -> Iterator[UndeclaredMount]:
     """Yield the current network mounts, then those in fstab, which take precedence."""
     mounted = {it.target: it for it in now if mounting.is_network_fstype(it.fstype)}
     for path, item in mounted.items():
@@ -135,6 +135,8 @@ def _network_mounts(
             yield _to_found_mount(line.path, line.spec, line.fstype, required=not later)
 
 
-def _to_found_mount(path: str, source: str, fstype: str, *, required: bool) -> FoundMount:
+def _to_found_mount(path: str, source: str, fstype: str, *, required: bool) -> UndeclaredMount:
     server = mounting.server_in(source, fstype)
-    return FoundMount(path=path, source=source, fstype=fstype, server=server, required=required)
+    return UndeclaredMount(
+        path=path, source=source, fstype=fstype, server=server, required=required
+    )

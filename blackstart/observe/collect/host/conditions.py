@@ -16,21 +16,21 @@ from blackstart.drivers.sections import (
     only_if_path_exists,
     shell_section,
 )
-from blackstart.model.hosts.boot import Condition, PasswordPrompt, UserUnit
+from blackstart.model.hosts.boot import PasswordPrompt, UnmetUnitCondition, UserUnit
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 
 _SH = ShellFile(__file__)
 _YES = {"yes": True, "no": False}
 
 
-def read_conditions(lines: Lines) -> tuple[Condition, ...]:
+def read_conditions(lines: Lines) -> tuple[UnmetUnitCondition, ...]:
     """Parse the unmet start conditions of units from ``FILE KEY=VALUE`` lines.
 
     A drop-in can clear earlier conditions of its unit: ``FILE reset`` clears all, and ``FILE reset
     KEY`` those of one setting. Raises ``ValueError``.
     """
-    found: list[Condition] = []
+    found: list[UnmetUnitCondition] = []
     for line in lines:
         file, _, text = line.partition(" ")
         unit = next((part for part in file.removesuffix(".d").split("/") if ".service" in part), "")
@@ -42,7 +42,7 @@ def read_conditions(lines: Lines) -> tuple[Condition, ...]:
             taken = f"{key}=" if key else "Condition"
             found = [it for it in found if it.unit != unit or not it.text.startswith(taken)]
         else:
-            found.append(Condition(unit=unit, file=file, text=text))
+            found.append(UnmetUnitCondition(unit=unit, file=file, text=text))
     # These units have their own root directory, so the host's paths do not apply.
     apart = {it.unit for it in found if it.text.startswith("Root")}
     return tuple(
@@ -78,7 +78,7 @@ def read_user_units(lines: Lines) -> tuple[UserUnit, ...]:
     return tuple(found)
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "false_unit_conditions": reader.fact("conditions", read_conditions),
         "password_prompts": reader.fact("typed_keys", parse_passphrase_prompts),
@@ -86,7 +86,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-CONDITIONS = Subject(
+CONDITIONS = FactTopic(
     _parse_facts,
     (
         shell_section(

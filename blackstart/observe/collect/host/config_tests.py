@@ -9,7 +9,7 @@ from typing import Any
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.read_only_namespace import with_read_only_mounts
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 from blackstart.observe.collect.host.unit_settings import for_each_service
 from blackstart.runtime.redaction import mask_log_line
 
@@ -48,14 +48,14 @@ def parse_untested_configs(lines: Lines) -> dict[str, str]:
     return {unit: message for unit, message, checked in _parse_test_results(lines) if not checked}
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "config_errors": reader.fact("refused", parse_rejected_configs),
         "unchecked_configs": reader.fact("refused", parse_untested_configs),
     }
 
 
-CHECKERS = Subject(
+CHECKERS = FactTopic(
     _parse_facts,
     (
         shell_section(

@@ -10,16 +10,16 @@ from blackstart.model.hosts.boot import (
     DeviceWithDriver,
     ModprobeChanges,
 )
-from blackstart.model.values.located import Line
+from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 
 _SH = ShellFile(__file__)
 
 
-def _parse_grep_line(text: str) -> Line:
+def _parse_grep_line(text: str) -> FileLine:
     file, number, rest = text.split(":", 2)
-    return Line(file=file, line=int(number), text=rest.strip())
+    return FileLine(file=file, line=int(number), text=rest.strip())
 
 
 def parse_driver_changes(lines: Lines) -> ModprobeChanges:
@@ -43,11 +43,11 @@ def parse_driver_changes(lines: Lines) -> ModprobeChanges:
     )
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {"modprobe_changes_since_boot": reader.fact("driver_changes", parse_driver_changes)}
 
 
-DEVICE_DRIVERS = Subject(
+DEVICE_DRIVERS = FactTopic(
     _parse_facts,
     (
         only_if_path_exists(

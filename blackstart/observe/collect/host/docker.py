@@ -24,15 +24,15 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.model.hosts.docker import (
-    Definition,
+    ComposeDefinition,
+    ContainerStarterUnit,
     DockerContainer,
     DockerFacts,
-    Starter,
     inspect_format,
 )
-from blackstart.model.values.located import Line
+from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed, propagate_unknown
-from blackstart.observe.collect.host.subject import Files, Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files, Lines
 from blackstart.runtime.redaction import mask_output
 
 # --- When a container started, relative to its engine
@@ -230,7 +230,7 @@ def _shares_container_network(network: str | None) -> bool:
     return (network or "").startswith("container:")
 
 
-def _parse_compose_definitions(lines: Lines) -> Iterator[Definition]:
+def _parse_compose_definitions(lines: Lines) -> Iterator[ComposeDefinition]:
     groups: list[list[str]] = []
     for line in lines:
         if line.startswith("project "):
@@ -242,7 +242,7 @@ def _parse_compose_definitions(lines: Lines) -> Iterator[Definition]:
         missing = tuple(value for word, _, value in words if word == "missing")
         pairs = [value.partition(" ") for word, _, value in words if word == "service"]
         unread = bool(missing) or any(word == "unreadable" for word, _, _ in words)
-        yield Definition(
+        yield ComposeDefinition(
             project=head.partition(" ")[2],
             services=None if unread else tuple(sorted(name for name, _, _ in pairs)),
             missing=tuple(filter(_is_regular_path, missing)),
@@ -251,7 +251,7 @@ def _parse_compose_definitions(lines: Lines) -> Iterator[Definition]:
         )
 
 
-def read_starters(lines: Lines) -> tuple[Starter, ...]:
+def read_starters(lines: Lines) -> tuple[ContainerStarterUnit, ...]:
     """Parse ``FILE:MATCH`` lines about units that start containers. Raises ``ValueError``."""
     rows: dict[str, list[str]] = {}
     for line in lines:
@@ -262,7 +262,7 @@ def read_starters(lines: Lines) -> tuple[Starter, ...]:
     return tuple(_parse_starter_unit(file, texts) for file, texts in rows.items())
 
 
-def _parse_starter_unit(file: str, texts: Sequence[str]) -> Starter:
+def _parse_starter_unit(file: str, texts: Sequence[str]) -> ContainerStarterUnit:
     """Parse the containers and Compose projects that one unit starts.
 
     Compose finds its files in the unit's working directory.
@@ -270,7 +270,7 @@ def _parse_starter_unit(file: str, texts: Sequence[str]) -> Starter:
     composes = [text for text in texts if text.startswith("compose")]
     places = [text.removeprefix(_PLACE).lstrip("-") for text in texts if text.startswith(_PLACE)]
     started = [text.partition("start")[2].split() for text in texts if text.startswith("docker ")]
-    return Starter(
+    return ContainerStarterUnit(
         file=file,
         containers=(
             *(found[1].strip("\"'") for text in texts if (found := _NAMED.match(text))),
@@ -292,10 +292,10 @@ def parse_daemon_config_error(lines: Lines) -> str:
     raise ValueError(f"{lines[:1]!r}")
 
 
-def parse_exec_start_pre(files: Files) -> tuple[Line, ...]:
+def parse_exec_start_pre(files: Files) -> tuple[FileLine, ...]:
     """Return the ``ExecStartPre=`` commands that were added to docker.service."""
     return tuple(
-        Line(file=path, line=number, text=text.partition("=")[2])
+        FileLine(file=path, line=number, text=text.partition("=")[2])
         for path, rows in files.items()
         if path.startswith(_OWN_UNIT)
         for number, text in rows
@@ -303,7 +303,7 @@ def parse_exec_start_pre(files: Files) -> tuple[Line, ...]:
     )
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     definitions = reader.fact("definitions", lambda lines: lines)
     seen = reader.fact("docker", lambda lines: read_engine(lines, definitions.value or ()))
     if definitions.value is None:
@@ -316,7 +316,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-DOCKER = Subject(
+DOCKER = FactTopic(
     _parse_facts,
     (
         only_if_installed(shell_section("docker", 15, _ENGINE, source="docker inspect"), *_CLIENT),

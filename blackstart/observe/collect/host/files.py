@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import chain
 
-from blackstart.drivers.sections import Section, ShellFile, builtin_section, print_blocked
-from blackstart.observe.collect.host.subject import HIDDEN_FILE, Subject
+from blackstart.drivers.sections import ScriptSection, ShellFile, builtin_section, print_blocked
+from blackstart.observe.collect.host.subject import HIDDEN_FILE, FactTopic
 
 MOST_ROWS = 3000
 SHELL_ROWS = 100
@@ -26,7 +26,7 @@ _SH = ShellFile(__file__)
 _SHOW = _SH("show", MOST_ROWS=MOST_ROWS, SHELL_ROWS=SHELL_ROWS, BOUND_KEYS="|".join(_BOUND_KEYS))
 
 
-def files_section(subjects: Iterable[Subject]) -> Section:
+def files_section(subjects: Iterable[FactTopic]) -> ScriptSection:
     """Build the one script section that prints all configuration files that the topics need."""
     subjects = tuple(subjects)
     kept: dict[str, list[str]] = {}

@@ -21,8 +21,8 @@ from blackstart.model.firewall.connections import (
     EPHEMERAL,
     MOST_SOURCES,
     Interface,
-    Network,
-    Server,
+    InterfaceAddresses,
+    ServerSocket,
     named_addresses,
 )
 from blackstart.model.firewall.iptables import read_iptables
@@ -39,7 +39,7 @@ from blackstart.model.firewall.rules import (
     tables_for,
 )
 from blackstart.model.hosts.access import SavedFirewall
-from blackstart.model.hosts.units import Unit
+from blackstart.model.hosts.units import LoadedUnit
 from blackstart.model.hosts.unsaved import UnsavedRule
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import (
@@ -48,10 +48,10 @@ from blackstart.observe.collect.host.hooks import (
     read_hooks,
     without_restored,
 )
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject, derive_fact
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines, derive_fact
 from blackstart.observe.collect.host.units import read_units
 from blackstart.observe.collect.host.unsaved_rules import (
-    Listings,
+    FirewallRuleListings,
     candidate_rules,
     is_restored,
     with_effects,
@@ -97,7 +97,7 @@ class _HostNetwork:
                     return Packet("input", "tcp", source, own.ip, int(client_port), int(port), via)
         return None
 
-    def network(self) -> Network:
+    def network(self) -> InterfaceAddresses:
         """Return the addresses, and the servers that will have the same port after a boot."""
         servers = []
         for protocol, place, *program in map(str.split, self.lines["listen"]):
@@ -106,8 +106,8 @@ class _HostNetwork:
             port, name = int(text), " ".join(program)
             lasting = port < EPHEMERAL or port == WIREGUARD
             if lasting and (protocol, port) not in _NOT_SERVED and name not in _FORWARDERS:
-                servers.append(Server(protocol, port, address.strip("[]"), name, device))
-        return Network(self.addresses()[:MOST_INTERFACES], self.lines["uplink"], servers)
+                servers.append(ServerSocket(protocol, port, address.strip("[]"), name, device))
+        return InterfaceAddresses(self.addresses()[:MOST_INTERFACES], self.lines["uplink"], servers)
 
 
 def _test_connections(
@@ -200,10 +200,12 @@ def read_firewalls(lines: Lines) -> tuple[SavedFirewall, ...]:
     return tuple(_compare_with_live_rules(heading, parts, host) for heading, parts in files)
 
 
-def _read_listings(lines: Lines, parsed: Collection[str], units: Collection[Unit]) -> Listings:
+def _read_listings(
+    lines: Lines, parsed: Collection[str], units: Collection[LoadedUnit]
+) -> FirewallRuleListings:
     """Parse the listings. The rules of the ``parsed`` scripts are known, and raise no doubt."""
     host, files = _split_output(lines)
-    return Listings(
+    return FirewallRuleListings(
         live=parse_firewall(tuple(host.lines["current"])),
         saved=parse_firewall(tuple(host.lines["booted"])),
         network=host.network(),
@@ -216,7 +218,7 @@ def _read_listings(lines: Lines, parsed: Collection[str], units: Collection[Unit
     )
 
 
-def _unsaved_rules(reader: Reader) -> Observed[tuple[UnsavedRule, ...]]:
+def _unsaved_rules(reader: FactParser) -> Observed[tuple[UnsavedRule, ...]]:
     if reader.fact("firewall", lambda lines: "unprivileged" in lines).value:
         return reader.denied("firewall", "the firewall rules")
     statements = reader.fact(HOOKS.name, read_hooks).value or ()
@@ -230,14 +232,14 @@ def _unsaved_rules(reader: Reader) -> Observed[tuple[UnsavedRule, ...]]:
     return observe(lost.source, partial(with_effects, found.value, lost.value))
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "saved_firewalls": reader.fact("firewall", read_firewalls),
         "unsaved_firewall_rules": _unsaved_rules(reader),
     }
 
 
-FIREWALL = Subject(
+FIREWALL = FactTopic(
     _parse_facts,
     (
         shell_section(

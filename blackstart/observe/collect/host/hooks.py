@@ -17,10 +17,10 @@ from typing import TypeVar
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
 from blackstart.model.hosts.manual_changes import UnsavedSetting
 from blackstart.model.hosts.network import Nic
-from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES, Unit
+from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES, LoadedUnit
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.docker import DOCKER
-from blackstart.observe.collect.host.subject import Lines, Reader, derive_fact
+from blackstart.observe.collect.host.subject import FactParser, Lines, derive_fact
 from blackstart.observe.collect.host.units import read_units
 
 _ADDRESS_ONLY = {
@@ -81,7 +81,7 @@ HOOKS = shell_section(
 
 
 @dataclass(frozen=True, slots=True)
-class Statement:
+class SettingCommand:
     """A line in a script or configuration file that changes a network or kernel setting.
 
     ``origin`` is the file that systemd or a daemon reads directly, which may call the script.
@@ -96,7 +96,7 @@ class Statement:
     card: str = ""
 
 
-def read_hooks(lines: Lines) -> tuple[Statement, ...]:
+def read_hooks(lines: Lines) -> tuple[SettingCommand, ...]:
     """Parse statements from ``KIND FILE WORD...`` and ``by FILE OTHER`` lines.
 
     Raises ``ValueError``.
@@ -120,7 +120,8 @@ def read_hooks(lines: Lines) -> tuple[Statement, ...]:
             # A variable may hold any address that its file mentions.
             meant = frozenset(words).union(values.get(file, ()) if "$" in words else ())
             found += [
-                Statement(it, kind, meant, blocks.get(file, "")) for it in _root_callers(file, by)
+                SettingCommand(it, kind, meant, blocks.get(file, ""))
+                for it in _root_callers(file, by)
             ]
     return tuple(found)
 
@@ -144,7 +145,9 @@ def _units_reading(file: str) -> list[str]:
     return [f"{name.format(PurePosixPath(file).stem)}.service" for name in names]
 
 
-def _executed_at_boot(found: Iterable[Statement], units: Iterable[Unit]) -> Iterator[Statement]:
+def _executed_at_boot(
+    found: Iterable[SettingCommand], units: Iterable[LoadedUnit]
+) -> Iterator[SettingCommand]:
     started = [
         it.name for it in units if it.wanted_by or it.triggered_by or it.enabled == "enabled"
     ]
@@ -153,15 +156,15 @@ def _executed_at_boot(found: Iterable[Statement], units: Iterable[Unit]) -> Iter
         names = [name for name in started for it in readers if fnmatchcase(name, it)]
         if item.words & {"%i", "%I"}:
             instances = (name.partition("@")[2].removesuffix(".service") for name in names)
-            yield Statement(item.origin, item.kind, frozenset(instances))
+            yield SettingCommand(item.origin, item.kind, frozenset(instances))
         elif names or not readers:
             yield item
     for name in started:
         if client := re.fullmatch(r"(?:dhclient|dhcpcd|udhcpc)@(.+)\.service", name):
-            yield Statement(name, "lease", frozenset(client.groups()))
+            yield SettingCommand(name, "lease", frozenset(client.groups()))
 
 
-def boot_statements(reader: Reader) -> Observed[tuple[Statement, ...]]:
+def boot_statements(reader: FactParser) -> Observed[tuple[SettingCommand, ...]]:
     """Return the statements that the next boot will execute."""
     found = reader.fact(HOOKS.name, read_hooks)
     if found.value is None:
@@ -174,10 +177,10 @@ def boot_statements(reader: Reader) -> Observed[tuple[Statement, ...]]:
 
 
 @dataclass(frozen=True, slots=True)
-class Restorers:
+class BootSettingSources:
     """What may restore a setting at boot: scripts, and the names of units and containers."""
 
-    statements: tuple[Statement, ...]
+    statements: tuple[SettingCommand, ...]
     programs: tuple[str, ...]
 
     def runs(self, pattern: re.Pattern[str]) -> bool:
@@ -204,7 +207,7 @@ def _comparable_words(text: str) -> set[str]:
     return words - {"0.0.0.0/0"}
 
 
-def _applies_setting(item: UnsavedSetting, restorers: Restorers) -> bool:
+def _applies_setting(item: UnsavedSetting, restorers: BootSettingSources) -> bool:
     """Return whether a script or daemon applies this setting at boot."""
     if item.is_policy:
         return restorers.runs(_POLICY_ROUTERS) or restorers.may_add("policy", item.text)
@@ -224,7 +227,7 @@ def _applies_setting(item: UnsavedSetting, restorers: Restorers) -> bool:
     )
 
 
-def brings_interface_up(found: Iterable[Statement], card: Nic) -> bool | None:
+def brings_interface_up(found: Iterable[SettingCommand], card: Nic) -> bool | None:
     """Return whether the statements bring an interface up with all of its IPv4 addresses.
 
     Returns ``None`` if that cannot be determined.
@@ -244,14 +247,16 @@ def brings_interface_up(found: Iterable[Statement], card: Nic) -> bool | None:
 
 
 def not_restored_at_boot(
-    reader: Reader, found: Observed[tuple[UnsavedSetting, ...]]
+    reader: FactParser, found: Observed[tuple[UnsavedSetting, ...]]
 ) -> Observed[tuple[UnsavedSetting, ...]]:
     """Return those run-time settings that no daemon or script would apply again at boot."""
     return without_restored(reader, found, _applies_setting)
 
 
 def without_restored(
-    reader: Reader, found: Observed[tuple[T, ...]], is_restored: Callable[[T, Restorers], bool]
+    reader: FactParser,
+    found: Observed[tuple[T, ...]],
+    is_restored: Callable[[T, BootSettingSources], bool],
 ) -> Observed[tuple[T, ...]]:
     """Omit the items that a boot restores. The rest are unknown if the scripts were not read."""
     if not found.value:
@@ -263,12 +268,12 @@ def without_restored(
     docker = DOCKER.facts(reader)["docker"].value
     programs = [it.name for it in units if it.wanted_by and it.active == "active"]
     programs += [it.name for it in docker.containers] if docker else []
-    restorers = Restorers(stated.value, tuple(programs))
+    restorers = BootSettingSources(stated.value, tuple(programs))
     left = tuple(item for item in found.value if not is_restored(item, restorers))
     return Observed(source=found.source, value=left)
 
 
-def custom_units_after(units: Iterable[Unit], *names: str) -> list[str]:
+def custom_units_after(units: Iterable[LoadedUnit], *names: str) -> list[str]:
     """Return the owner's units that wait for one of these, and so may add to what it sets up."""
     return [
         it.name

@@ -17,7 +17,7 @@ from typing import Any
 from blackstart.drivers.sections import ShellFile, builtin_section, parse_yes_no
 from blackstart.model.hosts.network import GeneratedNetwork, InterfaceConfig
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import Reader, Rows, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Rows
 
 MAIN = "/etc/network/interfaces"
 GENERATED = f"{MAIN}.d/sdn"
@@ -211,7 +211,7 @@ def _vlan_id(name: str, options: Mapping[str, str]) -> int | None:
     return int(match[1] or match[2]) if match else None
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "ifupdown_interfaces": reader.fact_from_files(MAIN, read_interfaces),
         "has_pending_network_config": reader.fact(
@@ -221,7 +221,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-IFUPDOWN = Subject(
+IFUPDOWN = FactTopic(
     _parse_facts,
     (builtin_section("staged", _SH("staged"), source=f"{MAIN}.new, /etc/netplan"),),
     {MAIN: "words", f"{MAIN}.d/*": "words", SUCCESSOR: "forced"},

@@ -19,10 +19,10 @@ from blackstart.drivers.sections import (
     only_if_path_exists,
     shell_section,
 )
-from blackstart.model.hosts.boot import BootLoader, BootPool, Kernels, MenuTimeout
-from blackstart.model.values.located import Line
+from blackstart.model.hosts.boot import BootLoader, BootPool, KernelReleases, MenuTimeout
+from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed, propagate_unknown
-from blackstart.observe.collect.host.subject import Files, Lines, Reader, Rows, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files, Lines, Rows
 
 PINS = ("/etc/kernel/next-boot-pin", "/etc/kernel/proxmox-boot-pin")
 PARTITIONS = "/etc/kernel/proxmox-boot-uuids"
@@ -38,7 +38,7 @@ _LEFT_OVER = re.compile(r"\.(dpkg-\w+|rpmsave|rpmnew|sig)$")
 _UNPRINTED = re.compile(r"[^ -~]")
 
 
-def read_kernels(lines: Lines) -> Kernels:
+def read_kernels(lines: Lines) -> KernelReleases:
     """Parse the installed kernels and the running one; pin files are read separately."""
     kinds = ("running", "image", "initrd", "modules", "firmware", "saved", "given", "microcode")
     found: dict[str, list[str]] = {kind: [] for kind in kinds}
@@ -50,7 +50,7 @@ def read_kernels(lines: Lines) -> Kernels:
     images = [it for it in found["image"] if not _LEFT_OVER.search(it)]
     # A boot loader pads each file to a multiple of four bytes.
     microcode = sum(int(size) + 3 for size in found["microcode"])
-    return Kernels(
+    return KernelReleases(
         running=running,
         images=tuple(sorted(images)),
         initrds=tuple(sorted(found["initrd"])),
@@ -100,18 +100,18 @@ def parse_menu_timeouts(lines: Lines) -> tuple[MenuTimeout, ...]:
     return tuple(found)
 
 
-def parse_boot_blockers(lines: Lines) -> tuple[Line, ...]:
+def parse_boot_blockers(lines: Lines) -> tuple[FileLine, ...]:
     """Find GRUB settings that make a boot wait for a person or end in a rescue shell.
 
     With ``superusers``, an entry that is not ``--unrestricted`` asks for a password. Fedora and its
     relatives keep their entries elsewhere (``blscfg``), and those are not restricted.
     """
     rows = [
-        Line(file=match[1], line=int(match[2]), text=match[3].strip())
+        FileLine(file=match[1], line=int(match[2]), text=match[3].strip())
         for line in lines
         if (match := _LINE.match(line))
     ]
-    found: list[Line] = []
+    found: list[FileLine] = []
     for file in dict.fromkeys(row.file for row in rows):
         own = [row for row in rows if row.file == file]
         # The first entry is the one that boots by default.
@@ -123,7 +123,7 @@ def parse_boot_blockers(lines: Lines) -> tuple[Line, ...]:
     return tuple(found)
 
 
-def _first_line_starting_with(rows: Iterable[Line], word: str) -> int:
+def _first_line_starting_with(rows: Iterable[FileLine], word: str) -> int:
     return next((row.line for row in rows if row.text.startswith(word)), 0)
 
 
@@ -133,7 +133,7 @@ def read_boot_pool(lines: Lines) -> BootPool:
     return _BOOT_POOLS[word]
 
 
-def _kernels_with_pin(reader: Reader) -> Observed[Kernels]:
+def _kernels_with_pin(reader: FactParser) -> Observed[KernelReleases]:
     """Return the installed kernels, including which of them is pinned."""
     seen = reader.fact("kernels", read_kernels)
     pinned = reader.fact_from_files(PINS[1], read_pin)
@@ -143,7 +143,7 @@ def _kernels_with_pin(reader: Reader) -> Observed[Kernels]:
     return Observed(source=seen.source, value=kernels)
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "kernels": _kernels_with_pin(reader),
         "proxmox_boot_partition_uuids": reader.fact_from_file(PARTITIONS, non_empty_lines),
@@ -154,7 +154,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-KERNEL = Subject(
+KERNEL = FactTopic(
     _parse_facts,
     (
         builtin_section(

@@ -20,7 +20,7 @@ from blackstart.linux.virtualisation import SET_CONTAINER_TYPE, SYSTEMD_MARKER
 from blackstart.model.hosts.boot import ClusterFile, LastEnd
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.state import OOM, OOM_COUNT, read_count, read_oom
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 
 _JOURNAL = ("journalctl", "-b", "-q", "--no-pager")
 # Message ids of systemd (sd-messages.h): a unit failed; a unit's process was OOM-killed.
@@ -86,7 +86,7 @@ def parse_corosync_comparison(lines: Lines) -> ClusterFile:
     return _CLUSTER_FILE[word]
 
 
-def _oom_kills_and_failures(reader: Reader, container: Observed[str]) -> Observed[Lines]:
+def _oom_kills_and_failures(reader: FactParser, container: Observed[str]) -> Observed[Lines]:
     """Return the log lines about OOM kills and failed scopes since boot.
 
     The kernel's counter decides whether there were kills, because the journal may have been
@@ -112,7 +112,7 @@ def _oom_kills_and_failures(reader: Reader, container: Observed[str]) -> Observe
     return Observed(source=source, value=(*kernels.value, *failures.value))
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     kind = reader.fact("container", parse_container_type)
     return {
         "container_type": kind,
@@ -126,7 +126,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-MACHINE = Subject(
+MACHINE = FactTopic(
     _parse_facts,
     (
         builtin_section("container", SET_CONTAINER_TYPE + _SH("container"), source=SYSTEMD_MARKER),

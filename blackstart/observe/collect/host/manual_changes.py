@@ -25,7 +25,14 @@ from blackstart.model.hosts.manual_changes import (
 )
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import not_restored_at_boot
-from blackstart.observe.collect.host.subject import Files, Lines, Reader, Rows, Subject, derive_fact
+from blackstart.observe.collect.host.subject import (
+    FactParser,
+    FactTopic,
+    Files,
+    Lines,
+    Rows,
+    derive_fact,
+)
 from blackstart.pace import paced_seconds
 
 NAME = "/etc/hostname"
@@ -131,13 +138,13 @@ def read_routing(lines: Lines) -> Routing:
     return _ROUTES["\n".join(lines)]
 
 
-def _next_hostname(reader: Reader) -> Observed[str]:
+def _next_hostname(reader: FactParser) -> Observed[str]:
     """Return the host name after the next boot; the kernel command line overrides the file."""
     given = reader.fact("early", parse_cmdline_hostname)
     return given if given.value or given.error else reader.fact_from_file(NAME, parse_hostname_file)
 
 
-def _forwarding_state(reader: Reader) -> Observed[Routing]:
+def _forwarding_state(reader: FactParser) -> Observed[Routing]:
     """Return whether IP forwarding is on, and whether a file or boot script enables it at boot."""
     found = reader.fact("routing", read_routing)
     if found.value != "by hand":
@@ -147,7 +154,7 @@ def _forwarding_state(reader: Reader) -> Observed[Routing]:
     return derive_fact(left, lambda items: _ROUTES["by hand" if items else "written"])
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "configured_hostname": _next_hostname(reader),
         "initrd_unlocks_volumes": reader.fact("early", opens_volumes_in_initrd),
@@ -159,7 +166,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-BY_HAND = Subject(
+BY_HAND = FactTopic(
     _parse_facts,
     (
         builtin_section("early", _SH("early"), source="/proc/cmdline"),

@@ -9,7 +9,7 @@ from typing import Any
 
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 
 _SH = ShellFile(__file__)
 # With a single kernel there is nothing to compare.
@@ -42,7 +42,7 @@ def read_module_files(lines: Lines) -> dict[str, str]:
     return {name: file for name, _, file in _parse_module_lines(lines)}
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "kernels_by_needed_module": reader.fact("built_modules", kernels_by_module),
         "module_files": reader.fact("built_modules", read_module_files),
@@ -52,4 +52,4 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 IN_USE = _SH("built_modules")
 """Shell text that prints the modules in use, as each kernel lists them."""
 _COMPARED = shell_section("built_modules", 8, IN_USE, source="/lib/modules/*/modules.dep")
-MODULES = Subject(_parse_facts, (replace(_COMPARED, line=_IF_SEVERAL_KERNELS % _COMPARED.line),))
+MODULES = FactTopic(_parse_facts, (replace(_COMPARED, line=_IF_SEVERAL_KERNELS % _COMPARED.line),))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.model.hosts.fstab import STRICT_TYPES
-from blackstart.model.hosts.storage import MountOption
+from blackstart.model.hosts.storage import RejectedMountOption
 from blackstart.observe.collect.host.subject import Lines
 
 _SH = ShellFile(__file__)
@@ -17,12 +17,12 @@ MOUNT_OPTIONS = shell_section(
 )
 
 
-def read_mount_options(lines: Lines) -> tuple[MountOption, ...]:
+def read_mount_options(lines: Lines) -> tuple[RejectedMountOption, ...]:
     """Parse the rejected or unchecked fstab options from ``STATE LINE NAME`` lines.
 
     Raises ``ValueError`` or ``KeyError``.
     """
     return tuple(
-        MountOption(line=int(number), name=name, rejected=_REJECTED[state])
+        RejectedMountOption(line=int(number), name=name, rejected=_REJECTED[state])
         for state, number, name in map(str.split, lines)
     )

@@ -14,10 +14,10 @@ from blackstart.linux.mounts import parse_mounts, unescape
 from blackstart.model.hosts.boot import Bound, Content, CrypttabLine, FstabLine
 from blackstart.model.hosts.fstab import COMES_AND_GOES
 from blackstart.model.hosts.storage import BlockDevice, MountedFilesystem
-from blackstart.model.values.located import Line
+from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.mount_options import MOUNT_OPTIONS, read_mount_options
-from blackstart.observe.collect.host.subject import Lines, Reader, Rows, Subject, derive_fact
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines, Rows, derive_fact
 from blackstart.pace import paced_seconds
 
 # --- Disks, partitions and volumes
@@ -70,16 +70,18 @@ def for_each_mount_script(script: str, **values: str) -> str:
     )
 
 
-def read_fstab(rows: Rows) -> tuple[tuple[FstabLine, ...], tuple[Line, ...]]:
+def read_fstab(rows: Rows) -> tuple[tuple[FstabLine, ...], tuple[FileLine, ...]]:
     """Parse fstab into its entries, and the lines that programs would reject or misread."""
     entries: list[FstabLine] = []
-    misread: list[Line] = []
+    misread: list[FileLine] = []
     for number, text in rows:
         if _is_comment(text):
             continue
         fields = re.split(r"[ \t]+", text.strip(" \t"))
         if "\r" in text or len(fields) < 3 or fields[3:4] == ["0"] or _has_invalid_number(fields):
-            misread.append(Line(file=FSTAB, line=number, text=_printable_without_credentials(text)))
+            misread.append(
+                FileLine(file=FSTAB, line=number, text=_printable_without_credentials(text))
+            )
         if len(fields) < 3:
             continue
         spec, path, fstype, options = (unescape(field) for field in (*fields, "defaults")[:4])
@@ -223,7 +225,7 @@ def _strip_password(option: str) -> str:
     return option.partition("%")[0] if option.startswith("user") else option
 
 
-def _crypttab_fact(reader: Reader) -> Observed[tuple[CrypttabLine, ...]]:
+def _crypttab_fact(reader: FactParser) -> Observed[tuple[CrypttabLine, ...]]:
     """Return the encrypted volumes, and which of their key files exist."""
     keys = reader.fact("crypt_keys", frozenset)
     if keys.value is None:
@@ -232,7 +234,7 @@ def _crypttab_fact(reader: Reader) -> Observed[tuple[CrypttabLine, ...]]:
     return reader.fact_from_file(CRYPTTAB, lambda rows: read_crypttab(rows, there))
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     fstab = reader.fact_from_file(FSTAB, read_fstab)
     mounted = reader.fact("mounted", lambda lines: tuple(read_mounted(lines)))
     real = reader.fact("mount_files", read_real_paths).value or {}
@@ -255,7 +257,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-MOUNTS = Subject(
+MOUNTS = FactTopic(
     _parse_facts,
     (
         builtin_section("mounted", _MOUNTED, source="/proc/self/mounts"),

@@ -8,9 +8,9 @@ from typing import Any
 from blackstart.drivers.sections import shell_section
 from blackstart.linux import resolvers
 from blackstart.model.hosts.boot import HostsLine
-from blackstart.model.hosts.network import OwnName
+from blackstart.model.hosts.network import ResolvedHostname
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import Files, Lines, Reader, Rows, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files, Lines, Rows
 
 HOSTS, RESOLVED = "/etc/hosts", "/etc/systemd/resolved.conf"
 TEMPLATES = "/etc/cloud/templates/hosts."
@@ -48,10 +48,12 @@ def parse_hosts_with_persistence(files: Files) -> tuple[HostsLine, ...]:
     )
 
 
-def read_own_name(lines: Lines) -> OwnName:
+def read_own_name(lines: Lines) -> ResolvedHostname:
     """Parse the host's name, and the addresses that getent(1) resolves it to."""
     name, *rest = lines
-    return OwnName(name=name, addresses=tuple(dict.fromkeys(line.split()[0] for line in rest)))
+    return ResolvedHostname(
+        name=name, addresses=tuple(dict.fromkeys(line.split()[0] for line in rest))
+    )
 
 
 def read_resolvers(files: Files) -> Lines:
@@ -76,7 +78,7 @@ def parse_search_domain(files: Files) -> str:
     return ""
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "hosts_file": reader.fact_from_files(HOSTS, parse_hosts_with_persistence),
         "hostname_resolution": reader.fact("own_name", read_own_name),
@@ -85,7 +87,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-NAMES = Subject(
+NAMES = FactTopic(
     _parse_facts,
     (shell_section("own_name", 6, _OWN_NAME, statuses=(0, 2), source="getent ahosts $(hostname)"),),
     {

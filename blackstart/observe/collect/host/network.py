@@ -13,10 +13,17 @@ from typing import Any
 from blackstart.drivers.sections import builtin_section, program_section
 from blackstart.model.hosts.network import BridgePortVlans, Nic
 from blackstart.model.hosts.units import TUNNEL_INTERFACE_KINDS
-from blackstart.model.values.located import Line
+from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import HOOKS, boot_statements, brings_interface_up
-from blackstart.observe.collect.host.subject import Files, Lines, Reader, Rows, Subject, derive_fact
+from blackstart.observe.collect.host.subject import (
+    FactParser,
+    FactTopic,
+    Files,
+    Lines,
+    Rows,
+    derive_fact,
+)
 
 LINK_DIRECTORIES = (
     *("/etc/systemd/network", "/run/systemd/network", "/usr/local/lib/systemd/network"),
@@ -150,10 +157,10 @@ def parse_nonlocal_bind(files: Files) -> tuple[int, ...]:
     return tuple(sorted(version for version, allowed in settings.items() if allowed))
 
 
-def read_ssh_addresses(files: Files) -> tuple[Line, ...]:
+def read_ssh_addresses(files: Files) -> tuple[FileLine, ...]:
     """Return each ``ListenAddress`` of sshd_config(5), as the address without a port."""
     return tuple(
-        Line(file=path, line=number, text=_PORT.sub("", text.split()[1]).strip("[]"))
+        FileLine(file=path, line=number, text=_PORT.sub("", text.split()[1]).strip("[]"))
         for path, rows in files.items()
         if path.startswith(SSH_SERVER)
         for number, text in rows
@@ -161,10 +168,10 @@ def read_ssh_addresses(files: Files) -> tuple[Line, ...]:
     )
 
 
-def parse_ssh_unit_overrides(files: Files) -> tuple[Line, ...]:
+def parse_ssh_unit_overrides(files: Files) -> tuple[FileLine, ...]:
     """Return the local overrides of Debian's ssh.service that add waits or retries."""
     return tuple(
-        Line(file=path, line=number, text=text)
+        FileLine(file=path, line=number, text=text)
         for path, rows in files.items()
         if path.startswith(SSH_UNIT)
         for number, text in rows
@@ -233,7 +240,7 @@ def _address_entries(item: dict[str, Any]) -> Iterator[dict[str, Any]]:
     return (address for address in item["addr_info"] if "local" in address)
 
 
-def _annotated_interfaces(reader: Reader) -> Observed[tuple[Nic, ...]]:
+def _annotated_interfaces(reader: FactParser) -> Observed[tuple[Nic, ...]]:
     """Return the host's interfaces, with details on what configures and uses their addresses."""
     stated = boot_statements(reader).value
     dhcpcd = reader.fact_from_file(DHCPCD, lambda rows: rows).value or ()
@@ -253,7 +260,7 @@ def _annotated_interfaces(reader: Reader) -> Observed[tuple[Nic, ...]]:
     )
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "nics": _annotated_interfaces(reader),
         "bridge_port_vlans": reader.fact("bridging", parse_bridge_vlans),
@@ -272,7 +279,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-NETWORK = Subject(
+NETWORK = FactTopic(
     _parse_facts,
     (
         builtin_section("listening", LISTENING, source="/proc/net/tcp, /proc/net/tcp6"),

@@ -17,7 +17,7 @@ from blackstart.model.network.vlans import DEFAULT_VLAN, parse_default_vlan
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import boot_statements
 from blackstart.observe.collect.host.network import LINK_DIRECTORIES, parse_interfaces
-from blackstart.observe.collect.host.subject import Files, Reader, Rows, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files, Rows
 
 # --- INI-style files: systemd.syntax(7), nm-settings-keyfile(5)
 
@@ -107,7 +107,7 @@ _SHELL = re.compile(r"""^\s*(\w+)=(?:"([^"]*)"|'([^']*)'|([^\s#]*))""")
 
 
 @dataclass(frozen=True, slots=True)
-class _Profile:
+class _NetworkManagerProfile:
     """A NetworkManager connection profile.
 
     ``name`` is the interface that it configures. It is empty if the profile matches several NICs,
@@ -144,7 +144,7 @@ class _Profile:
 def read_network_manager(files: Files, cards: Iterable[Nic]) -> tuple[InterfaceConfig, ...]:
     """Return the interfaces that have a NetworkManager profile of their own."""
     by_mac = {card.mac: card.name for card in cards if card.mac and not card.kind}
-    profiles: dict[str, _Profile] = {}
+    profiles: dict[str, _NetworkManagerProfile] = {}
     for directory in PROFILES:
         for path in files:
             if posixpath.dirname(path) != directory or _NO_KEYFILE.search(path):
@@ -174,7 +174,7 @@ def read_network_manager(files: Files, cards: Iterable[Nic]) -> tuple[InterfaceC
     )
 
 
-def _parse_keyfile(file: IniFile, by_mac: Mapping[str, str]) -> _Profile:
+def _parse_keyfile(file: IniFile, by_mac: Mapping[str, str]) -> _NetworkManagerProfile:
     kind = file.last_value("connection", "type").removeprefix("802-3-")
     mac = normalize_mac(
         file.last_value("ethernet", "mac-address")
@@ -182,7 +182,7 @@ def _parse_keyfile(file: IniFile, by_mac: Mapping[str, str]) -> _Profile:
     )
     vlan, parent = file.last_value("vlan", "id"), file.last_value("vlan", "parent")
     name = file.last_value("connection", "interface-name")
-    return _Profile(
+    return _NetworkManagerProfile(
         path=file.path,
         uuid=file.last_value("connection", "uuid"),
         kind=kind,
@@ -214,12 +214,14 @@ def _parse_shell_variables(rows: Rows) -> dict[str, str]:
     return {match[1]: match[2] or match[3] or match[4] or "" for match in found if match}
 
 
-def _parse_ifcfg(path: str, settings: Mapping[str, str], by_mac: Mapping[str, str]) -> _Profile:
+def _parse_ifcfg(
+    path: str, settings: Mapping[str, str], by_mac: Mapping[str, str]
+) -> _NetworkManagerProfile:
     mac = normalize_mac(settings.get("HWADDR", ""))
     name = settings.get("DEVICE") or by_mac.get(mac, "")
     carriers = ("BRIDGE", "MASTER", "TEAM_MASTER")
     options = dict(word.partition("=")[::2] for word in settings.get("BRIDGING_OPTS", "").split())
-    return _Profile(
+    return _NetworkManagerProfile(
         path=path,
         uuid=settings.get("UUID", ""),
         kind=settings.get("TYPE", "ethernet").lower(),
@@ -242,7 +244,7 @@ def _parse_ifcfg(path: str, settings: Mapping[str, str], by_mac: Mapping[str, st
 
 
 def _network_manager_stanza(
-    name: str, profiles: Mapping[str, _Profile], carriers: Mapping[str, str]
+    name: str, profiles: Mapping[str, _NetworkManagerProfile], carriers: Mapping[str, str]
 ) -> InterfaceConfig:
     """Merge the NetworkManager profiles of one interface into its boot configuration.
 
@@ -540,7 +542,7 @@ def _all_stanzas(files: Files, cards: tuple[Nic, ...]) -> tuple[InterfaceConfig,
 
 
 def _stanzas_with_persistence(
-    files: Files, cards: tuple[Nic, ...], reader: Reader
+    files: Files, cards: tuple[Nic, ...], reader: FactParser
 ) -> tuple[InterfaceConfig, ...]:
     """Return the configuration of each interface, and whether it survives a reboot.
 
@@ -564,7 +566,7 @@ def _stanzas_with_persistence(
     )
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     # If the interfaces could not be read, the fact "cards" reports that.
     cards = reader.fact("cards", parse_interfaces).value or ()
     return {
@@ -575,7 +577,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-NETWORKS = Subject(
+NETWORKS = FactTopic(
     _parse_facts,
     files={
         f"{place}/{pattern}": "network"

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
     NotUnderstood,
-    Section,
+    ScriptSection,
     builtin_section,
     require_outputs,
     run,
@@ -35,7 +35,7 @@ if [ -r /proc/spl/kstat/zfs/arcstats ]; then
 else echo 0; fi"""
 
 
-def file_sections(paths: Sequence[str]) -> tuple[Section, ...]:
+def file_sections(paths: Sequence[str]) -> tuple[ScriptSection, ...]:
     """Build the sections that read the ZFS cache's minimum size and test these paths."""
     arc = builtin_section("arc", _ARC)
     return (arc, shell_section("paths", 5, _PATHS % shlex.join(paths))) if paths else (arc,)

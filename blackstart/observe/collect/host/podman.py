@@ -20,7 +20,7 @@ from blackstart.drivers.sections import (
 )
 from blackstart.model.hosts.podman import PodmanContainer
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 
 _FIELDS = (
     *(".Name", ".HostConfig.RestartPolicy.Name", ".HostConfig.AutoRemove", ".IsInfra"),
@@ -83,7 +83,7 @@ def read_podman(lines: Lines) -> tuple[PodmanContainer, ...]:
     return tuple(found)
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {"podman": reader.fact("podman", read_podman)}
 
 
@@ -98,7 +98,7 @@ def read_compose_projects(lines: Lines) -> dict[str, tuple[str, ...]]:
     return projects
 
 
-PODMAN = Subject(
+PODMAN = FactTopic(
     _parse_facts,
     (only_if_path_exists(shell_section("podman", 15, _SCRIPT, source="podman inspect"), *_PATHS),),
 )

@@ -6,26 +6,26 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.drivers.sections import HIDDEN, ShellFile, only_if_path_exists, shell_section
-from blackstart.model.values.located import Line
+from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 
 _SH = ShellFile(__file__)
 
 
-def parse_initrd_ip_settings(lines: Lines) -> tuple[Line, ...]:
+def parse_initrd_ip_settings(lines: Lines) -> tuple[FileLine, ...]:
     """Parse the initrd's ``ip`` settings from ``FILE:LINE:VALUE`` lines. Raises ``ValueError``."""
     return tuple(
-        Line(file=file, line=int(number), text=value.partition("#")[0].strip("\"' \t"))
+        FileLine(file=file, line=int(number), text=value.partition("#")[0].strip("\"' \t"))
         for file, number, value in (line.split(":", 2) for line in lines)
     )
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {"initrd_ssh_ip_settings": reader.fact("unlock_address", parse_initrd_ip_settings)}
 
 
-REMOTE_UNLOCK = Subject(
+REMOTE_UNLOCK = FactTopic(
     _parse_facts,
     (
         only_if_path_exists(

@@ -17,7 +17,7 @@ from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.addresses import ADDRESSES
 from blackstart.observe.collect.host.hooks import not_restored_at_boot
 from blackstart.observe.collect.host.manual_changes import PLACES
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject, derive_fact
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines, derive_fact
 
 _SH = ShellFile(__file__)
 _UNWRITTEN = PLACES + _SH("unwritten", ADDRESSES=ADDRESSES)
@@ -84,7 +84,7 @@ def _parse_zone_openings(lines: Lines) -> set[tuple[str, str, str]]:
     return found
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "unsaved_settings": not_restored_at_boot(
             reader, reader.fact("unwritten", parse_runtime_only_settings)
@@ -93,7 +93,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-UNWRITTEN = Subject(
+UNWRITTEN = FactTopic(
     _parse_facts,
     (
         shell_section("unwritten", 8, _UNWRITTEN, source="/proc/sys, ip route, iptables, /etc"),

@@ -10,7 +10,7 @@ from blackstart.model.hosts.boot import (
     SelinuxProgram,
 )
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 
 _SH = ShellFile(__file__)
 
@@ -31,11 +31,11 @@ def read_labels(lines: Lines) -> tuple[SelinuxProgram, ...]:
     )
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {"selinux_labels": reader.fact("labels", read_labels)}
 
 
-SELINUX = Subject(
+SELINUX = FactTopic(
     _parse_facts,
     (
         only_if_path_exists(

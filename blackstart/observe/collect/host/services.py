@@ -16,7 +16,7 @@ from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell_
 from blackstart.model.hosts.services import ChangedService, MissingServiceDependency, RejectedUnit
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.read_only_namespace import with_read_only_mounts
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 from blackstart.observe.collect.host.unit_settings import for_each_service
 
 STARTUP_S = 1.0
@@ -128,7 +128,7 @@ def parse_changed_services(lines: Lines) -> tuple[ChangedService, ...]:
     return tuple(found)
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "missing_service_dependencies": reader.fact("unit_needs", parse_unmet_needs),
         "rejected_units": reader.fact("unit_loading", parse_rejected_units),
@@ -141,7 +141,7 @@ _NEEDS = HIDDEN + for_each_service(_SH("settings_files") + _EXAMINE_NEEDS)
 _LISTING = for_each_service(_SH("settings_files") + _SH("changed"))
 _CHANGED = _SH("service_files", LISTING=shlex.quote(_LISTING))
 
-SERVICES = Subject(
+SERVICES = FactTopic(
     _parse_facts,
     (
         shell_section("unit_needs", 30, _NEEDS, source="unit files on disk, getent, ldd"),

@@ -14,9 +14,9 @@ from ipaddress import ip_address, ip_network
 from typing import Any
 
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
-from blackstart.model.hosts.access import LoginObstacle, SshLogin
+from blackstart.model.hosts.access import LoginObstacle, SshLoginAfterReboot
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 from blackstart.observe.collect.host.unit_settings import for_each_service
 
 _SH = ShellFile(__file__)
@@ -35,7 +35,7 @@ _REFUSING = {
 
 
 @dataclass
-class _Login:
+class _SshdLoginContext:
     """The connection, the account, and sshd's effective configuration for them."""
 
     user: str
@@ -58,7 +58,7 @@ def _matches_wildcard(text: str, pattern: str) -> bool:
     return re.fullmatch(expression, text) is not None
 
 
-def _matches_client(login: _Login, pattern: str) -> bool:
+def _matches_client(login: _SshdLoginContext, pattern: str) -> bool:
     try:
         return ip_address(login.client) in ip_network(pattern)
     except ValueError:
@@ -68,7 +68,7 @@ def _matches_client(login: _Login, pattern: str) -> bool:
         )
 
 
-def _matches_user(login: _Login, pattern: str) -> bool:
+def _matches_user(login: _SshdLoginContext, pattern: str) -> bool:
     """Match ``USER`` or ``USER@HOST,!HOST``."""
     user, at, hosts = pattern.rpartition("@")
     if not at or pattern == login.user:
@@ -78,7 +78,7 @@ def _matches_user(login: _Login, pattern: str) -> bool:
     return _matches_wildcard(login.user, user) and bool(matching) and not excluded
 
 
-def _would_listen_on_login_address(login: _Login) -> bool:
+def _would_listen_on_login_address(login: _SshdLoginContext) -> bool:
     own = ip_address(login.address.partition("%")[0])
     for text in login.config["listenaddress"]:
         host, _, port = text.split()[0].rpartition(":")
@@ -89,7 +89,7 @@ def _would_listen_on_login_address(login: _Login) -> bool:
     return False
 
 
-def _account_obstacles(login: _Login) -> Iterator[tuple[str, str]]:
+def _account_obstacles(login: _SshdLoginContext) -> Iterator[tuple[str, str]]:
     root = login.value("permitrootlogin")
     if login.user == "root" and root in ("no", "forced-commands-only"):
         yield f"PermitRootLogin is {root}", "PermitRootLogin"
@@ -108,7 +108,7 @@ def _account_obstacles(login: _Login) -> Iterator[tuple[str, str]]:
         yield "the account's password is locked, and UsePAM is no", "UsePAM"
 
 
-def _login_obstacles(login: _Login) -> Iterator[tuple[str, str]]:
+def _login_obstacles(login: _SshdLoginContext) -> Iterator[tuple[str, str]]:
     """Yield each reason why sshd would refuse the login, with the setting that causes it."""
     if "socket" not in login.flags and not _would_listen_on_login_address(login):
         listening = ", ".join(login.config["listenaddress"])
@@ -132,14 +132,14 @@ def _login_obstacles(login: _Login) -> Iterator[tuple[str, str]]:
         )
 
 
-def read_login(lines: Lines) -> SshLogin:
+def read_login(lines: Lines) -> SshLoginAfterReboot:
     """Parse the output of ``ssh_login.sh``. Raises ``ValueError``."""
     if lines in ((), ("invalid",), ("unprivileged",)):
-        return SshLogin.model_validate({"state": lines[0] if lines else "absent"})
+        return SshLoginAfterReboot.model_validate({"state": lines[0] if lines else "absent"})
     kind, *words = lines[0].split()
     if kind != "login" or len(words) != 5:
         raise NotUnderstood(lines[0][:80])
-    login = _Login(words[0], words[1], words[2], words[3], words[4])
+    login = _SshdLoginContext(words[0], words[1], words[2], words[3], words[4])
     for line in lines[1:]:
         kind, _, rest = line.partition(" ")
         key, _, value = rest.partition(" ")
@@ -154,14 +154,16 @@ def read_login(lines: Lines) -> SshLogin:
         else:
             raise NotUnderstood(line[:80])
     obstacles = tuple(LoginObstacle(problem=it, setting=key) for it, key in _login_obstacles(login))
-    return SshLogin(state="checked", user=login.user, source=login.client, obstacles=obstacles)
+    return SshLoginAfterReboot(
+        state="checked", user=login.user, source=login.client, obstacles=obstacles
+    )
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {"ssh_login_after_reboot": reader.fact("ssh_login", read_login)}
 
 
-SSH_LOGIN = Subject(
+SSH_LOGIN = FactTopic(
     _parse_facts,
     (
         shell_section(

@@ -31,7 +31,7 @@ from blackstart.model.snapshots.facts import (
 )
 from blackstart.model.values.ip_addresses import canonical_address, family
 from blackstart.observe.collect.host.mounts import READ_S, for_each_mount_script
-from blackstart.observe.collect.host.subject import Lines, Reader
+from blackstart.observe.collect.host.subject import FactParser, Lines
 from blackstart.pace import paced_seconds
 
 MOST_OOM_LINES = 50
@@ -100,7 +100,7 @@ STATE = (
 
 
 @dataclass(frozen=True, slots=True)
-class HostReading:
+class HostFactsWithVotes:
     """A host's facts, and the cluster's votes as this host counts them (votequorum(5))."""
 
     facts: HostFacts
@@ -108,7 +108,7 @@ class HostReading:
     quorum: Observed[int]
 
 
-def collect_host_state(runner: CommandRunner, host: str, *, timeout_s: float) -> HostReading:
+def collect_host_state(runner: CommandRunner, host: str, *, timeout_s: float) -> HostFactsWithVotes:
     """Read a host's state within ``timeout_s`` seconds. Never raises ``DriverError``.
 
     If the host does not answer, every fact is an error.
@@ -128,14 +128,14 @@ def collect_mounts(
         answers = run(runner, host, (MOUNTS,), timeout_s=timeout_s)
     except DriverError as error:
         return unreadable_host(host, error).facts.mounts
-    return Reader(host, (MOUNTS,), answers).fact("mounts", _parse_mounts)
+    return FactParser(host, (MOUNTS,), answers).fact("mounts", _parse_mounts)
 
 
-def parse_host_state(host: str, answers: Mapping[str, SectionOutput]) -> HostReading:
+def parse_host_state(host: str, answers: Mapping[str, SectionOutput]) -> HostFactsWithVotes:
     """Parse one host's output into its state; an unreadable fact has an error."""
-    reader = Reader(host, STATE, answers)
+    reader = FactParser(host, STATE, answers)
     kills = reader.fact("oom_count", read_count)
-    return HostReading(
+    return HostFactsWithVotes(
         facts=HostFacts(
             boot_id=reader.fact("boot_id", _parse_boot_id),
             uptime_s=reader.fact("uptime", _parse_uptime),
@@ -153,10 +153,10 @@ def parse_host_state(host: str, answers: Mapping[str, SectionOutput]) -> HostRea
     )
 
 
-def unreadable_host(host: str, error: str | DriverError) -> HostReading:
+def unreadable_host(host: str, error: str | DriverError) -> HostFactsWithVotes:
     """Build the reading for a host that did not answer, with the error in every fact."""
     source = f"ssh {host}"
-    return HostReading(
+    return HostFactsWithVotes(
         facts=unknown_record(HostFacts, source, error),
         votes=unknown_fact(source, error),
         quorum=unknown_fact(source, error),

@@ -20,12 +20,17 @@ from blackstart.drivers.sections import (
 )
 from blackstart.linux.mounts import unescape
 from blackstart.model.hosts.raid_status import read_arrays, read_pool
-from blackstart.model.hosts.storage import EncryptedDataset, Exports, FreeSpace, PoolImport
-from blackstart.model.values.located import Line
+from blackstart.model.hosts.storage import (
+    EncryptedDataset,
+    FreeSpace,
+    NfsExports,
+    ZfsImportSettings,
+)
+from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.clusters.kinds.md_array import ARRAYS
 from blackstart.observe.collect.host.mounts import read_devices
-from blackstart.observe.collect.host.subject import Files, Lines, Reader, Rows, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files, Lines, Rows
 
 _SH = ShellFile(__file__)
 _LSBLK = ("lsblk", "-J", "-l", "-o", "PATH,TYPE,FSTYPE,UUID,LABEL,PARTUUID,PARTLABEL,TRAN")
@@ -69,10 +74,10 @@ def parse_free_space(line: str) -> FreeSpace:
     )
 
 
-def parse_device_name_mention(line: str) -> Line:
+def parse_device_name_mention(line: str) -> FileLine:
     """Parse a mention of a disk's device name from grep's ``FILE:LINE:MATCH``."""
     file, number, text = line.split(":", 2)
-    return Line(file=file, line=int(number), text=text)
+    return FileLine(file=file, line=int(number), text=text)
 
 
 def read_datasets(lines: Lines) -> tuple[EncryptedDataset, ...]:
@@ -99,21 +104,21 @@ def zfs_names_marked(lines: Lines, word: str) -> Lines:
     return tuple(line.split(" ", 2)[2] for line in lines if line.startswith(f"{word} "))
 
 
-def read_pool_import(lines: Lines) -> PoolImport:
+def read_pool_import(lines: Lines) -> ZfsImportSettings:
     """Parse the settings that could keep ZFS pools from being imported at boot."""
-    return PoolImport(
+    return ZfsImportSettings(
         scan_skipped=bool(zfs_names_marked(lines, "unscanned")),
         not_in_proxmox=zfs_names_marked(lines, "unstored"),
     )
 
 
-def read_thin_checks(lines: Lines) -> tuple[Line, ...]:
+def read_thin_checks(lines: Lines) -> tuple[FileLine, ...]:
     """Return the effective ``thin_check_options`` of LVM, each joined into one line.
 
     ``lvmlocal.conf`` takes precedence over ``lvm.conf`` (lvm.conf(5)). Raises ``ValueError``, also
     for an unterminated value.
     """
-    counting: tuple[Line, ...] = ()
+    counting: tuple[FileLine, ...] = ()
     for file, rows in _group_by_file(lines).items():
         text = "\n".join(rows.values())
         found = [*_THIN_CHECK.finditer(text)]
@@ -122,7 +127,7 @@ def read_thin_checks(lines: Lines) -> tuple[Line, ...]:
         numbers = [*rows]
         counting = (
             tuple(
-                Line(
+                FileLine(
                     file=file,
                     line=numbers[text.count("\n", 0, match.start())],
                     text=f"thin_check_options = {' '.join(match[1].split())}",
@@ -180,10 +185,10 @@ def read_declared_arrays(files: Files) -> Lines:
     return (*named, ALONE) if any(words[:1] == [ALONE] for words in autos) else named
 
 
-def read_exports(files: Mapping[str, Rows]) -> Exports:
+def read_exports(files: Mapping[str, Rows]) -> NfsExports:
     """Parse the active NFS exports (from etab) and the configured ones."""
     written = [path for path in files if path == EXPORTS or path.startswith(MORE_EXPORTS)]
-    return Exports(
+    return NfsExports(
         now=tuple(dict.fromkeys(_exported_paths(files.get(ETAB, ())))),
         written=tuple(
             dict.fromkeys(found for path in written for found in _exported_paths(files[path]))
@@ -197,7 +202,7 @@ def read_export_links(lines: Lines) -> dict[str, str]:
     return {posixpath.normpath(unescape(written)): path for written, path in pairs}
 
 
-def _resolved_exports(reader: Reader) -> Observed[Exports]:
+def _resolved_exports(reader: FactParser) -> Observed[NfsExports]:
     """Return the active and configured exports, with links resolved as exportfs does."""
     seen, links = (
         reader.fact_from_files(ETAB, read_exports),
@@ -208,7 +213,9 @@ def _resolved_exports(reader: Reader) -> Observed[Exports]:
     if links.value is None:
         return propagate_unknown(links)
     written = dict.fromkeys(links.value.get(path, path) for path in seen.value.written)
-    return Observed(source=seen.source, value=Exports(now=seen.value.now, written=tuple(written)))
+    return Observed(
+        source=seen.source, value=NfsExports(now=seen.value.now, written=tuple(written))
+    )
 
 
 def _exported_paths(rows: Rows) -> Iterator[str]:
@@ -225,7 +232,7 @@ def _exported_paths(rows: Rows) -> Iterator[str]:
         yield posixpath.normpath(unescape(path))
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "devices": reader.fact("devices", read_devices),
         "device_links": reader.fact("links", read_links),
@@ -257,7 +264,7 @@ POOLS = only_if_path_exists(
     "/sys/module/dm_raid",
     "/sys/fs/btrfs",
 )
-STORAGE = Subject(
+STORAGE = FactTopic(
     _parse_facts,
     (
         ARRAYS,

@@ -1,4 +1,4 @@
-"""The building blocks of the boot script: a ``Subject`` has the commands and parsers of a topic.
+"""The building blocks of the boot script: a ``FactTopic`` has the commands and parsers of a topic.
 
 To add a fact, add a field to ``HostBootFacts``, and a command with its parser to the module of its
 subject; longer scripts go into the ``.sh`` file beside it. To add a subject, create such a module
@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Any, Literal, NoReturn, TypeVar
 
-from blackstart.drivers.sections import NO_RIGHT, Section, SectionOutput
+from blackstart.drivers.sections import NO_RIGHT, ScriptSection, SectionOutput
 from blackstart.drivers.timeouts import observe
 from blackstart.errors import Rejected
 from blackstart.model.results.cause import Cause, needs_root_cause, no_systemd_cause
@@ -82,7 +82,7 @@ def split_unreadable(lines: Sequence[str]) -> tuple[list[str], list[str]]:
     return readable, unreadable
 
 
-class _Unreadable(tuple[tuple[int, str], ...]):
+class _UnreadableFile(tuple[tuple[int, str], ...]):
     """A placeholder for the lines of a file that the login cannot read.
 
     Any use of it raises ``Rejected``, so that only the facts that need this file become unknown.
@@ -101,7 +101,7 @@ def _parse_available_files(lines: Sequence[str]) -> Mapping[str, Rows]:
     readable, unreadable = split_unreadable(lines)
     files = dict(read_files(readable))
     for path in unreadable:
-        files[path] = placeholder = _Unreadable()
+        files[path] = placeholder = _UnreadableFile()
         placeholder.path = path
     return files
 
@@ -137,11 +137,11 @@ the lines that their parser needs.
 """
 
 
-class Reader:
+class FactParser:
     """A helper that turns one host's output into facts; an unreadable fact has an error."""
 
     def __init__(
-        self, host: str, sections: Iterable[Section], answers: Mapping[str, SectionOutput]
+        self, host: str, sections: Iterable[ScriptSection], answers: Mapping[str, SectionOutput]
     ) -> None:
         self._host = host
         self._sources = {section.name: section.source for section in sections}
@@ -196,7 +196,7 @@ class Reader:
 
         def derive() -> T:
             for path, rows in found.items():
-                if isinstance(rows, _Unreadable) and (
+                if isinstance(rows, _UnreadableFile) and (
                     path.startswith(named) or fnmatchcase(named, path)
                 ):
                     rows.reject()
@@ -209,7 +209,7 @@ class Reader:
 
 
 @dataclass(frozen=True, slots=True)
-class Subject:
+class FactTopic:
     """One topic of the script that reads a host, such as Docker or mounts.
 
     - ``facts``: parses the output into fields of ``HostBootFacts``, by name.
@@ -218,8 +218,8 @@ class Subject:
     - ``more_files``: shell code that prints further files with ``show FILE KEPT``.
     """
 
-    facts: Callable[[Reader], Mapping[str, Observed[Any]]]
-    sections: tuple[Section, ...] = ()
+    facts: Callable[[FactParser], Mapping[str, Observed[Any]]]
+    sections: tuple[ScriptSection, ...] = ()
     files: Mapping[str, Kept] = field(default_factory=dict)
     more_files: str = ""
 

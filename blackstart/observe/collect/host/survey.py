@@ -10,7 +10,7 @@ from blackstart.drivers.hypervisors import DRIVERS
 from blackstart.drivers.sections import SectionOutput, builtin_section, run, shell_section
 from blackstart.errors import Rejected
 from blackstart.linux.resolvers import BEHIND_RESOLVED, RESOLV_CONF
-from blackstart.model.hosts.survey import Daemons, HostSurvey, Kind, Listener
+from blackstart.model.hosts.survey import HostDiscoveryFacts, Kind, RunningDaemons, TcpListener
 from blackstart.model.values.ip_addresses import parse_proc_net_address
 from blackstart.observe.collect.host.automounts import AUTOMOUNTS, read_automounts
 from blackstart.observe.collect.host.boot import SECTIONS as OF_BOOTS
@@ -23,7 +23,7 @@ from blackstart.observe.collect.host.neighbours import NEIGHBOURS, parse_host_ne
 from blackstart.observe.collect.host.network import LISTENING, parse_interfaces
 from blackstart.observe.collect.host.podman import COMPOSE_PROJECTS, read_compose_projects
 from blackstart.observe.collect.host.storage import ETAB, read_exports
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 from blackstart.observe.collect.host.ups import read_power
 
 MOST_LISTENERS = 500
@@ -52,7 +52,7 @@ for file in /proc/net/udp /proc/net/udp6; do
 done
 [ ! -d /run/systemd/system ] ||
     systemctl list-units --type=service --state=active --plain --no-legend --full"""
-_FILES = Subject(
+_FILES = FactTopic(
     lambda _: {}, files={RESOLV_CONF: "all", BEHIND_RESOLVED: "all", FSTAB: "table", ETAB: "all"}
 )
 _SHARED = ("own_name", "cards", "mounted", "docker", "container", "power")
@@ -68,7 +68,7 @@ SECTIONS = (
 )
 
 
-def survey_host(runner: CommandRunner, host: str, *, timeout_s: float) -> HostSurvey:
+def survey_host(runner: CommandRunner, host: str, *, timeout_s: float) -> HostDiscoveryFacts:
     """Survey one host within ``timeout_s`` seconds. Raises ``DriverError`` if nothing runs."""
     answers = run(runner, host, SECTIONS, timeout_s=timeout_s)
     if all(answer.error is not None for answer in answers.values()):
@@ -77,10 +77,10 @@ def survey_host(runner: CommandRunner, host: str, *, timeout_s: float) -> HostSu
     return parse_survey(host, answers)
 
 
-def parse_survey(host: str, answers: Mapping[str, SectionOutput]) -> HostSurvey:
+def parse_survey(host: str, answers: Mapping[str, SectionOutput]) -> HostDiscoveryFacts:
     """Parse one host's output into a survey; an unreadable fact has an error."""
-    reader = Reader(host, SECTIONS, answers)
-    return HostSurvey(
+    reader = FactParser(host, SECTIONS, answers)
+    return HostDiscoveryFacts(
         own_name=reader.fact("own_name", read_own_name),
         domain=reader.fact_from_files(RESOLV_CONF, parse_search_domain),
         kinds=reader.fact("kinds", _parse_host_kinds),
@@ -100,7 +100,7 @@ def parse_survey(host: str, answers: Mapping[str, SectionOutput]) -> HostSurvey:
     )
 
 
-def read_listeners(lines: Lines) -> tuple[Listener, ...]:
+def read_listeners(lines: Lines) -> tuple[TcpListener, ...]:
     """Parse the listening ports that other machines can reach. Raises ``ValueError``."""
     found = set()
     for line in lines[:MOST_LISTENERS]:
@@ -108,12 +108,12 @@ def read_listeners(lines: Lines) -> tuple[Listener, ...]:
         address = parse_proc_net_address(text)
         if not address.is_loopback:
             found.add(("" if address.is_unspecified else str(address), int(port, 16)))
-    return tuple(Listener(address=address, port=port) for address, port in sorted(found))
+    return tuple(TcpListener(address=address, port=port) for address, port in sorted(found))
 
 
-def _parse_daemons(lines: Lines) -> Daemons:
+def _parse_daemons(lines: Lines) -> RunningDaemons:
     rows = [row for line in lines if (row := line.split())]
-    return Daemons(
+    return RunningDaemons(
         units=tuple(row[0] for row in rows if row[0] != "udp"),
         udp_ports=tuple(sorted({int(row[1], 16) for row in rows if row[0] == "udp"})),
     )

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, Section, SectionOutput, run
+from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, ScriptSection, SectionOutput, run
 from blackstart.errors import DriverError
 from blackstart.model.results.cause import Cause
 from blackstart.model.values.observed import Observed
@@ -29,7 +29,7 @@ def is_timeout(error: str | None) -> bool:
 
 
 def run_with_retry(
-    runner: CommandRunner, host: str, sections: Sequence[Section], *, timeout_s: float
+    runner: CommandRunner, host: str, sections: Sequence[ScriptSection], *, timeout_s: float
 ) -> Mapping[str, SectionOutput]:
     """Run the script's sections on a host, and retry once those that timed out.
 

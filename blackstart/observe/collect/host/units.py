@@ -10,10 +10,10 @@ from blackstart.drivers.sections import ShellFile, builtin_section, parse_yes_no
 from blackstart.linux.mounts import NFS_TYPES
 from blackstart.linux.systemd import listed_units, parse_blocks
 from blackstart.model.hosts.boot import EmergencyShell
-from blackstart.model.hosts.units import ALWAYS_THERE, UNIT_FILES, Unit
+from blackstart.model.hosts.units import ALWAYS_THERE, UNIT_FILES, LoadedUnit
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.state import FAILED, parse_failed_units
-from blackstart.observe.collect.host.subject import Files, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files
 
 _UNIT_PROPERTIES = (
     "Id,LoadState,ActiveState,SubState,UnitFileState,FragmentPath,SourcePath,Where,NeedDaemonReload,"
@@ -45,7 +45,7 @@ def read_autostarted(files: Files) -> tuple[str, ...]:
     return tuple(path.rpartition("/")[2].removesuffix(".xml") for path in links)
 
 
-def read_units(lines: Sequence[str]) -> tuple[Unit, ...]:
+def read_units(lines: Sequence[str]) -> tuple[LoadedUnit, ...]:
     """Parse the units in the output of ``systemctl show``.
 
     Raises ``ValueError`` or ``KeyError`` for invalid input, including empty output, since every
@@ -78,9 +78,9 @@ def is_emergency_login_forced(files: Files) -> bool:
     )
 
 
-def _parse_unit(block: dict[str, str]) -> Unit:
+def _parse_unit(block: dict[str, str]) -> LoadedUnit:
     options = block.get("Options", "") if block.get("Type") in NFS_TYPES else ""
-    return Unit(
+    return LoadedUnit(
         name=block["Id"],
         load=block["LoadState"],
         active=block["ActiveState"],
@@ -116,7 +116,7 @@ def _sorted_units(block: dict[str, str], *keys: str) -> tuple[str, ...]:
     return tuple(sorted(listed_units(block, *keys)))
 
 
-def _emergency_shell_fact(reader: Reader) -> Observed[EmergencyShell]:
+def _emergency_shell_fact(reader: FactParser) -> Observed[EmergencyShell]:
     """Return whether a person can log in to the emergency shell, as when a required mount fails."""
     locked = reader.fact("root", lambda lines: parse_yes_no(lines, "locked", "open"))
     forced = reader.fact_from_files(_OVERRIDES, is_emergency_login_forced)
@@ -126,7 +126,7 @@ def _emergency_shell_fact(reader: Reader) -> Observed[EmergencyShell]:
     return Observed(source=f"{locked.source}; {forced.source}", value=shell)
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "units": reader.fact("units", read_units),
         "unit_file_states": reader.fact("unit_files", read_unit_files),
@@ -146,7 +146,7 @@ _SHOWN = program_section(
     source="systemctl show",
 )
 
-UNITS = Subject(
+UNITS = FactTopic(
     _parse_facts,
     (
         builtin_section("root", _SH("root"), source="root in /etc/shadow"),

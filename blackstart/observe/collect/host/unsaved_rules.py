@@ -10,11 +10,16 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from blackstart.model.firewall.connections import INTERNET, MOST_SOURCES, Network, named_addresses
+from blackstart.model.firewall.connections import (
+    INTERNET,
+    MOST_SOURCES,
+    InterfaceAddresses,
+    named_addresses,
+)
 from blackstart.model.firewall.listing import SINGLE_BAN, filters_input, read_ruleset
 from blackstart.model.firewall.rules import ACCEPT, DROP, ruleset_verdicts
 from blackstart.model.hosts.unsaved import UnsavedRule
-from blackstart.observe.collect.host.hooks import Restorers
+from blackstart.observe.collect.host.hooks import BootSettingSources
 from blackstart.observe.hoststate.model import Firewall
 from blackstart.observe.hoststate.subjects.firewall_rules import NAT
 
@@ -40,7 +45,7 @@ _BRIDGE = re.compile(r"-o (\S+) -j DOCKER\b")
 
 
 @dataclass(frozen=True, slots=True)
-class Listings:
+class FirewallRuleListings:
     """A host's live rules, and those that its files give an empty network namespace.
 
     Attributes:
@@ -51,13 +56,13 @@ class Listings:
 
     live: Firewall
     saved: Firewall
-    network: Network
+    network: InterfaceAddresses
     files: Mapping[str, str]
     ignored: Collection[str]
     scripts: tuple[str, ...]
 
 
-def candidate_rules(listings: Listings) -> Iterator[UnsavedRule]:
+def candidate_rules(listings: FirewallRuleListings) -> Iterator[UnsavedRule]:
     """Yield the live rules that are in no file, unless they belong to a known program."""
     live, saved = listings.live, listings.saved
     bridges = {*_BRIDGE.findall(" ".join(it for rules in live.iptables.values() for it in rules))}
@@ -98,7 +103,7 @@ def _position(rule: str, live: Sequence[str], saved: Sequence[str]) -> Literal["
     return "" if len(follows) > 1 or _is_policy(rule) else "last" if True in follows else "first"
 
 
-def is_restored(rule: UnsavedRule, restorers: Restorers) -> bool:
+def is_restored(rule: UnsavedRule, restorers: BootSettingSources) -> bool:
     """Return whether a boot script or a daemon may add the rule again."""
     program, table, _ = rule.chain.split(" ", 2)
     if program in _VERSIONS:
@@ -111,7 +116,9 @@ def is_restored(rule: UnsavedRule, restorers: Restorers) -> bool:
     return has_owner or restorers.may_add("filter", f"{rule.chain} {rule.text}")
 
 
-def with_effects(listings: Listings, rules: Sequence[UnsavedRule]) -> tuple[UnsavedRule, ...]:
+def with_effects(
+    listings: FirewallRuleListings, rules: Sequence[UnsavedRule]
+) -> tuple[UnsavedRule, ...]:
     """Add the ports that would open to the input rules, or omit those rules if there are none."""
     inputs = [
         it
@@ -126,7 +133,7 @@ def with_effects(listings: Listings, rules: Sequence[UnsavedRule]) -> tuple[Unsa
     )
 
 
-def _opened_ports(listings: Listings, lost: Sequence[UnsavedRule]) -> tuple[str, ...]:
+def _opened_ports(listings: FirewallRuleListings, lost: Sequence[UnsavedRule]) -> tuple[str, ...]:
     """Return the servers that a client certainly cannot reach now, and can without these rules."""
     live = listings.live
     tables, lines = set(), set()

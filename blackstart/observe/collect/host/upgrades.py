@@ -9,16 +9,16 @@ from blackstart.drivers.sections import NotUnderstood, ShellFile, only_if_path_e
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.hosts.boot import (
     DockerApiClient,
-    Upgrades,
+    PackageVersions,
 )
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 
 _SH = ShellFile(__file__)
 _PACKAGES = ("containerd.io", "docker.io", "lxc-pve")
 
 
-def read_upgrades(lines: Lines) -> Upgrades:
+def read_upgrades(lines: Lines) -> PackageVersions:
     """Parse the installed and pending package versions, and the containers that use Docker's API.
 
     The input has lines of four forms: ``installed PACKAGE VERSION``, ``due PACKAGE VERSION``
@@ -34,7 +34,7 @@ def read_upgrades(lines: Lines) -> Upgrades:
                 clients.append(DockerApiClient(name=name, image=image, built=built))
             case words if words != ["confined"]:
                 raise NotUnderstood(line[:80])
-    return Upgrades(
+    return PackageVersions(
         installed=versions["installed"],
         due=versions["due"],
         clients=tuple(clients),
@@ -42,11 +42,11 @@ def read_upgrades(lines: Lines) -> Upgrades:
     )
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {"docker_upgrades": reader.fact("upgrades", read_upgrades)}
 
 
-UPGRADES = Subject(
+UPGRADES = FactTopic(
     _parse_facts,
     (
         only_if_path_exists(

@@ -19,10 +19,10 @@ from blackstart.model.hosts.boot import MonitoredUps
 from blackstart.model.hosts.power import (
     HOOK_TIMEOUT_S,
     BatteryTimer,
-    Defect,
-    HostPower,
+    HostPowerConfig,
     ShutdownHook,
     UpsAppliance,
+    UpsMisconfiguration,
     UpsSoftware,
     WakeOnLanNic,
     WakeOnLanScript,
@@ -32,7 +32,7 @@ from blackstart.model.hosts.power import (
 from blackstart.model.values.ip_addresses import without_port
 from blackstart.model.values.observed import Observed
 from blackstart.model.values.versions import is_version_at_least
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
 from blackstart.observe.collect.host.timeouts import explain_timeout
 from blackstart.observe.collect.host.ups_scripts import (
     SENDS_MESSAGES,
@@ -72,7 +72,7 @@ def read_ups(lines: Lines) -> tuple[MonitoredUps, ...]:
     return tuple(monitored)
 
 
-def read_power(lines: Lines) -> HostPower:
+def read_power(lines: Lines) -> HostPowerConfig:
     """Parse a host's UPS software and Wake-on-LAN setup (part ``power`` of ups.sh).
 
     Raises ``ValueError``.
@@ -101,7 +101,7 @@ def read_power(lines: Lines) -> HostPower:
             blocks[-1].append(line)
         else:
             raise NotUnderstood(line[:80])
-    return HostPower(
+    return HostPowerConfig(
         software=tuple(map(_parse_ups_software, blocks)),
         wake_scripts=tuple(
             WakeOnLanScript(file=file, targets=tuple(targets), looks_after_s=delays_s.get(file))
@@ -300,7 +300,7 @@ def _upssched_rules(groups: _Grouped, kind: str) -> list[list[str]]:
     ]
 
 
-def _upssched_defect(groups: _Grouped, directory: str) -> Defect | None:
+def _upssched_defect(groups: _Grouped, directory: str) -> UpsMisconfiguration | None:
     """Explain why upssched would not act on a rule for ONBATT."""
     file = f"{directory}/upssched.conf"
     matched, unmatched = (
@@ -310,17 +310,17 @@ def _upssched_defect(groups: _Grouped, directory: str) -> Defect | None:
     if (matched or unmatched) and (lacking := groups["upssched-lacks"]):
         values = {"PIPEFN": "/run/nut/upssched.pipe", "LOCKFN": "/run/nut/upssched.lock"}
         lines = " and ".join(f"{key} {values.get(key, 'SCRIPT')}" for key in lacking)
-        return Defect(
+        return UpsMisconfiguration(
             problem=f"upssched exits, as {' and '.join(lacking)} must precede the first AT line",
             fix=f"add {lines} above the AT lines of {file}",
         )
     if matched and (paths := groups["upssched-cannot-create"]):
-        return Defect(
+        return UpsMisconfiguration(
             problem=f"upsmon's user cannot create {paths[0]}, so upssched starts no timer",
             fix=f"in {file} set PIPEFN /run/nut/upssched.pipe and LOCKFN /run/nut/upssched.lock",
         )
     if unmatched:
-        return Defect(
+        return UpsMisconfiguration(
             problem=f"upssched ignores the AT line of {unmatched[0][3]}: its UPS is not spelled "
             "exactly as in MONITOR",
             fix=f"in the AT lines of {file}, replace the UPS name with *",
@@ -392,7 +392,7 @@ def read_shutdowns(lines: Lines) -> tuple[float, ...]:
     return tuple(took.values())[-LAST_SHUTDOWNS:]
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {
         "ups": reader.fact("ups", read_ups),
         "ups_and_wake_on_lan": explain_timeout(reader.fact("power", read_power)),
@@ -403,7 +403,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 _NUT = HIDDEN + _SH("nut_syntax")
 _POWER = _SH("power", WOLNUT=" ".join(f'"$top"{place}' for place in _WOLNUT))
 _SHUTDOWNS = _SH("shutdowns", BEGUN=_SHUTDOWN_BEGUN)
-UPS = Subject(
+UPS = FactTopic(
     _parse_facts,
     (
         only_if_path_exists(

@@ -28,7 +28,7 @@ SENDS_MESSAGES = frozenset({"curl", "wget", "apprise", "ntfy"})
 
 
 @dataclass
-class _Branch:
+class _ShellBranch:
     """An open ``case``, ``if`` or function. ``taken``: an earlier branch of it has matched."""
 
     kind: str
@@ -56,17 +56,19 @@ def _tests_event_name(condition: Iterable[str]) -> bool:
 
 
 def _reachable_commands(words: deque[str], name: str) -> Iterator[Command]:
-    open_: list[_Branch] = []
+    open_: list[_ShellBranch] = []
     while words:
         word = words[0]
         if word == "case":
-            open_.append(_Branch("case", by_name=bool(_SELECTORS & {*_take_until(words, "in")})))
+            open_.append(
+                _ShellBranch("case", by_name=bool(_SELECTORS & {*_take_until(words, "in")}))
+            )
             yield from _enter_case_branch(words, open_[-1], name)
         elif word == ";;" and open_:
             yield from _enter_case_branch(words, open_[-1], name)
         elif word in ("if", "elif", "else"):
             if word == "if" or not open_:
-                open_.append(_Branch("if"))
+                open_.append(_ShellBranch("if"))
             _enter_if_branch(words, open_[-1], name)
         elif open_ and (word, open_[-1].kind) in (("esac", "case"), ("fi", "if"), ("}", "()")):
             words.popleft()
@@ -76,14 +78,14 @@ def _reachable_commands(words: deque[str], name: str) -> Iterator[Command]:
         else:
             command = tuple(_take_until(words, *_ENDS))
             if command[1:3] == ("(", ")"):
-                open_.append(_Branch("()"))
+                open_.append(_ShellBranch("()"))
             elif _tests_event_name(command) and name not in command:
                 _take_until(words, ";", ";;", "||")
             elif all(branch.runs for branch in open_):
                 yield command
 
 
-def _enter_case_branch(words: deque[str], branch: _Branch, name: str) -> Iterator[Command]:
+def _enter_case_branch(words: deque[str], branch: _ShellBranch, name: str) -> Iterator[Command]:
     labels = _take_until(words, ")", "esac")
     if not words or words[0] == "esac":
         return
@@ -94,7 +96,7 @@ def _enter_case_branch(words: deque[str], branch: _Branch, name: str) -> Iterato
     branch.taken |= branch.runs
 
 
-def _enter_if_branch(words: deque[str], branch: _Branch, name: str) -> None:
+def _enter_if_branch(words: deque[str], branch: _ShellBranch, name: str) -> None:
     condition = [] if words.popleft() == "else" else _take_until(words, "then")
     by_name = _tests_event_name(condition)
     branch.runs = not branch.taken and (not by_name or name in condition)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
 from blackstart.model.hosts.unsaved import VolatileDirectory
-from blackstart.observe.collect.host.subject import Lines, Subject
+from blackstart.observe.collect.host.subject import FactTopic, Lines
 
 
 def parse_volatile_directories(lines: Lines) -> tuple[VolatileDirectory, ...]:
@@ -26,7 +26,7 @@ def parse_volatile_directories(lines: Lines) -> tuple[VolatileDirectory, ...]:
     return tuple(found)
 
 
-VOLATILE_FILES = Subject(
+VOLATILE_FILES = FactTopic(
     lambda reader: {
         "directories_wiped_at_boot": reader.fact("volatile_files", parse_volatile_directories)
     },

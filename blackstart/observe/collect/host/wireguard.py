@@ -19,13 +19,17 @@ from blackstart.drivers.sections import (
     only_if_installed,
     shell_section,
 )
-from blackstart.model.hosts.units import Unit
+from blackstart.model.hosts.units import LoadedUnit
 from blackstart.model.hosts.unsaved import UnsavedPeer
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.hooks import Restorers, custom_units_after, without_restored
-from blackstart.observe.collect.host.subject import Lines, Reader, Subject, derive_fact
+from blackstart.observe.collect.host.hooks import (
+    BootSettingSources,
+    custom_units_after,
+    without_restored,
+)
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines, derive_fact
 from blackstart.observe.collect.host.units import read_units
-from blackstart.observe.hoststate.subject import Output, lines_with_tag
+from blackstart.observe.hoststate.subject import HostScriptOutput, lines_with_tag
 from blackstart.observe.hoststate.subjects import kernel_settings
 
 KEY_LENGTH = 8
@@ -81,7 +85,7 @@ def _unsaved_peers(lines: Lines, saved: Mapping[str, _Configuration]) -> Iterato
         return  # only root may list peers, but there is no interface
     if unexpected := next((it for it in lines if "\t" not in it), ""):
         raise NotUnderstood(unexpected[:80])
-    live = kernel_settings.WIREGUARD.parse(Output({"wireguard": SectionOutput(lines)}))
+    live = kernel_settings.WIREGUARD.parse(HostScriptOutput({"wireguard": SectionOutput(lines)}))
     peers = {interface: it.peers() for interface, it in saved.items()}
     for name, allowed in live.items():
         interface, _, key = name.partition("/")
@@ -100,7 +104,7 @@ def _unsaved_peers(lines: Lines, saved: Mapping[str, _Configuration]) -> Iterato
             )
 
 
-def _other_source(interface: str, file: str, units: Sequence[Unit]) -> str:
+def _other_source(interface: str, file: str, units: Sequence[LoadedUnit]) -> str:
     """Return what else may give an interface its peers at boot, if anything."""
     name = f"wg-quick@{interface}.service"
     if file.startswith("/etc/wireguard/") and not any(it.name == name for it in units):
@@ -108,11 +112,11 @@ def _other_source(interface: str, file: str, units: Sequence[Unit]) -> str:
     return ", ".join(custom_units_after(units, name))
 
 
-def _is_restored(peer: UnsavedPeer, restorers: Restorers) -> bool:
+def _is_restored(peer: UnsavedPeer, restorers: BootSettingSources) -> bool:
     return restorers.runs(_MANAGERS) or restorers.may_add("peer", " ".join(peer.addresses))
 
 
-def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     files = reader.fact("saved_peers", _parse_configurations)
     if (saved := files.value) is None:
         return {"unsaved_wireguard_peers": derive_fact(files, lambda _: ())}
@@ -126,6 +130,6 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 _SAVED = shell_section(
     "saved_peers", 8, ShellFile(__file__)("saved_peers"), source="WireGuard's configuration files"
 )
-WIREGUARD = Subject(
+WIREGUARD = FactTopic(
     _parse_facts, (*kernel_settings.WIREGUARD.sections, only_if_installed(_SAVED, "wg", ":"))
 )

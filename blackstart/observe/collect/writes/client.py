@@ -8,14 +8,14 @@ from collections.abc import Mapping, Sequence
 
 from blackstart.drivers.sections import (
     NotUnderstood,
-    Section,
+    ScriptSection,
     ShellFile,
     program_section,
     shell_section,
 )
 from blackstart.linux import databases
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE, option_values, parse_mountinfo
-from blackstart.model.hosts.open_writes import HostWrites, OpenFile, ShareMount
+from blackstart.model.hosts.open_writes import FileOpenForWriting, HostWrites, ShareMount
 from blackstart.observe.collect.writes import contents
 from blackstart.observe.collect.writes.addresses import normalise_address
 from blackstart.pace import paced_seconds
@@ -26,7 +26,7 @@ _SHELL = ShellFile(__file__)
 
 def sections(
     types: str = "|".join(PROTOCOL_OF_TYPE), sysfs: str = "/sys", swaps: str = "/proc/swaps"
-) -> tuple[Section, ...]:
+) -> tuple[ScriptSection, ...]:
     """Return the sections that list a host's addresses and its open files on these file systems."""
     named = (contents.IMAGE_NAMES, databases.FILE_NAMES, contents.ORDINARY_NAMES)
     script = _SHELL(
@@ -82,21 +82,25 @@ def _parse_mount(line: str) -> ShareMount:
 
 def _device_files(
     records: Mapping[str, list[str]], mounts: Mapping[str, ShareMount]
-) -> list[OpenFile]:
+) -> list[FileOpenForWriting]:
     loops = (line.split(" ", 2) for line in records["loop"])
     swaps = (line.split(" ", 2) for line in records["swap"])
     return [
-        OpenFile(path=path, mount=mounts[mount_id], holder=f"/dev/{device}", content="disk image")
+        FileOpenForWriting(
+            path=path, mount=mounts[mount_id], holder=f"/dev/{device}", content="disk image"
+        )
         for mount_id, device, path in loops
     ] + [
-        OpenFile(path=path, mount=mounts[mount_id], holder="the kernel", content="swap file")
+        FileOpenForWriting(
+            path=path, mount=mounts[mount_id], holder="the kernel", content="swap file"
+        )
         for mount_id, _, path in swaps
     ]
 
 
 def _process_files(
     records: Mapping[str, list[str]], mounts: Mapping[str, ShareMount]
-) -> list[OpenFile]:
+) -> list[FileOpenForWriting]:
     processes = {row[0]: row[1:] for row in (line.split(" ", 2) for line in records["process"])}
     headers = {
         link: bytes.fromhex(digits)
@@ -109,7 +113,7 @@ def _process_files(
         path = path.removesuffix(" (deleted)")
         where = f", {unit}" if unit.endswith(".service") else ""
         files.append(
-            OpenFile(
+            FileOpenForWriting(
                 path=path,
                 mount=mounts[mount_id],
                 holder=f"{program} (pid {pid}{where})",

@@ -12,16 +12,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 
-from blackstart.drivers.sections import NotUnderstood, Section, ShellFile, shell_section
+from blackstart.drivers.sections import NotUnderstood, ScriptSection, ShellFile, shell_section
 from blackstart.linux.mounts import parse_mountinfo, unescape
 from blackstart.model.hosts.mount_probe import PORTS
 from blackstart.model.hosts.open_writes import (
+    ClientOpenFile,
+    ClientTraffic,
     NfsExport,
-    ServedFile,
     ServerQuery,
     ServerWrites,
     ShareProtocol,
-    Traffic,
 )
 from blackstart.observe.collect.writes.addresses import address_of_endpoint
 from blackstart.observe.collect.writes.contents import content_by_name
@@ -35,7 +35,7 @@ _NFS4_OPEN = re.compile(r'.* superblock: "([^"]+)"(?:, filename: "(.*?)", owner:
 _ROOT_EXPORT = re.compile(r"[(,]fsid=(0|root)[,)]")
 
 
-def sections(query: ServerQuery) -> Iterator[Section]:
+def sections(query: ServerQuery) -> Iterator[ScriptSection]:
     """Yield the sections that query the server for the protocols in ``query``."""
     functions = _SHELL("functions")
     activity = functions + _SHELL("activity", SAMPLE_S=SAMPLE_S)
@@ -71,7 +71,7 @@ def parse(outputs: Mapping[str, Sequence[str]]) -> ServerWrites:
 
 
 @dataclass
-class _Sample:
+class _ServerCounters:
     """The server's counters at one moment. Connections are keyed by protocol and endpoint."""
 
     received: Counter[tuple[ShareProtocol, str]] = field(default_factory=Counter)
@@ -81,15 +81,15 @@ class _Sample:
     locks: set[str] = field(default_factory=set)
 
 
-def _parse_samples(lines: Sequence[str]) -> list[_Sample]:
+def _parse_samples(lines: Sequence[str]) -> list[_ServerCounters]:
     _, *blocks = re.split(r"(?m)^sample$", "\n".join(lines))
     if len(blocks) != 2:
         raise NotUnderstood(f"expected two samples of the connections, got {len(blocks)}")
     return [_parse_sample(block.splitlines()) for block in blocks]
 
 
-def _parse_sample(lines: Sequence[str]) -> _Sample:
-    sample, export = _Sample(), ""
+def _parse_sample(lines: Sequence[str]) -> _ServerCounters:
+    sample, export = _ServerCounters(), ""
     for line, following in zip(lines, [*lines[1:], ""], strict=True):
         if connection := _CONNECTION.fullmatch(line):
             protocol: ShareProtocol = "nfs" if int(connection[1]) == PORTS["nfs"] else "smb"
@@ -110,7 +110,7 @@ def _parse_sample(lines: Sequence[str]) -> _Sample:
     return sample
 
 
-def _traffic_between(first: _Sample, last: _Sample) -> Iterator[Traffic]:
+def _traffic_between(first: _ServerCounters, last: _ServerCounters) -> Iterator[ClientTraffic]:
     totals: dict[tuple[ShareProtocol, str], tuple[int, int]] = {}
     growth = last.received - first.received, last.sent - first.sent
     for protocol, endpoint in last.received:
@@ -118,12 +118,12 @@ def _traffic_between(first: _Sample, last: _Sample) -> Iterator[Traffic]:
         received, sent = totals.get(key, (0, 0))
         totals[key] = received + growth[0][protocol, endpoint], sent + growth[1][protocol, endpoint]
     for (protocol, client), (received, sent) in totals.items():
-        yield Traffic(protocol=protocol, client=client, received=received, sent=sent)
+        yield ClientTraffic(protocol=protocol, client=client, received=received, sent=sent)
 
 
 def _parse_nfs4_opens(
     lines: Sequence[str], paths: Sequence[tuple[str, str]]
-) -> Iterator[ServedFile]:
+) -> Iterator[ClientOpenFile]:
     client, has_expired = "", False
     for line in lines:
         key, _, value = line.partition(": ")
@@ -137,12 +137,12 @@ def _parse_nfs4_opens(
 
 def _nfs_file(
     client: str, identity: str, name: str, paths: Sequence[tuple[str, str]]
-) -> ServedFile:
+) -> ClientOpenFile:
     """Describe the file ``MAJOR:MINOR:INODE``, with its full path if the search has found it."""
     major, minor, inode = identity.split(":")
     found = {path for number, path in paths if number == inode and path.endswith(name)}
     path = found.pop() if len(found) == 1 else name.lstrip("/") or f"inode {inode}"
-    return ServedFile(
+    return ClientOpenFile(
         protocol="nfs",
         client=client,
         path=path,
@@ -152,7 +152,9 @@ def _nfs_file(
     )
 
 
-def _parse_exports(lines: Sequence[str], first: _Sample, last: _Sample) -> Iterator[NfsExport]:
+def _parse_exports(
+    lines: Sequence[str], first: _ServerCounters, last: _ServerCounters
+) -> Iterator[NfsExport]:
     mounts = parse_mountinfo(line[6:] for line in lines if line.startswith("mount "))
     entries = [line.split()[1:] for line in lines if line.startswith("export /")]
     growth = last.written_by_export - first.written_by_export

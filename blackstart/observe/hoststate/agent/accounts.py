@@ -22,7 +22,7 @@ def read_admins() -> dict[str, str]:
 
 
 @dataclass(frozen=True)
-class Credentials:
+class ProcessCredentials:
     """The user and the groups with which an unprivileged process opens files."""
 
     user: int
@@ -38,10 +38,10 @@ class Credentials:
         return False
 
 
-def credentials_of(pid: int) -> Credentials | None:
+def credentials_of(pid: int) -> ProcessCredentials | None:
     """Return those of a process, unless it has ended or may read every file."""
     fields = dict(re.findall(r"(?m)^(\w+):[ \t]*(.*)", read_text(f"/proc/{pid}/status")))
     if "CapEff" not in fields or int(fields["CapEff"], 16) & _OVERRIDES_PERMISSIONS:
         return None
     groups = [fields["Gid"].split()[-1], *fields["Groups"].split()]
-    return Credentials(int(fields["Uid"].split()[-1]), frozenset(map(int, groups)))
+    return ProcessCredentials(int(fields["Uid"].split()[-1]), frozenset(map(int, groups)))

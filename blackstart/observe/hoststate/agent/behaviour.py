@@ -10,19 +10,19 @@ from contextlib import suppress
 from functools import partial
 
 from blackstart.observe.hoststate.agent.behaviour_blocked import find_blocked
-from blackstart.observe.hoststate.agent.behaviour_evidence import Files
+from blackstart.observe.hoststate.agent.behaviour_evidence import ProcessFileView
 from blackstart.observe.hoststate.agent.behaviour_logs import (
     read_docker_log,
     read_journal,
     read_log_file,
     read_pod_log,
 )
-from blackstart.observe.hoststate.agent.behaviour_network import MOST_PEERS, Network
+from blackstart.observe.hoststate.agent.behaviour_network import MOST_PEERS, ServiceSockets
 from blackstart.observe.hoststate.agent.behaviour_processes import (
     LOG_FILE,
     MOST_DESCRIPTORS,
     MOST_FILES,
-    Holder,
+    ProcessDescriptors,
     describe_files,
     describe_processes,
     generalise,
@@ -32,7 +32,7 @@ from blackstart.observe.hoststate.agent.behaviour_upcoming import describe_upcom
 from blackstart.observe.hoststate.agent.jobs import Job, Json, run_jobs
 from blackstart.observe.hoststate.agent.mounts import is_below, mounts_of
 from blackstart.observe.hoststate.agent.pods import is_pod
-from blackstart.observe.hoststate.agent.services import Services
+from blackstart.observe.hoststate.agent.services import RunningServices
 
 MOST_PROCESSES = 64
 MOST_LOG_FILES = 3
@@ -45,7 +45,7 @@ _PLATFORM = re.compile(
 """Matches units that act for logins, jobs and guests, so their behaviour is not their own."""
 
 
-def read_behaviour(services: Services, requests: tuple[float, float]) -> Json:
+def read_behaviour(services: RunningServices, requests: tuple[float, float]) -> Json:
     """Describe each service. ``requests`` is the period in which this read sent its requests."""
     if os.geteuid():
         return {"unavailable": "reading it requires root"}
@@ -62,13 +62,13 @@ def read_behaviour(services: Services, requests: tuple[float, float]) -> Json:
     }
 
 
-def describe_services(services: Services) -> Json:
+def describe_services(services: RunningServices) -> Json:
     """Describe the processes, files and sockets of each service, in a child process."""
     holders = {
-        owner: [Holder(process) for process in processes[:MOST_PROCESSES]]
+        owner: [ProcessDescriptors(process) for process in processes[:MOST_PROCESSES]]
         for owner, processes in services.owners.items()
     }
-    network = Network(services, holders)
+    network = ServiceSockets(services, holders)
     report = {
         owner: _describe(services, network, owner, own)
         for owner, own in holders.items()
@@ -86,8 +86,13 @@ def describe_services(services: Services) -> Json:
     }
 
 
-def _describe(services: Services, network: Network, owner: str, holders: Sequence[Holder]) -> Json:
-    files = Files(services, holders[0])
+def _describe(
+    services: RunningServices,
+    network: ServiceSockets,
+    owner: str,
+    holders: Sequence[ProcessDescriptors],
+) -> Json:
+    files = ProcessFileView(services, holders[0])
     excluded = _excluded_paths(services, owner)
     service: Json = {
         "start": time.monotonic() - holders[0].age_s,
@@ -128,7 +133,7 @@ def _describe(services: Services, network: Network, owner: str, holders: Sequenc
     return service
 
 
-def _excluded_paths(services: Services, owner: str) -> list[str]:
+def _excluded_paths(services: RunningServices, owner: str) -> list[str]:
     """Return ``compare.exclude_paths``, and the places at which a container sees them."""
     excluded = [*services.request["exclude_paths"]]
     for target, source in services.container_of(owner).get("volumes", {}).items():
@@ -138,7 +143,9 @@ def _excluded_paths(services: Services, owner: str) -> list[str]:
     return excluded
 
 
-def _limits_reached(service: Json, holders: Sequence[Holder]) -> Iterator[tuple[str, str]]:
+def _limits_reached(
+    service: Json, holders: Sequence[ProcessDescriptors]
+) -> Iterator[tuple[str, str]]:
     limits = {"files": MOST_FILES, "listeners": MOST_PEERS, "connections": MOST_PEERS}
     for aspect, most in limits.items():
         if len(service[aspect]) >= most:
@@ -149,18 +156,20 @@ def _limits_reached(service: Json, holders: Sequence[Holder]) -> Iterator[tuple[
         yield aspect, f"only the oldest {MOST_PROCESSES} processes are read"
 
 
-def _mark_configured_ports(services: Services, listeners: Json, holders: Sequence[Holder]) -> None:
+def _mark_configured_ports(
+    services: RunningServices, listeners: Json, holders: Sequence[ProcessDescriptors]
+) -> None:
     numbers = {key: key.partition("/")[0] for key in listeners}
     high = {key: number for key, number in numbers.items() if int(number or 0) >= HIGH_PORTS}
     for name in {listeners[key]["holder"] for key in high}:
         holder = next(holder for holder in holders if holder.name == name)
-        configured = Files(services, holder).configured_ports(high.values())
+        configured = ProcessFileView(services, holder).configured_ports(high.values())
         for key in (key for key, number in high.items() if number in configured):
             listeners[key]["is_configured"] = True
 
 
 def _paths_of_lost_groups(
-    services: Services, owner: str, service: Json, holders: Sequence[Holder]
+    services: RunningServices, owner: str, service: Json, holders: Sequence[ProcessDescriptors]
 ) -> Iterator[tuple[str, str]]:
     """Yield each group that the service had in the baseline, with a path that needs it."""
     earlier = services.request.get("groups", {}).get(owner, {})
@@ -172,13 +181,15 @@ def _paths_of_lost_groups(
         with suppress(ValueError):  # the process has ended
             user = max(holder.process.owner_ids[0] for holder in holders[:2])
             if user and (
-                path := Files(services, holders[0]).reserved_for(earlier[name], user, used)
+                path := ProcessFileView(services, holders[0]).reserved_for(
+                    earlier[name], user, used
+                )
             ):
                 yield name, path
 
 
 def _log_files(
-    service: Json, holders: Sequence[Holder], files: Files
+    service: Json, holders: Sequence[ProcessDescriptors], files: ProcessFileView
 ) -> Iterator[tuple[str, str, str]]:
     """Yield the name, the descriptor and the path of each log file that a service writes."""
     for holder in holders:
@@ -192,7 +203,7 @@ def _log_files(
                     yield name, f"/proc/{holder.pid}/fd/{number}", f"/proc/{holder.pid}/root{path}"
 
 
-def _add_logs(services: Services, report: Json, timeout_s: float) -> None:
+def _add_logs(services: RunningServices, report: Json, timeout_s: float) -> None:
     jobs: dict[str, Job] = {}
     starts: dict[str, float] = {}
     containers: dict[str, str] = {}

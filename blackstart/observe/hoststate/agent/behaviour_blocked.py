@@ -8,14 +8,16 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from blackstart.observe.hoststate.agent.behaviour_processes import Holder
+from blackstart.observe.hoststate.agent.behaviour_processes import ProcessDescriptors
 from blackstart.observe.hoststate.agent.jobs import read_text
 
 MAX_THREADS = 64
 _SAMPLES = 10
 
 
-def find_blocked(holders: Mapping[str, Sequence[Holder]], period_s: float) -> dict[str, list[str]]:
+def find_blocked(
+    holders: Mapping[str, Sequence[ProcessDescriptors]], period_s: float
+) -> dict[str, list[str]]:
     """Return each owner's programs that have a thread which does not wake up within a period."""
     suspects = [
         (owner, holder.name, path, switches)

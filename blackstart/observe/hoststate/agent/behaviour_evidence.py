@@ -14,10 +14,10 @@ from functools import cache
 from itertools import islice
 
 from blackstart.linux.resolvers import RESOLV_CONF, parse_servers
-from blackstart.observe.hoststate.agent.behaviour_processes import Holder
+from blackstart.observe.hoststate.agent.behaviour_processes import ProcessDescriptors
 from blackstart.observe.hoststate.agent.jobs import read_text
 from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts_of, resolve
-from blackstart.observe.hoststate.agent.services import Services
+from blackstart.observe.hoststate.agent.services import RunningServices
 
 MOST_SETTINGS_FILES = 40
 MOST_ENTRIES = 5000
@@ -33,10 +33,10 @@ def _has_devices() -> bool:
     return any(_DEVICE.match(f"/dev/{name}") for name in os.listdir("/dev"))
 
 
-class Files:
+class ProcessFileView:
     """The files that a process sees, except those whose reading could hang or wake a disk."""
 
-    def __init__(self, services: Services, holder: Holder) -> None:
+    def __init__(self, services: RunningServices, holder: ProcessDescriptors) -> None:
         self._services, self._holder = services, holder
         self._root = f"/proc/{holder.pid}/root" if holder.process.container else ""
 

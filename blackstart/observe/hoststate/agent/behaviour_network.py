@@ -5,7 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
-from blackstart.observe.hoststate.agent.behaviour_processes import UNMANAGED, Holder, generalise
+from blackstart.observe.hoststate.agent.behaviour_processes import (
+    UNMANAGED,
+    ProcessDescriptors,
+    generalise,
+)
 from blackstart.observe.hoststate.agent.behaviour_sockets import (
     Address,
     InetSocket,
@@ -14,8 +18,8 @@ from blackstart.observe.hoststate.agent.behaviour_sockets import (
     read_namespace,
 )
 from blackstart.observe.hoststate.agent.jobs import Json, describe_error
-from blackstart.observe.hoststate.agent.processes import Socket
-from blackstart.observe.hoststate.agent.services import Services
+from blackstart.observe.hoststate.agent.processes import ListeningSocket
+from blackstart.observe.hoststate.agent.services import RunningServices
 
 MOST_PEERS = 100
 SYSTEM_BUS = re.compile(r"(/var)?/run/(systemd|dbus|user|nscd)/|/var/lib/sss/|@")
@@ -26,14 +30,16 @@ _DOCKER_RESOLVER = "127.0.0.11"
 _PATH_VALUE = re.compile(r"(?:^|=|\bunix:(?://)?)(/[\w./@-]+)$")
 
 
-class Network:
+class ServiceSockets:
     """The sockets of all services. Create it in a child process, which changes its namespace.
 
     Attributes:
         errors: Why the sockets of an owner could not be read.
     """
 
-    def __init__(self, services: Services, holders: Mapping[str, Sequence[Holder]]) -> None:
+    def __init__(
+        self, services: RunningServices, holders: Mapping[str, Sequence[ProcessDescriptors]]
+    ) -> None:
         self._services, self._holders, self._now = services, holders, next_inode()
         self.errors: dict[str, str] = {}
         self._owners = {
@@ -42,7 +48,7 @@ class Network:
             for holder in holders[owner]
             for inode in holder.sockets.values()
         }
-        self._listeners: dict[int, Socket] = {}
+        self._listeners: dict[int, ListeningSocket] = {}
         self._unix: dict[int, UnixSocket] = {}
         self._outgoing: dict[int, tuple[str, InetSocket]] = {}
         self._servers: dict[tuple[str, Address], str] = {}
@@ -96,7 +102,7 @@ class Network:
             if inode in self._unix and self._unix[inode].is_listening
         }
 
-    def named_sockets(self, holder: Holder) -> dict[str, str]:
+    def named_sockets(self, holder: ProcessDescriptors) -> dict[str, str]:
         """Return the Unix sockets in a process's arguments and environment, by their paths.
 
         Each maps to the owner that listens there, or to nothing. A value that is not known to be a
@@ -126,7 +132,7 @@ class Network:
             return self._listeners[inode].transport == "tcp"
         return inode in self._unix and self._unix[inode].is_listening
 
-    def _sockets(self, owner: str) -> Iterator[tuple[Holder, int, int]]:
+    def _sockets(self, owner: str) -> Iterator[tuple[ProcessDescriptors, int, int]]:
         """Yield each socket of a service once, with the oldest process that holds it."""
         seen = set()
         for holder in self._holders[owner]:
@@ -210,7 +216,7 @@ class Network:
                 return f"container {key}"
         return ""
 
-    def _follows_client(self, holder: Holder, number: int) -> bool:
+    def _follows_client(self, holder: ProcessDescriptors, number: int) -> bool:
         """Return whether a descriptor may have been opened while a client was being served.
 
         The kernel assigns the lowest free number. So that client's connection lies between the
@@ -221,7 +227,7 @@ class Network:
             for lower in range(holder.first_listener, number)
         )
 
-    def _describe(self, holder: Holder, inode: int) -> Json:
+    def _describe(self, holder: ProcessDescriptors, inode: int) -> Json:
         """Estimate a socket's age, which the kernel does not record, from its inode number."""
         first = holder.first_inode
         distance = inode - first

@@ -10,10 +10,10 @@ from contextlib import suppress
 from functools import cache, cached_property
 from itertools import islice
 
-from blackstart.linux.mounts import Mount
+from blackstart.linux.mounts import MountInfoEntry
 from blackstart.observe.hoststate.agent.jobs import Json, read_text
 from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts_of
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.processes import HostProcess
 
 MOST_DESCRIPTORS = 2048
 MOST_FILES = 200
@@ -30,7 +30,7 @@ _VARIABLE = re.compile(r"[0-9A-Za-z]{20,}|[0-9a-f-]{8,}(?![a-z])|\d+(?![a-z]{3})
 _DYNAMIC_IDS = range(61184, 65520)
 
 
-class Holder:
+class ProcessDescriptors:
     """A process with its open descriptors, by number.
 
     Attributes:
@@ -38,7 +38,7 @@ class Holder:
         first_listener: The lowest descriptor that accepts connections, if there is one.
     """
 
-    def __init__(self, process: Process) -> None:
+    def __init__(self, process: HostProcess) -> None:
         self.process, self.pid = process, process.pid
         self.links = _read_descriptors(process.pid)
         self.sockets = {
@@ -49,7 +49,7 @@ class Holder:
     @property
     def shares_host_network(self) -> bool:
         """Return whether the process is in the network namespace of the host's init."""
-        return self.process.link("ns/net") == Process(1, 0, "", "", "").link("ns/net")
+        return self.process.link("ns/net") == HostProcess(1, 0, "", "", "").link("ns/net")
 
     @cached_property
     def age_s(self) -> float:
@@ -109,7 +109,7 @@ def generalise(path: str) -> str:
     return _VARIABLE.sub("*", path).encode(errors="replace").decode()
 
 
-def describe_processes(holders: Sequence[Holder]) -> Json:
+def describe_processes(holders: Sequence[ProcessDescriptors]) -> Json:
     """Describe the oldest process of each program, with the accounts of all that run it."""
     programs: Json = {}
     for holder in holders:
@@ -127,7 +127,7 @@ def describe_processes(holders: Sequence[Holder]) -> Json:
     return programs
 
 
-def _account_name(holder: Holder, table: str, number: int) -> str:
+def _account_name(holder: ProcessDescriptors, table: str, number: int) -> str:
     if number in _DYNAMIC_IDS:
         return "dynamic"
     names = {"0": "root"} if holder.process.container else _account_names(table)
@@ -141,7 +141,7 @@ def _account_names(table: str) -> dict[str, str]:
     return {number: name for name, number in reversed(rows)}
 
 
-def describe_files(holders: Sequence[Holder], excluded: Sequence[str]) -> Json:
+def describe_files(holders: Sequence[ProcessDescriptors], excluded: Sequence[str]) -> Json:
     """Describe the open files, devices and watched file systems. None of them is accessed."""
     files: Json = {}
     seen = set()
@@ -165,7 +165,7 @@ def describe_files(holders: Sequence[Holder], excluded: Sequence[str]) -> Json:
     return files
 
 
-def _describe_file(holder: Holder, number: int) -> Json:
+def _describe_file(holder: ProcessDescriptors, number: int) -> Json:
     info = read_text(f"/proc/{holder.pid}/fdinfo/{number}", 4096)
     fields = re.search(r"flags:\s+(\d+)\nmnt_id:\s+(\d+)", info)
     if fields is None:
@@ -187,7 +187,7 @@ def _describe_file(holder: Holder, number: int) -> Json:
     }
 
 
-def _covers(upper: Mount, lower: Mount) -> bool:
+def _covers(upper: MountInfoEntry, lower: MountInfoEntry) -> bool:
     """Return whether a mount shows other files than those that ``lower`` has at its place."""
     if upper is lower or upper.type == "autofs" or not is_below(upper.path, lower.path):
         return False
@@ -195,7 +195,7 @@ def _covers(upper: Mount, lower: Mount) -> bool:
     return (upper.device, upper.root) != (lower.device, hidden)
 
 
-def _watched_mounts(holder: Holder, number: int) -> Iterator[Mount]:
+def _watched_mounts(holder: ProcessDescriptors, number: int) -> Iterator[MountInfoEntry]:
     info = read_text(f"/proc/{holder.pid}/fdinfo/{number}", 1 << 15)
     for device in {int(text, 16) for text in re.findall(r"sdev:(\w+) ", info)}:
         name = f"{device >> 20}:{device & 0xFFFFF}"

@@ -5,8 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from blackstart.observe.hoststate.agent.behaviour_network import SYSTEM_BUS, Network
-from blackstart.observe.hoststate.agent.behaviour_processes import LOG_FILE, Holder, describe_files
+from blackstart.observe.hoststate.agent.behaviour_network import SYSTEM_BUS, ServiceSockets
+from blackstart.observe.hoststate.agent.behaviour_processes import (
+    LOG_FILE,
+    ProcessDescriptors,
+    describe_files,
+)
 from blackstart.observe.hoststate.agent.jobs import read_text
 from blackstart.observe.hoststate.agent.walk import SCRATCH
 
@@ -16,7 +20,9 @@ IN_USE_S = 150
 _STARTUP_WRITES = 2
 
 
-def find_roles(network: Network, owner: str, holders: Sequence[Holder]) -> dict[str, str]:
+def find_roles(
+    network: ServiceSockets, owner: str, holders: Sequence[ProcessDescriptors]
+) -> dict[str, str]:
     """Return the role of each program that has one. ``holders`` are in the order of their start."""
     roles: dict[str, set[str]] = {}
     for holder, role in _roles(network, owner, holders):
@@ -28,7 +34,9 @@ def find_roles(network: Network, owner: str, holders: Sequence[Holder]) -> dict[
     }
 
 
-def _roles(network: Network, owner: str, holders: Sequence[Holder]) -> Iterator[tuple[Holder, str]]:
+def _roles(
+    network: ServiceSockets, owner: str, holders: Sequence[ProcessDescriptors]
+) -> Iterator[tuple[ProcessDescriptors, str]]:
     """Yield each later process with its role.
 
     A process runs on demand if it has a client but no listener of its own, if its supervisor has
@@ -60,7 +68,9 @@ def _roles(network: Network, owner: str, holders: Sequence[Holder]) -> Iterator[
         inodes |= own
 
 
-def _is_working(network: Network, owner: str, holder: Holder, sockets: set[int]) -> bool:
+def _is_working(
+    network: ServiceSockets, owner: str, holder: ProcessDescriptors, sockets: set[int]
+) -> bool:
     """Return whether a process keeps a connection of its own in use, and writes data."""
     for inode in sockets:
         peer, address, port = network.other_end(inode)
@@ -85,11 +95,11 @@ def _is_in_use(traffic: dict[str, int], age_s: float) -> bool:
     return traffic["idle_s"] <= min(IN_USE_S, age_s / 2)
 
 
-def _writes_steadily(holder: Holder) -> bool:
+def _writes_steadily(holder: ProcessDescriptors) -> bool:
     return ((count_writes([holder]) or 0) - _STARTUP_WRITES) * IN_USE_S >= holder.age_s
 
 
-def _holds_data_file(holder: Holder) -> bool:
+def _holds_data_file(holder: ProcessDescriptors) -> bool:
     return any(
         file["kind"] == "file"
         and file["mode"] != "read"
@@ -98,7 +108,7 @@ def _holds_data_file(holder: Holder) -> bool:
     )
 
 
-def count_writes(holders: Sequence[Holder]) -> int | None:
+def count_writes(holders: Sequence[ProcessDescriptors]) -> int | None:
     """Return the number of write calls of these processes, if the kernel counts them."""
     counters = "".join(read_text(f"/proc/{holder.pid}/io") for holder in holders)
     counts = re.findall(r"syscw: (\d+)", counters)

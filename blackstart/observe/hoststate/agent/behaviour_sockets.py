@@ -11,7 +11,7 @@ from itertools import product
 from typing import NamedTuple
 
 from blackstart.observe.hoststate.agent.jobs import enter_network
-from blackstart.observe.hoststate.agent.processes import Socket
+from blackstart.observe.hoststate.agent.processes import ListeningSocket
 
 _NETLINK_SOCK_DIAG, _SOCK_DIAG_BY_FAMILY, _DUMP_REQUEST = 4, 20, 0x301
 _NLMSG_ERROR, _NLMSG_DONE = 2, 3
@@ -61,7 +61,7 @@ class UnixSocket(NamedTuple):
 
 def read_namespace(
     pid: int, inodes: Container[int]
-) -> tuple[dict[int, InetSocket], dict[int, UnixSocket], dict[int, Socket]]:
+) -> tuple[dict[int, InetSocket], dict[int, UnixSocket], dict[int, ListeningSocket]]:
     """Return the TCP connections, Unix sockets and listening ports that a process can see.
 
     Each is keyed by its inode; of TCP and UDP, only ``inodes`` are decoded. The caller stays in
@@ -70,7 +70,7 @@ def read_namespace(
     enter_network(pid)
     tcp: dict[int, InetSocket] = {}
     unix: dict[int, UnixSocket] = {}
-    listeners: dict[int, Socket] = {}
+    listeners: dict[int, ListeningSocket] = {}
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_SOCK_DIAG) as channel:
         for transport, family in product(_QUERIES, (socket.AF_INET, socket.AF_INET6)):
             try:
@@ -79,7 +79,7 @@ def read_namespace(
                         tcp[inode] = end
                     else:
                         (device,) = struct.unpack_from("=I", end.message, 40)
-                        listeners[inode] = Socket(
+                        listeners[inode] = ListeningSocket(
                             transport, *end.local, f"socket:[{inode}]", device
                         )
             except FileNotFoundError:  # a kernel may lack IPv6 and udp_diag

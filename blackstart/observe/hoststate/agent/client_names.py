@@ -13,7 +13,7 @@ from contextlib import suppress
 
 from blackstart.linux.networks import is_address, is_loopback
 from blackstart.linux.resolvers import RESOLV_CONF, parse_servers, upstream_servers
-from blackstart.observe.hoststate.agent.client_network import NOT_SENT, Namespace
+from blackstart.observe.hoststate.agent.client_network import NOT_SENT, NetworkNamespace
 from blackstart.observe.hoststate.agent.jobs import (
     TIMED_OUT,
     Json,
@@ -81,10 +81,12 @@ def read_hosts(root: str = "", omit: Sequence[str] = ()) -> dict[str, list[str]]
     return hosts
 
 
-class Resolver:
+class ClientResolver:
     """Resolves names with one client's settings, as nsswitch.conf(5) and resolv.conf(5) specify."""
 
-    def __init__(self, namespace: Namespace, settings: Json, hosts: dict[str, list[str]]) -> None:
+    def __init__(
+        self, namespace: NetworkNamespace, settings: Json, hosts: dict[str, list[str]]
+    ) -> None:
         self.namespace, self.settings, self.hosts = namespace, settings, hosts
         self.servers: list[str] = settings["servers"] or ["127.0.0.1"]
 
@@ -124,7 +126,7 @@ class Resolver:
         return {"error": result}
 
 
-class HostResolver(Resolver):
+class HostResolver(ClientResolver):
     """Uses the host's C library if nsswitch.conf has other sources, such as resolved or mDNS."""
 
     def look_up(self, name: str, *, is_local: bool = False) -> Json:

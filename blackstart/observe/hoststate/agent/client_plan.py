@@ -13,12 +13,12 @@ from blackstart.observe.hoststate.agent.behaviour_sockets import read_namespace
 from blackstart.observe.hoststate.agent.client_names import (
     DOCKER_RESOLVER,
     NAME,
+    ClientResolver,
     HostResolver,
-    Resolver,
     read_hosts,
     read_settings,
 )
-from blackstart.observe.hoststate.agent.client_network import Limits, Namespace
+from blackstart.observe.hoststate.agent.client_network import NetworkNamespace, SharedRequestLimits
 from blackstart.observe.hoststate.agent.client_setup import (
     is_daemon_json_loaded,
     read_docker_settings,
@@ -33,15 +33,15 @@ from blackstart.observe.hoststate.agent.client_targets import (
 )
 from blackstart.observe.hoststate.agent.jobs import Json, describe_error, read_text
 from blackstart.observe.hoststate.agent.pods import is_pod
-from blackstart.observe.hoststate.agent.processes import Socket
-from blackstart.observe.hoststate.agent.services import Services
+from blackstart.observe.hoststate.agent.processes import ListeningSocket
+from blackstart.observe.hoststate.agent.services import RunningServices
 
 HOST = "host"
 MAX_NAMES, MAX_FILE_NAMES, MAX_PEERS = 3, 32, 8
 _EVERY_INODE = range(1 << 32)
 
 
-class Group:
+class ClientGroup:
     """The clients that have the same networks and settings. One of them is tested for all.
 
     Attributes:
@@ -49,7 +49,9 @@ class Group:
         peers: The addresses or networks to reach, and ``container KEY`` for a container.
     """
 
-    def __init__(self, resolver: Resolver, container: Json, *, is_repeat: bool = False) -> None:
+    def __init__(
+        self, resolver: ClientResolver, container: Json, *, is_repeat: bool = False
+    ) -> None:
         self.resolver, self.container, self.is_repeat = resolver, container, is_repeat
         self.members: list[str] = []
         self.names: list[str] = []
@@ -58,10 +60,10 @@ class Group:
         self.paths: Json = {}
 
 
-class Planner:
+class ClientTestPlanner:
     """Chooses what to test. With an ``earlier`` report, it repeats what worked then."""
 
-    def __init__(self, services: Services) -> None:
+    def __init__(self, services: RunningServices) -> None:
         self.services, self.request = services, services.request["clients"]
         self.earlier: Json = self.request["earlier"] or {}
         self.may_send = services.request["requests"]
@@ -69,9 +71,9 @@ class Planner:
         # A later read has more time, so that it can repeat all that a baseline had time for.
         total_s = services.timeout_s * (1.75 if self.earlier else 1.1)
         own, refused = services.request["addresses"], self.request["refused"]
-        self.limits = Limits(0.375 * services.timeout_s, total_s, own, refused)
+        self.limits = SharedRequestLimits(0.375 * services.timeout_s, total_s, own, refused)
         self.limits.refused_before = self.earlier.get("refused", {})
-        self.host, self.settings = Namespace(os.getppid(), self.limits), read_settings()
+        self.host, self.settings = NetworkNamespace(os.getppid(), self.limits), read_settings()
         self.docker = read_docker_settings(services)
         outside: tuple[str, int] = (
             (self.earlier["outside_name"], self.earlier["outside_port"])
@@ -87,7 +89,7 @@ class Planner:
         self.aliases = {alias for own in self.containers.values() for alias in own["aliases"]}
         self.clients: Json = {}
 
-    def plan(self, remote: Sequence[str]) -> list[Group]:
+    def plan(self, remote: Sequence[str]) -> list[ClientGroup]:
         """Return the groups, beginning with the host. ``remote`` are its present peers."""
         groups = self._group_clients()
         if self.earlier:
@@ -96,8 +98,8 @@ class Planner:
             self._choose_targets(groups, remote)
         return groups
 
-    def _group_clients(self) -> list[Group]:
-        groups = {HOST: Group(HostResolver(self.host, self.settings, read_hosts()), {})}
+    def _group_clients(self) -> list[ClientGroup]:
+        groups = {HOST: ClientGroup(HostResolver(self.host, self.settings, read_hosts()), {})}
         groups[HOST].members.append(HOST)
         namespaces = {"": self.host}
         for member, container in self.containers.items():
@@ -117,10 +119,12 @@ class Planner:
             hosts = read_hosts(f"{directory}/root", [*container["addresses"]])
             key = json.dumps([network, settings, hosts])
             if key not in groups:
-                namespace = namespaces.setdefault(network, Namespace(container["pid"], self.limits))
+                namespace = namespaces.setdefault(
+                    network, NetworkNamespace(container["pid"], self.limits)
+                )
                 is_repeat = any(group.resolver.settings == settings for group in groups.values())
-                groups[key] = Group(
-                    Resolver(namespace, settings, hosts), container, is_repeat=is_repeat
+                groups[key] = ClientGroup(
+                    ClientResolver(namespace, settings, hosts), container, is_repeat=is_repeat
                 )
             groups[key].members.append(member)
         return [*groups.values()]
@@ -147,16 +151,16 @@ class Planner:
                 return [*read_settings(f"/proc/{container['pid']}/root")["servers"]]
         return []
 
-    def _earlier_clients(self, group: Group) -> list[Json]:
+    def _earlier_clients(self, group: ClientGroup) -> list[Json]:
         return [*filter(None, map(self.earlier.get("clients", {}).get, group.members))]
 
-    def _repeat_targets(self, groups: Sequence[Group]) -> None:
+    def _repeat_targets(self, groups: Sequence[ClientGroup]) -> None:
         for group in groups:
             for client in self._earlier_clients(group):
                 group.names += [name for name, was in client["lookups"].items() if was["addresses"]]
                 group.peers += client["paths"]
 
-    def _choose_targets(self, groups: Sequence[Group], remote: Sequence[str]) -> None:
+    def _choose_targets(self, groups: Sequence[ClientGroup], remote: Sequence[str]) -> None:
         host, *others = groups
         names, addresses = find_host_targets(self.services, self.settings["search"])
         names = [name for name in dict.fromkeys(names) if name not in host.resolver.hosts]
@@ -188,7 +192,7 @@ class Planner:
             group.names += [label for label, _, domain in split if domain in search]
             group.names += [*group.resolver.hosts][:MAX_FILE_NAMES]
 
-    def _add_siblings(self, group: Group) -> None:
+    def _add_siblings(self, group: ClientGroup) -> None:
         """Add another container on each of a group's named networks."""
         for network in sorted(
             {*group.container["networks"]} - {"bridge", "podman", "host", "none"}
@@ -224,7 +228,7 @@ def is_routable(address: str) -> bool:
     return not (is_loopback(address) or address.startswith("fe80:") or "%" in address)
 
 
-def read_connections(pid: int) -> tuple[list[str], dict[int, Socket]]:
+def read_connections(pid: int) -> tuple[list[str], dict[int, ListeningSocket]]:
     """Return the other ends of a namespace's TCP connections, outgoing first, and its listeners."""
     with suppress(OSError):
         connections, _, listeners = read_namespace(pid, _EVERY_INODE)

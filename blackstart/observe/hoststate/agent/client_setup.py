@@ -14,11 +14,11 @@ from contextlib import suppress
 
 from blackstart.linux.networks import ENGINE_BRIDGE, TRANSIENT_INTERFACE
 from blackstart.linux.resolvers import RESOLV_CONF
-from blackstart.observe.hoststate.agent.behaviour_processes import Holder
+from blackstart.observe.hoststate.agent.behaviour_processes import ProcessDescriptors
 from blackstart.observe.hoststate.agent.client_network import mtu_of
 from blackstart.observe.hoststate.agent.jobs import Json, read_text
-from blackstart.observe.hoststate.agent.processes import Socket, listening_sockets
-from blackstart.observe.hoststate.agent.services import Services
+from blackstart.observe.hoststate.agent.processes import ListeningSocket, listening_sockets
+from blackstart.observe.hoststate.agent.services import RunningServices
 
 INTERFACES, DAEMON_JSON = "/etc/network/interfaces", "/etc/docker/daemon.json"
 DHCP_PORT = "67/udp"
@@ -82,7 +82,7 @@ def _read_stanzas() -> Json:
     return stanzas
 
 
-def find_resolv_conf_manager(services: Services) -> str:
+def find_resolv_conf_manager(services: RunningServices) -> str:
     """Return the program that writes the host's resolv.conf, if that is known."""
     if not os.path.exists(RESOLV_CONF):
         return ""
@@ -111,7 +111,7 @@ def find_hosts_template() -> str:
     return next(filter(os.path.exists, paths), "")
 
 
-def read_docker_settings(services: Services) -> Json | None:
+def read_docker_settings(services: RunningServices) -> Json | None:
     """Return the content of daemon.json, or ``None`` if Docker takes such settings elsewhere."""
     daemons = [own for own in services.owners.get("docker.service", ()) if own.name == "dockerd"]
     if not daemons or daemons[0].option("--dns", "--dns-search", "--mtu", "--config-file"):
@@ -122,16 +122,16 @@ def read_docker_settings(services: Services) -> Json | None:
         return None
 
 
-def is_daemon_json_loaded(services: Services) -> bool:
+def is_daemon_json_loaded(services: RunningServices) -> bool:
     """Return whether Docker has started since daemon.json was last changed or removed."""
     with suppress(OSError, KeyError):
         path = DAEMON_JSON if os.path.exists(DAEMON_JSON) else os.path.dirname(DAEMON_JSON)
-        started_at = time.time() - Holder(services.owners["docker.service"][0]).age_s
+        started_at = time.time() - ProcessDescriptors(services.owners["docker.service"][0]).age_s
         return os.stat(path).st_ctime <= started_at
     return True
 
 
-def read_bindings(services: Services, details: Mapping[int, Socket]) -> Json:
+def read_bindings(services: RunningServices, details: Mapping[int, ListeningSocket]) -> Json:
     """Return the sockets of each listening port. ``details`` have their interfaces, by inode."""
     holders = {
         link: {"owner": owner, "program": process.name}

@@ -14,8 +14,8 @@ from blackstart.linux.networks import is_address
 from blackstart.observe.hoststate.agent.client_names import NAME
 from blackstart.observe.hoststate.agent.jobs import read_text
 from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts_of, resolve
-from blackstart.observe.hoststate.agent.processes import Process
-from blackstart.observe.hoststate.agent.services import Services
+from blackstart.observe.hoststate.agent.processes import HostProcess
+from blackstart.observe.hoststate.agent.services import RunningServices
 
 MAX_FILES, MAX_ENTRIES, MAX_FILES_OF_SERVICE = 100, 64, 16
 _SITE_DOMAINS = ("lan", "home", "home.arpa", "internal", "localdomain", "fritz.box", "lab", "test")
@@ -45,12 +45,12 @@ _HOST_KEY = re.compile(r"(?:host|hostname|server|address|broker)[\"']?[ \t=:]+[\
 _HOST_SETTING = re.compile(r"(?m)^\w*_(?:HOST|HOSTNAME|SERVER|BROKER)=([\w.-]+)(?::\d+)?$")
 
 
-def _expand(services: Services, patterns: Iterable[str]) -> list[str]:
+def _expand(services: RunningServices, patterns: Iterable[str]) -> list[str]:
     paths = (path for pattern in patterns for path in sorted(glob.glob(pattern)))
     return [path for path in paths if not _is_excluded(services, path)]
 
 
-def _is_excluded(services: Services, path: str) -> bool:
+def _is_excluded(services: RunningServices, path: str) -> bool:
     return any(is_below(path, excluded) for excluded in services.request["exclude_paths"])
 
 
@@ -68,7 +68,7 @@ def is_site_name(name: str, search: Sequence[str]) -> bool:
     return is_valid and ("." not in name or name.endswith(domains))
 
 
-def find_outside_name(services: Services, search: Sequence[str]) -> tuple[str, int]:
+def find_outside_name(services: RunningServices, search: Sequence[str]) -> tuple[str, int]:
     """Return the host's package mirror with its port, or else its time server with port 0."""
     candidates = [
         (name.lower(), int(port or (443 if scheme == "https" else 80)))
@@ -84,7 +84,7 @@ def find_outside_name(services: Services, search: Sequence[str]) -> tuple[str, i
     return "", 0
 
 
-def hosts_named_by(processes: Iterable[Process]) -> list[str]:
+def hosts_named_by(processes: Iterable[HostProcess]) -> list[str]:
     """Return the hosts in the URLs and ``*_HOST`` variables of processes, and no other value."""
     words: list[str] = []
     for process in processes:
@@ -94,7 +94,7 @@ def hosts_named_by(processes: Iterable[Process]) -> list[str]:
     return [host.lower() for host in hosts]
 
 
-def hosts_in_files_of(services: Services, owner: str) -> list[str]:
+def hosts_in_files_of(services: RunningServices, owner: str) -> list[str]:
     """Return the full names and the addresses in a few of a service's settings and scripts."""
     if container := services.container_of(owner):
         places = [*container["volumes"].values()]
@@ -111,7 +111,7 @@ def hosts_in_files_of(services: Services, owner: str) -> list[str]:
     return [host for host in (*(match[2] for match in _URL.finditer(text)), *named) if "." in host]
 
 
-def _settings_files(services: Services, places: Sequence[str]) -> Iterator[str]:
+def _settings_files(services: RunningServices, places: Sequence[str]) -> Iterator[str]:
     """Search the first entries below some paths, on local disks that are awake."""
     mounts = mounts_of("self")
     queue = [*places]
@@ -133,7 +133,9 @@ def _settings_files(services: Services, places: Sequence[str]) -> Iterator[str]:
             yield path
 
 
-def find_host_targets(services: Services, search: Sequence[str]) -> tuple[list[str], list[str]]:
+def find_host_targets(
+    services: RunningServices, search: Sequence[str]
+) -> tuple[list[str], list[str]]:
     """Return the site's names that the host may use, the likeliest first, and the addresses."""
     text = _read_files(_expand(services, _JOBS_AND_MOUNTS)).lower()
     used = [*map("".join, _SHARE.findall(text)), *(match[2] for match in _URL.finditer(text))]

@@ -13,8 +13,8 @@ from blackstart.linux.networks import is_loopback
 from blackstart.observe.hoststate.agent.client_network import LOCAL_NAME, in_parallel
 from blackstart.observe.hoststate.agent.client_plan import (
     HOST,
-    Group,
-    Planner,
+    ClientGroup,
+    ClientTestPlanner,
     is_routable,
     read_connections,
 )
@@ -29,21 +29,21 @@ from blackstart.observe.hoststate.agent.client_targets import (
     read_neighbours,
 )
 from blackstart.observe.hoststate.agent.jobs import Job, Json, describe_error, start_job
-from blackstart.observe.hoststate.agent.services import Services
+from blackstart.observe.hoststate.agent.services import RunningServices
 
 GATEWAY, INTERNET, INTERNET_6 = "gateway", "internet", "IPv6 internet"
 _ANY_REMOTE = {INTERNET: "203.0.113.1", INTERNET_6: "2001:db8:ffff::1"}
 """Example addresses that select the default routes. Nothing is sent to them."""
 
 
-def start_clients(services: Services) -> Job:
+def start_clients(services: RunningServices) -> Job:
     """Start the read, and return a function that waits for its report."""
     if "clients" not in services.request:
         return dict
-    return start_job(lambda: Survey(services).run(), 6 * services.timeout_s)
+    return start_job(lambda: ClientTestRunner(services).run(), 6 * services.timeout_s)
 
 
-class Survey(Planner):
+class ClientTestRunner(ClientTestPlanner):
     """Runs the tests that it has planned, in one read of all clients."""
 
     def run(self) -> Json:
@@ -78,7 +78,7 @@ class Survey(Planner):
         clients = {member: self.clients[member] for member in (HOST, *self.containers)}
         return report | {"clients": clients, "refused": self.limits.refused}
 
-    def _test(self, group: Group) -> None:
+    def _test(self, group: ClientGroup) -> None:
         namespace = group.resolver.namespace
         report = {"settings": group.resolver.settings, "lookups": group.lookups}
         report |= {"paths": group.paths, "replies": namespace.replies}
@@ -104,7 +104,7 @@ class Survey(Planner):
             details = {"networks": own.get("networks", ()), "has_own_servers": bool(own.get("dns"))}
             self.clients[member] = report | details
 
-    def _find_paths(self, group: Group) -> None:
+    def _find_paths(self, group: ClientGroup) -> None:
         """Look up the route to each peer. A container's gateway is the first beyond its host."""
         namespace, settings = group.resolver.namespace, group.resolver.settings
         servers = filter(is_routable, (*settings["servers"], *settings["upstreams"]))
@@ -124,7 +124,7 @@ class Survey(Planner):
             elif address := known.get(peer, peer):
                 group.paths[peer] = namespace.route(address)
 
-    def _may_ping(self, group: Group, peer: str) -> bool:
+    def _may_ping(self, group: ClientGroup, peer: str) -> bool:
         path = group.paths[peer]
         if not self.may_send or peer in _ANY_REMOTE or "interface" not in path:
             return False
@@ -134,7 +134,7 @@ class Survey(Planner):
             )
         return peer in self.containers or ("/" not in peer and self._is_in_site(path["address"]))
 
-    def _ping(self, group: Group, peer: str) -> None:
+    def _ping(self, group: ClientGroup, peer: str) -> None:
         path = group.paths[peer]
         path["works"] = group.resolver.namespace.ping(path["address"])
         if self.earlier and group.container and path["works"] is False:
@@ -142,14 +142,14 @@ class Survey(Planner):
         elif path["works"] is False:
             path["is_neighbour"] = path["address"] in read_neighbours()
 
-    def _test_new_default_route(self, group: Group) -> None:
+    def _test_new_default_route(self, group: ClientGroup) -> None:
         for client in self._earlier_clients(group)[:1]:
             was, now = client["paths"].get(INTERNET), group.paths.get(INTERNET)
             keys = ("gateway",) if group.container else ("gateway", "interface", "source")
             if was and now and any(was[key] != now.get(key, "") for key in keys):
                 now["works"] = self._reaches_mirror(group)
 
-    def _test_internet(self, groups: Sequence[Group]) -> bool | None:
+    def _test_internet(self, groups: Sequence[ClientGroup]) -> bool | None:
         """Test the internet without DNS, if a resolver has stopped resolving the outside name."""
         name = self.outside_name
         has_failed = any(
@@ -161,7 +161,7 @@ class Survey(Planner):
         )
         return self._reaches_mirror(groups[0]) if has_failed else None
 
-    def _reaches_mirror(self, group: Group) -> bool | None:
+    def _reaches_mirror(self, group: ClientGroup) -> bool | None:
         """Connect to the host's package mirror; return ``None`` if that cannot be tried."""
         if not self.may_send or self.outside_port in (0, *self.services.request["exclude_ports"]):
             return None
@@ -171,7 +171,7 @@ class Survey(Planner):
                 return group.resolver.namespace.connects(addresses[0], self.outside_port)
         return None
 
-    def _test_names(self, group: Group) -> None:
+    def _test_names(self, group: ClientGroup) -> None:
         """Look up each name, and query each resolver singly."""
         resolver, settings = group.resolver, group.resolver.settings
         is_internal = "interface" not in group.paths.get(INTERNET, {"interface": "the host's"})

@@ -18,14 +18,14 @@ from typing import Any
 from blackstart.observe.hoststate.agent.actions import upstream_of
 from blackstart.observe.hoststate.agent.compose import restart_policy_edit
 from blackstart.observe.hoststate.agent.jobs import Job, Json
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.processes import HostProcess
 
 DOCKER_SOCKET = "/var/run/docker.sock"
 RANDOM_NAME = re.compile(r"[a-z]+_[a-z]+\d?")
 _TRAEFIK_TARGET = re.compile(r"traefik\.http\.services\.(.+)\.loadbalancer\.server\.(port|url)")
 
 
-def engine_jobs(processes: Sequence[Process], keys: Mapping[str, str]) -> dict[str, Job]:
+def engine_jobs(processes: Sequence[HostProcess], keys: Mapping[str, str]) -> dict[str, Job]:
     """Return a job for each running engine. ``keys`` maps Docker's names to their stable keys.
 
     An engine without a running container is not queried, because that could start it.

@@ -14,10 +14,10 @@ from contextlib import suppress
 from functools import partial
 from itertools import takewhile
 
-from blackstart.observe.hoststate.agent.behaviour_processes import UNMANAGED, Holder
+from blackstart.observe.hoststate.agent.behaviour_processes import UNMANAGED, ProcessDescriptors
 from blackstart.observe.hoststate.agent.jobs import Json, enter_root, read_text, run_jobs
-from blackstart.observe.hoststate.agent.processes import Process
-from blackstart.observe.hoststate.agent.services import Services
+from blackstart.observe.hoststate.agent.processes import HostProcess
+from blackstart.observe.hoststate.agent.services import RunningServices
 
 BOOT_JOB_S = 5
 """cron starts its @reboot jobs within this time of its own start."""
@@ -30,7 +30,7 @@ _PLUMBING = re.compile(
 _INTERPRETER = re.compile(r"(python|node|ruby|perl|php)[\d.]*")
 
 
-def read_programs(services: Services) -> Json:
+def read_programs(services: RunningServices) -> Json:
     """Return where each program runs that was started by hand or by cron, by its name.
 
     Programs that end with their login, and scheduled jobs, are left out.
@@ -50,7 +50,7 @@ def read_programs(services: Services) -> Json:
     return found
 
 
-def _lineage(process: Process, by_pid: Mapping[int, Process]) -> list[Process]:
+def _lineage(process: HostProcess, by_pid: Mapping[int, HostProcess]) -> list[HostProcess]:
     """Return a process, followed by its ancestors in the same unit."""
     lineage = [process]
     while lineage[-1].parent in by_pid and len(lineage) < len(by_pid):
@@ -58,15 +58,15 @@ def _lineage(process: Process, by_pid: Mapping[int, Process]) -> list[Process]:
     return lineage
 
 
-def _is_scheduled(lineage: Sequence[Process]) -> bool:
+def _is_scheduled(lineage: Sequence[HostProcess]) -> bool:
     """Return whether a process is part of a job that cron has started by the clock."""
     if len(lineage) < 2 or not lineage[-1].name.startswith("cron"):
         return False
-    job_s, daemon_s = (Holder(process).age_s for process in lineage[-2:])
+    job_s, daemon_s = (ProcessDescriptors(process).age_s for process in lineage[-2:])
     return job_s < min(daemon_s - BOOT_JOB_S, LONGEST_JOB_S)
 
 
-def _serves_login(lineage: Sequence[Process]) -> bool:
+def _serves_login(lineage: Sequence[HostProcess]) -> bool:
     """Return whether a process takes its input from a person, or from a login's client."""
     if _has_terminal(lineage[0]):
         return _is_interactive(lineage[0])
@@ -77,16 +77,16 @@ def _serves_login(lineage: Sequence[Process]) -> bool:
     )
 
 
-def _status(process: Process) -> list[str]:
+def _status(process: HostProcess) -> list[str]:
     """Return the state, parent, group, session, terminal and foreground group (proc(5))."""
     return read_text(f"/proc/{process.pid}/stat").rpartition(") ")[2].split()[:6] or ["0"] * 6
 
 
-def _has_terminal(process: Process) -> bool:
+def _has_terminal(process: HostProcess) -> bool:
     return _status(process)[4] != "0"
 
 
-def _is_interactive(process: Process) -> bool:
+def _is_interactive(process: HostProcess) -> bool:
     """Return whether a process is suspended, or reads single keys, as editors and prompts do."""
     state, _, group, _, _, foreground = _status(process)
     if state == "T" or group != foreground:
@@ -100,14 +100,14 @@ def _is_interactive(process: Process) -> bool:
     return False
 
 
-def _name_of(process: Process) -> str:
+def _name_of(process: HostProcess) -> str:
     """Return a program's name and that of its script; other arguments may be secret."""
     script = "".join(process.arguments[1:2])
     is_script = _INTERPRETER.fullmatch(process.name) and re.fullmatch(r"[\w/.-]+\.\w+", script)
     return f"{process.name} {posixpath.basename(script)}" if is_script else process.name
 
 
-def read_daemons(services: Services) -> Json:
+def read_daemons(services: RunningServices) -> Json:
     """Return each item that a daemon has in working order, with its owner."""
     jobs = {
         owner: partial(_READERS[process.name], process)
@@ -123,7 +123,7 @@ def read_daemons(services: Services) -> Json:
     return found
 
 
-def _read_unbound(process: Process) -> Json:
+def _read_unbound(process: HostProcess) -> Json:
     found: Json = {}
     for kind in () if process.container else ("forward", "stub"):
         with suppress(OSError):
@@ -134,7 +134,7 @@ def _read_unbound(process: Process) -> Json:
     return found
 
 
-def _read_haproxy(process: Process) -> Json:
+def _read_haproxy(process: HostProcess) -> Json:
     """Return the backends that pass HAProxy's own health checks."""
     file = process.option("-f")
     enter_root(process.pid)
@@ -153,7 +153,7 @@ def _read_haproxy(process: Process) -> Json:
     }
 
 
-_READERS: dict[str, Callable[[Process], Json]] = {
+_READERS: dict[str, Callable[[HostProcess], Json]] = {
     "unbound": _read_unbound,
     "haproxy": _read_haproxy,
 }

@@ -11,18 +11,18 @@ from blackstart.observe.hoststate.agent.databases import read_server
 from blackstart.observe.hoststate.agent.directories import (
     MOST_PER_OWNER,
     WORKING_DIRECTORY,
-    Reader,
+    ProcessPathReader,
     is_owner_with_data,
     used_paths,
     volume_paths,
 )
 from blackstart.observe.hoststate.agent.jobs import READ_HANGS, TIMED_OUT, Job, Json, run_jobs
 from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts_of
-from blackstart.observe.hoststate.agent.services import Services
+from blackstart.observe.hoststate.agent.services import RunningServices
 from blackstart.observe.hoststate.agent.shares import read_kernel_exports
 
 
-def read_databases(services: Services) -> Json:
+def read_databases(services: RunningServices) -> Json:
     """Return each database server with the sizes of its databases."""
     jobs: dict[str, Job] = {}
     servers: dict[str, Json] = {}
@@ -55,7 +55,7 @@ def read_databases(services: Services) -> Json:
     return {key: it | results.get(key, {}) for key, it in servers.items()}
 
 
-def _wanted_paths(services: Services) -> Iterator[Json]:
+def _wanted_paths(services: RunningServices) -> Iterator[Json]:
     """Yield each path to read with its ``owner``, ``role`` and ``pid``."""
     for name, share in read_kernel_exports().items():
         role = name.partition(" to ")[0]
@@ -96,7 +96,7 @@ def _wanted_paths(services: Services) -> Iterator[Json]:
         yield from ({"owner": owner, **it} for it in paths)
 
 
-def read_directories(services: Services) -> Json:
+def read_directories(services: RunningServices) -> Json:
     """Return what each owner sees at each of its paths."""
     wanted = {f"{it['owner']} {it['role']}": it for it in _wanted_paths(services)}
     found = _read_paths(services, wanted)
@@ -133,13 +133,13 @@ def _linked_paths(wanted: Mapping[str, Json], found: Mapping[str, Json]) -> dict
     }
 
 
-def _read_paths(services: Services, wanted: Mapping[str, Json]) -> dict[str, Json]:
+def _read_paths(services: RunningServices, wanted: Mapping[str, Json]) -> dict[str, Json]:
     """Read each path in the view of its process; one on a network mount gets its own job."""
 
     def job(keys: Sequence[str], *, remote: bool) -> Job:
         pid, excluded = wanted[keys[0]]["pid"], services.request["exclude_paths"]
         paths = {wanted[key]["role"]: wanted[key] for key in keys}
-        return partial(Reader(pid, services.disks, excluded).read, paths, remote=remote)
+        return partial(ProcessPathReader(pid, services.disks, excluded).read, paths, remote=remote)
 
     groups: dict[str, list[str]] = {}
     for key, item in wanted.items():

@@ -14,7 +14,7 @@ from contextlib import closing, suppress
 
 from blackstart.linux.databases import queryable_engine
 from blackstart.observe.hoststate.agent.jobs import Json, enter_root, read_text
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.protocols import receive
 
 MOST_DATABASES = 32
@@ -43,7 +43,7 @@ class LoginRequired(Exception):
     """The server wants credentials."""
 
 
-def read_server(process: Process, address: str, *, may_connect: bool) -> Json:
+def read_server(process: HostProcess, address: str, *, may_connect: bool) -> Json:
     """Return the sizes of a server's databases by name. ``address`` leads to a Redis server."""
     engine = queryable_engine(process.name)
     if engine == "Redis":
@@ -140,7 +140,7 @@ def _sizes(paths: Sequence[str]) -> list[int]:
 # --- MySQL and MariaDB
 
 
-def _read_mysql(process: Process, *, may_connect: bool) -> Json:
+def _read_mysql(process: HostProcess, *, may_connect: bool) -> Json:
     """Measure each schema, and query the server if it may admit root by its Unix socket.
 
     The images of MySQL and MariaDB require a password, and a denied login counts towards a ban.
@@ -200,7 +200,7 @@ def _has_rows(path: str) -> bool:
 # --- Redis
 
 
-def _read_redis(process: Process, address: str) -> Json:
+def _read_redis(process: HostProcess, address: str) -> Json:
     title = re.search(r":(\d+)", " ".join(process.arguments))
     if title is None or title[1] == "0" or not address:
         return {"skipped": "it has no TCP port that the host can reach"}

@@ -17,10 +17,10 @@ from itertools import takewhile
 
 from blackstart.linux.systemd import parse_blocks, show_arguments
 from blackstart.observe.hoststate.agent.crontabs import Obstacles, missing_user, read_cron_files
-from blackstart.observe.hoststate.agent.disks import Disks
+from blackstart.observe.hoststate.agent.disks import DiskIndex
 from blackstart.observe.hoststate.agent.jobs import Json, read_text, run_jobs
 from blackstart.observe.hoststate.agent.mounts import mount_at, mounts_of, resolve
-from blackstart.observe.hoststate.agent.services import Services
+from blackstart.observe.hoststate.agent.services import RunningServices
 
 _COMMAND = re.compile(r"(?m)^\{ path=(.*?) ; argv\[\]=\S*(.*?) ; ignore_errors=(\w+)")
 _CREATED = ("Runtime", "State", "Cache", "Logs", "Configuration", "Root")
@@ -40,7 +40,7 @@ Needs = dict[str, str]
 
 
 @dataclass
-class Job:
+class TriggeredJob:
     """The jobs of one trigger unit or of one of cron's files.
 
     ``users`` has the user who runs each program, if that is known. ``script`` is the text of a job
@@ -53,7 +53,7 @@ class Job:
     script: str = ""
 
 
-def read_deferred_jobs(services: Services) -> Json:
+def read_deferred_jobs(services: RunningServices) -> Json:
     """Return the state of each job, by its trigger unit or its file."""
     job = partial(_read, services.request["triggered"], services.disks)
     found = run_jobs({"jobs": job}, 8 * services.timeout_s)["jobs"]
@@ -62,12 +62,12 @@ def read_deferred_jobs(services: Services) -> Json:
     return found
 
 
-def _read(triggered: dict[str, str], disks: Disks) -> Json:
+def _read(triggered: dict[str, str], disks: DiskIndex) -> Json:
     jobs = {**dict(_units(triggered)), **dict(_cron_jobs())}
     return {name: examine(job, disks) for name, job in jobs.items()}
 
 
-def _units(triggered: dict[str, str]) -> Iterator[tuple[str, Job]]:
+def _units(triggered: dict[str, str]) -> Iterator[tuple[str, TriggeredJob]]:
     if not triggered:
         return
     services = [*dict.fromkeys(triggered.values())]
@@ -78,13 +78,13 @@ def _units(triggered: dict[str, str]) -> Iterator[tuple[str, Job]]:
             yield trigger, job
 
 
-def job_of_unit(unit: dict[str, str]) -> Job:
+def job_of_unit(unit: dict[str, str]) -> TriggeredJob:
     """Return what a service needs, given its properties.
 
     Only its first command counts, because that may create the files of the later ones.
     """
     files = re.findall(r"(?m)^(/[^*?\n]*) \(ignore_errors=no\)", unit.get("EnvironmentFiles", ""))
-    job = Job(dict.fromkeys(files, "file"))
+    job = TriggeredJob(dict.fromkeys(files, "file"))
     directory = unit.get("WorkingDirectory", "")
     if re.match("/.", directory) and not any(unit.get(f"{kind}Directory") for kind in _CREATED):
         job.needs[directory] = "directory"
@@ -99,9 +99,9 @@ def job_of_unit(unit: dict[str, str]) -> Job:
     return job
 
 
-def _cron_jobs() -> Iterator[tuple[str, Job]]:
+def _cron_jobs() -> Iterator[tuple[str, TriggeredJob]]:
     for file in read_cron_files():
-        job = Job({}, file.obstacles, script=file.script)
+        job = TriggeredJob({}, file.obstacles, script=file.script)
         for user, line in file.entries:
             needs = needs_of_command(line) | directories_of_command(line)
             job.needs |= needs
@@ -159,8 +159,8 @@ def _is_usable(path: str, role: str, user: str) -> bool:
     return os.path.isfile(path) and (role == "file" or _is_executable(path, user))
 
 
-def examine(job: Job, disks: Disks) -> Json:
-    """Return the fields of ``DeferredJob``. An argument is named only if it is a program."""
+def examine(job: TriggeredJob, disks: DiskIndex) -> Json:
+    """Return the fields of ``ScheduledJobFiles``. An argument is named only if it is a program."""
     mounts = mounts_of("self")
 
     def is_readable(path: str) -> bool:

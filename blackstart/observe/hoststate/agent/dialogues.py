@@ -16,7 +16,7 @@ from blackstart.observe.hoststate.agent.jobs import TIMED_OUT, Json
 from blackstart.observe.hoststate.agent.web import MOST_BYTES, USER_AGENT
 
 
-class Step(NamedTuple):
+class HandshakeStep(NamedTuple):
     """A request, which is empty if the server speaks first.
 
     ``end`` matches once the reply is complete, and captures its status.
@@ -26,7 +26,7 @@ class Step(NamedTuple):
     end: str
 
 
-class Dialogue(NamedTuple):
+class ProtocolHandshake(NamedTuple):
     """The harmless part of a protocol.
 
     Attributes:
@@ -39,11 +39,11 @@ class Dialogue(NamedTuple):
         timeout_factor: How much longer than other servers this one may take to reply.
     """
 
-    steps: tuple[Step, ...]
+    steps: tuple[HandshakeStep, ...]
     success: str = ""
     farewell: str = ""
     offers: str = ""
-    start_tls: Step | None = None
+    start_tls: HandshakeStep | None = None
     tls_offer: str = ""
     denial: str = ""
     refusal: str = ""
@@ -51,9 +51,11 @@ class Dialogue(NamedTuple):
     timeout_factor: int = 1
 
 
-def _http(request: str, *headers: str) -> tuple[Step]:
+def _http(request: str, *headers: str) -> tuple[HandshakeStep]:
     lines = (f"{request} HTTP/1.1", "Host: {host}", f"User-Agent: {USER_AGENT}", *headers)
-    return (Step("\r\n".join((*lines, "Connection: close\r\n\r\n")), r"\AHTTP/1\.\d (\d{3})"),)
+    return (
+        HandshakeStep("\r\n".join((*lines, "Connection: close\r\n\r\n")), r"\AHTTP/1\.\d (\d{3})"),
+    )
 
 
 _CODE = r"^(\d{3})(?: .*)?\r?\n"
@@ -61,8 +63,8 @@ _CODE = r"^(\d{3})(?: .*)?\r?\n"
 _FIRST_WORD = r"\A(\S+)(?: .*)?\r?\n"
 _IMAP_RESULT = r"^(a \w+|\* BYE).*\n"
 _SIEVE_RESULT = r"^(OK|NO|BYE)\b.*\n"
-_SMTP = Dialogue(
-    (Step("", _CODE),),
+_SMTP = ProtocolHandshake(
+    (HandshakeStep("", _CODE),),
     success=r"2\d\d",
     farewell="QUIT\r\n",
     refusal=r"5\d\d",
@@ -72,60 +74,67 @@ _SMTP = Dialogue(
 DIALOGUES = {
     "smtp": _SMTP,
     "esmtp": _SMTP._replace(
-        steps=(*_SMTP.steps, Step("EHLO localhost\r\n", _CODE)),
+        steps=(*_SMTP.steps, HandshakeStep("EHLO localhost\r\n", _CODE)),
         tls_offer=r"^250[- ]STARTTLS\b",
-        start_tls=Step("STARTTLS\r\n", _CODE),
+        start_tls=HandshakeStep("STARTTLS\r\n", _CODE),
     ),
     # Dovecot can greet with OK while it waits for its auth process, but answers no command.
-    "imap": Dialogue(
-        (Step("", r"\A(\* \w+).*\n"), Step("a CAPABILITY\r\n", _IMAP_RESULT)),
+    "imap": ProtocolHandshake(
+        (HandshakeStep("", r"\A(\* \w+).*\n"), HandshakeStep("a CAPABILITY\r\n", _IMAP_RESULT)),
         success=r"[*a] OK",
         farewell="a LOGOUT\r\n",
         tls_offer=r"^\* CAPABILITY .*\bSTARTTLS\b",
-        start_tls=Step("a STARTTLS\r\n", _IMAP_RESULT),
+        start_tls=HandshakeStep("a STARTTLS\r\n", _IMAP_RESULT),
         is_counted=True,
     ),
-    "pop3": Dialogue(
-        (Step("", _FIRST_WORD), Step("CAPA\r\n", r"^(\.|-ERR).*\n")),
+    "pop3": ProtocolHandshake(
+        (HandshakeStep("", _FIRST_WORD), HandshakeStep("CAPA\r\n", r"^(\.|-ERR).*\n")),
         success=r"\+OK|\.",
         farewell="QUIT\r\n",
         tls_offer=r"^STLS\b",
-        start_tls=Step("STLS\r\n", _FIRST_WORD),
+        start_tls=HandshakeStep("STLS\r\n", _FIRST_WORD),
         is_counted=True,
     ),
-    "sieve": Dialogue(
-        (Step("", _SIEVE_RESULT), Step("NOOP\r\n", _SIEVE_RESULT)),
+    "sieve": ProtocolHandshake(
+        (HandshakeStep("", _SIEVE_RESULT), HandshakeStep("NOOP\r\n", _SIEVE_RESULT)),
         success="OK",
         farewell="LOGOUT\r\n",
         is_counted=True,
     ),
     # FEAT misleads: vsftpd can omit TLS that works, and Pure-FTPd lists TLS that is off.
-    "ftp": Dialogue(
-        (Step("", _CODE),),
+    "ftp": ProtocolHandshake(
+        (HandshakeStep("", _CODE),),
         success=r"2\d\d",
         farewell="QUIT\r\n",
-        start_tls=Step("AUTH TLS\r\n", _CODE),
+        start_tls=HandshakeStep("AUTH TLS\r\n", _CODE),
     ),
-    "rsync": Dialogue(
-        (Step("", _FIRST_WORD), Step("@RSYNCD: 30.0\n#list\n", r"^(@RSYNCD: EXIT|@ERROR).*\n")),
+    "rsync": ProtocolHandshake(
+        (
+            HandshakeStep("", _FIRST_WORD),
+            HandshakeStep("@RSYNCD: 30.0\n#list\n", r"^(@RSYNCD: EXIT|@ERROR).*\n"),
+        ),
         success="@RSYNCD:.*",
         offers=r"^(?=[^\t\n]{15,}\t)(\S+) *\t",
     ),
-    "nut": Dialogue(
-        (Step("LIST UPS\n", r"^(END|ERR \S+).*\n"),),
+    "nut": ProtocolHandshake(
+        (HandshakeStep("LIST UPS\n", r"^(END|ERR \S+).*\n"),),
         success="END",
         farewell="LOGOUT\n",
         offers=r"^(UPS \S+)",
     ),
-    "mpd": Dialogue((Step("", _FIRST_WORD),), success="OK", farewell="close\n"),
+    "mpd": ProtocolHandshake((HandshakeStep("", _FIRST_WORD),), success="OK", farewell="close\n"),
     # CUPS gets no TLS handshake, for which it would create a certificate.
-    "ipp": Dialogue(_http("OPTIONS *"), success="200|426", denial="40[13]"),
+    "ipp": ProtocolHandshake(_http("OPTIONS *"), success="200|426", denial="40[13]"),
     # Squid answers this itself with 501, before its access rules could log a denial.
-    "squid": Dialogue(_http("OPTIONS *", "Max-Forwards: 0"), success="200|501", denial="40[37]"),
+    "squid": ProtocolHandshake(
+        _http("OPTIONS *", "Max-Forwards: 0"), success="200|501", denial="40[37]"
+    ),
     # The host is the name under which the proxy serves a page of its own.
-    "proxy": Dialogue(_http("GET http://{host}/"), success="200", denial="40[137]"),
-    "socks": Dialogue((Step("\5\1\0", r"(?s)\A\x05(.)"),), success="\0", denial="\xff"),
-    "tls": Dialogue(()),
+    "proxy": ProtocolHandshake(_http("GET http://{host}/"), success="200", denial="40[137]"),
+    "socks": ProtocolHandshake(
+        (HandshakeStep("\5\1\0", r"(?s)\A\x05(.)"),), success="\0", denial="\xff"
+    ),
+    "tls": ProtocolHandshake(()),
 }
 
 
@@ -167,7 +176,7 @@ def converse(
     return answer
 
 
-def _agrees_to_tls(connection: socket.socket, dialogue: Dialogue, reply: str) -> bool:
+def _agrees_to_tls(connection: socket.socket, dialogue: ProtocolHandshake, reply: str) -> bool:
     """Request TLS if the last reply offers it, and return whether the handshake may begin."""
     if dialogue.start_tls is None or not re.search(dialogue.tls_offer, reply, re.MULTILINE):
         return False
@@ -178,7 +187,7 @@ def _agrees_to_tls(connection: socket.socket, dialogue: Dialogue, reply: str) ->
     return True
 
 
-def _exchange(connection: socket.socket, step: Step, success: str, host: str = "") -> str:
+def _exchange(connection: socket.socket, step: HandshakeStep, success: str, host: str = "") -> str:
     """Send a step's request, and return the complete reply."""
     if step.request:
         connection.sendall(step.request.format(host=host).encode())
@@ -195,7 +204,7 @@ def _exchange(connection: socket.socket, step: Step, success: str, host: str = "
     return reply
 
 
-def _describe_error_reply(dialogue: Dialogue, status: str) -> Json:
+def _describe_error_reply(dialogue: ProtocolHandshake, status: str) -> Json:
     if re.fullmatch(dialogue.denial, status):
         return {"result": "denied", "refused": True}
     is_refusal = re.fullmatch(dialogue.refusal, status) is not None

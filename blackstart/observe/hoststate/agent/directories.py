@@ -11,12 +11,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
-from blackstart.linux.mounts import Mount
-from blackstart.observe.hoststate.agent.accounts import Credentials, credentials_of
-from blackstart.observe.hoststate.agent.disks import Disks
+from blackstart.linux.mounts import MountInfoEntry
+from blackstart.observe.hoststate.agent.accounts import ProcessCredentials, credentials_of
+from blackstart.observe.hoststate.agent.disks import DiskIndex
 from blackstart.observe.hoststate.agent.jobs import Json, describe_error, enter_root
 from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts_of, resolve
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.settings import configured_paths
 from blackstart.observe.hoststate.agent.sqlite import measure_databases
 from blackstart.observe.hoststate.agent.walk import SCRATCH, count_files
@@ -57,7 +57,7 @@ def is_owner_with_data(unit: str) -> bool:
 
 
 def used_paths(
-    processes: Sequence[Process], disks: Disks | None = None
+    processes: Sequence[HostProcess], disks: DiskIndex | None = None
 ) -> Iterator[tuple[str, str, int]]:
     """Yield the role, path and process of each directory that a service may use.
 
@@ -72,7 +72,7 @@ def used_paths(
         if path not in ("", "/tmp")  # noqa: S108
     ]
     runtime = [*filter(None, first.environment.get("RUNTIME_DIRECTORY", "").split(":"))]
-    for role, path, pid in _named_paths(processes, disks or Disks({}, [])):
+    for role, path, pid in _named_paths(processes, disks or DiskIndex({}, [])):
         # systemd empties a runtime directory at each stop, which a database in it does not expect.
         emptied = throwaway if _DATA_ROLE.match(role) else [*throwaway, *runtime]
         is_emptied = any(is_below(path, it) for it in emptied)
@@ -87,7 +87,9 @@ def _is_scratch(name: str, path: str) -> bool:
     return SCRATCH.search(f"{name} {_NEUTRAL_PREFIX.sub('/', path, 1)}") is not None
 
 
-def _linked_paths(directory: str, links: Mapping[str, str], mounts: Sequence[Mount]) -> Json:
+def _linked_paths(
+    directory: str, links: Mapping[str, str], mounts: Sequence[MountInfoEntry]
+) -> Json:
     """Return, by role, where a directory continues: at symbolic links, and at mounts inside it."""
     found = {}
     for mount in mounts:
@@ -104,7 +106,9 @@ def _linked_paths(directory: str, links: Mapping[str, str], mounts: Sequence[Mou
     return dict([*found.items()][:MOST_LINKED])
 
 
-def _named_paths(processes: Sequence[Process], disks: Disks) -> Iterator[tuple[str, str, int]]:
+def _named_paths(
+    processes: Sequence[HostProcess], disks: DiskIndex
+) -> Iterator[tuple[str, str, int]]:
     distinct = list({(it.name, it.link("cwd")): it for it in reversed(processes)}.values())[::-1]
     for number, process in enumerate(distinct[:8]):
         of = f" of {process.name}" if number else ""
@@ -132,7 +136,7 @@ def _named_paths(processes: Sequence[Process], disks: Disks) -> Iterator[tuple[s
 
 
 def volume_paths(
-    volumes: Mapping[str, str], mounts: Sequence[Mount], earlier: Mapping[str, str]
+    volumes: Mapping[str, str], mounts: Sequence[MountInfoEntry], earlier: Mapping[str, str]
 ) -> list[Json]:
     """Return a container's volumes and the mounts inside them, without those of the host's system.
 
@@ -160,11 +164,11 @@ def volume_paths(
 
 
 @dataclass(frozen=True)
-class Reader:
+class ProcessPathReader:
     """Reads the paths of one process in a child process. ``excluded`` paths are the host's."""
 
     pid: int
-    disks: Disks
+    disks: DiskIndex
     excluded: Sequence[str]
 
     def read(self, paths: Mapping[str, Json], *, remote: bool) -> Json:
@@ -207,11 +211,13 @@ class Reader:
                 start = "." if role.startswith(WORKING_DIRECTORY) else path
                 source = wanted.get("source") or path
                 is_counted = "uncounted" not in wanted
-                place = _Place(start, path, source, sources[role], is_counted, readers[role])
+                place = _PathLocation(start, path, source, sources[role], is_counted, readers[role])
                 found[role] = self._read_place(place, mounts, descriptors)
         return found
 
-    def _read_place(self, place: _Place, mounts: Sequence[Mount], descriptors: int) -> Json:
+    def _read_place(
+        self, place: _PathLocation, mounts: Sequence[MountInfoEntry], descriptors: int
+    ) -> Json:
         try:
             with _opened(place.start) as opened:
                 status = os.fstat(opened)
@@ -237,7 +243,7 @@ class Reader:
             found = {"kind": "missing"} if missing else {"error": describe_error(error).lower()}
             return found | {"detached": place.inode is not None}
 
-    def _count(self, place: _Place, found: Json, mounts: Sequence[Mount]) -> Json:
+    def _count(self, place: _PathLocation, found: Json, mounts: Sequence[MountInfoEntry]) -> Json:
         """Count the files at a place. Raises ``OSError``."""
         if found["kind"] == "file" and not found["is_remote"]:
             database = measure_databases({"": place.start})
@@ -258,13 +264,13 @@ class Reader:
 
 
 @dataclass(frozen=True)
-class _Place:
+class _PathLocation:
     start: str
     path: str
     on_host: str
     inode: tuple[int, int] | None
     is_counted: bool
-    reader: Credentials | None
+    reader: ProcessCredentials | None
 
 
 def _names_below(directory: str, paths: Iterable[str]) -> set[str]:
@@ -281,7 +287,9 @@ def _opened(path: str) -> Iterator[int]:
         os.close(descriptor)
 
 
-def _stat_source(source: str, mounts: Sequence[Mount], *, remote: bool) -> tuple[int, int] | None:
+def _stat_source(
+    source: str, mounts: Sequence[MountInfoEntry], *, remote: bool
+) -> tuple[int, int] | None:
     """Return the host's device and inode at a volume's source, if that is safe to read."""
     path = resolve(source, mounts) if source else ""
     mount = mount_at(path, mounts)

@@ -8,7 +8,7 @@ import os
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from blackstart.linux.mounts import Mount
+from blackstart.linux.mounts import MountInfoEntry
 from blackstart.observe.hoststate.agent.jobs import Json, read_text
 from blackstart.observe.hoststate.agent.mounts import mount_at, mounts_of
 from blackstart.observe.hoststate.agent.pools import POOLED
@@ -19,7 +19,7 @@ _STANDBY = (0x00, 0x01, 0x40)
 
 
 @dataclass(frozen=True)
-class Disks:
+class DiskIndex:
     """The ``uuids`` of file systems by device, and the devices that lie on a sleeping disk.
 
     ``pools`` has the members of each file system that spans several devices, if they are known.
@@ -31,14 +31,14 @@ class Disks:
     pools: dict[str, list[str]] = field(default_factory=dict)
     root: str = ""
 
-    def identity(self, mount: Mount) -> str:
+    def identity(self, mount: MountInfoEntry) -> str:
         """Return a name for a mount's file system that stays the same across boots."""
         if mount.is_remote or mount.type == "zfs":
             return f"{mount.type.rstrip('4')} {mount.source}"
         uuid = self.uuids.get(mount.device) or self.uuids.get(mount.source)
         return f"{mount.type} {uuid}" if uuid else mount.type
 
-    def reason_to_spare(self, mount: Mount | None) -> str:
+    def reason_to_spare(self, mount: MountInfoEntry | None) -> str:
         """Return why a read of a mount would wake something, or nothing if it would not."""
         if mount is None:
             return ""
@@ -53,7 +53,7 @@ class Disks:
 
 
 def read_disks() -> Json:
-    """Return the fields of ``Disks``."""
+    """Return the fields of ``DiskIndex``."""
     uuids = {}
     for link in glob.glob("/dev/disk/by-uuid/*"):
         with suppress(OSError):

@@ -15,10 +15,10 @@ from contextlib import suppress
 from blackstart.linux.networks import is_address, is_loopback
 from blackstart.observe.hoststate.agent.greetings import greeting_questions, read_configuration
 from blackstart.observe.hoststate.agent.jobs import Json, read_text
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.web_servers import (
-    Site,
-    WebServer,
+    VirtualHost,
+    WebServerConfig,
     is_host_name,
     read_apache,
     read_caddy,
@@ -102,7 +102,7 @@ Route = tuple[str, list[str]]
 """The rule of a Traefik router, and its upstreams."""
 
 
-def read_web_server(process: Process) -> WebServer | None:
+def read_web_server(process: HostProcess) -> WebServerConfig | None:
     """Return the configuration of a web server that has virtual hosts."""
     if process.name in ("nginx", "openresty"):
         return read_nginx(process)
@@ -113,13 +113,13 @@ def read_web_server(process: Process) -> WebServer | None:
 
 
 def questions_for(  # noqa: PLR0913
-    process: Process,
+    process: HostProcess,
     port: str,
     *,
     image: str,
     tcp_ports: int,
     routes: Sequence[Route],
-    server: WebServer | None,
+    server: WebServerConfig | None,
 ) -> list[Json]:
     """Return the requests for a listener such as ``80/tcp``; none if it is not identified.
 
@@ -149,7 +149,7 @@ def questions_for(  # noqa: PLR0913
     return questions
 
 
-def _program_of(process: Process) -> str:
+def _program_of(process: HostProcess) -> str:
     """Return the name of the program, or of the script or module that an interpreter runs."""
     first, *rest = process.arguments
     if _INTERPRETERS.fullmatch(posixpath.basename(first)):
@@ -158,16 +158,16 @@ def _program_of(process: Process) -> str:
 
 
 def _simple_server(
-    process: Process, about: str, port: int, tcp_ports: int, routes: Sequence[Route]
-) -> WebServer:
+    process: HostProcess, about: str, port: int, tcp_ports: int, routes: Sequence[Route]
+) -> WebServerConfig:
     if process.name == "traefik":
         hosts: dict[str, list[str]] = {}
         for rule, upstreams in routes:
             for name in filter(is_host_name, re.findall(r"Host\(`([^`]+)`\)$", rule)):
                 hosts.setdefault(name, []).extend(upstreams)
-        return WebServer(
+        return WebServerConfig(
             [
-                Site(number, number == 443, [name], {"/": upstreams})
+                VirtualHost(number, number == 443, [name], {"/": upstreams})
                 for number in (80, 443)
                 for name, upstreams in hosts.items()
             ]
@@ -175,7 +175,9 @@ def _simple_server(
     for pattern, numbers in _APPLICATIONS.items():
         if re.search(rf"(?<![a-z])({pattern})", about, re.IGNORECASE):
             path = _START_PAGES.get(pattern, "/")
-            return WebServer([Site(abs(number), number < 0, [], {path: []}) for number in numbers])
+            return WebServerConfig(
+                [VirtualHost(abs(number), number < 0, [], {path: []}) for number in numbers]
+            )
     command = " ".join(process.arguments)
     serves = (
         _HTTP_PROGRAM.match(posixpath.basename(_program_of(process)))
@@ -183,13 +185,13 @@ def _simple_server(
         or _script_serves_http(process)
     )
     if not serves or tcp_ports != 1:
-        return WebServer()
+        return WebServerConfig()
     if re.search(r"--(ssl-)?certfile", command):
-        return WebServer([Site(port, True, [], {"/": []})])
-    return WebServer(only_http=True)
+        return WebServerConfig([VirtualHost(port, True, [], {"/": []})])
+    return WebServerConfig(only_http=True)
 
 
-def _script_serves_http(process: Process) -> bool:
+def _script_serves_http(process: HostProcess) -> bool:
     """Return whether an interpreter runs a script that starts an HTTP server and no other."""
     if not re.match(r"python|node", posixpath.basename(process.arguments[0])):
         return False
@@ -200,12 +202,12 @@ def _script_serves_http(process: Process) -> bool:
     )
 
 
-def _http_questions(server: WebServer, port: int) -> Iterator[Json]:
+def _http_questions(server: WebServerConfig, port: int) -> Iterator[Json]:
     sites = [it for it in server.sites if it.port == port]
     if port in server.other_ports:
         return
     if not sites and server.only_http:
-        sites = [Site(port, port in (443, 8443), [], {"/": []})]
+        sites = [VirtualHost(port, port in (443, 8443), [], {"/": []})]
     tls = any(it.tls for it in [it for it in sites if it.is_enabled] or sites)
     seen: set[tuple[str, str]] = set()
     for site in sites:
@@ -220,7 +222,7 @@ def _http_questions(server: WebServer, port: int) -> Iterator[Json]:
                     yield {"protocol": "http", "roots": roots, **access, **question}
 
 
-def _mqtt_questions(process: Process, port: int) -> Iterator[Json]:
+def _mqtt_questions(process: HostProcess, port: int) -> Iterator[Json]:
     text = read_configuration(process.option("-c", "--config-file"))
     text += read_configuration(*(f"{it}/*.conf" for it in re.findall(r"include_dir +(\S+)", text)))
     blocks = re.split(r"(?m)^\s*listener +", text)
@@ -231,7 +233,7 @@ def _mqtt_questions(process: Process, port: int) -> Iterator[Json]:
         yield {"protocol": "mqtt", "tls": "certfile" in (own or "")}
 
 
-def _dns_text(process: Process) -> str:
+def _dns_text(process: HostProcess) -> str:
     patterns = {
         "unbound": ("/etc/unbound/*.conf", "/etc/unbound/*.d/*.conf"),
         "dnsmasq": ("/etc/dnsmasq.conf", "/etc/dnsmasq.d/*"),
@@ -246,7 +248,7 @@ def _dns_text(process: Process) -> str:
     return f"{read_configuration(*files)}\n{options}"
 
 
-def dns_forwarders(process: Process) -> list[str]:
+def dns_forwarders(process: HostProcess) -> list[str]:
     """Return the other machines to which a DNS server passes all other queries, at port 53."""
     if not DNS_SERVERS.fullmatch(process.name):
         return []
@@ -262,7 +264,7 @@ def dns_forwarders(process: Process) -> list[str]:
     return [word for word in dict.fromkeys(words) if is_address(word) and not is_loopback(word)][:3]
 
 
-def _dns_ports(process: Process) -> set[int]:
+def _dns_ports(process: HostProcess) -> set[int]:
     """Return the DNS ports. The other UDP ports are those of DHCP, or of outgoing queries."""
     text = f"{_dns_text(process)}\nport={process.option('-p')}"
     configured = re.findall(r"(?m)(?:^\s*port *[:=] *|interface: *\S+@|listen-on port )(\d+)", text)
@@ -279,7 +281,7 @@ def _zone_records(configuration: str) -> Iterator[tuple[str, str]]:
                 yield absolute.removeprefix("@."), kind
 
 
-def _lease_questions(process: Process, configuration: str) -> Iterator[Json]:
+def _lease_questions(process: HostProcess, configuration: str) -> Iterator[Json]:
     """Yield a query for the names of the DHCP clients whose leases last longest."""
     files = (
         re.findall(r"(?m)^dhcp-leasefile=(\S+)", configuration)[-1:] or _LEASE_FILES[process.name]
@@ -297,7 +299,7 @@ def _lease_questions(process: Process, configuration: str) -> Iterator[Json]:
             }
 
 
-def _dns_questions(process: Process) -> Iterator[Json]:
+def _dns_questions(process: HostProcess) -> Iterator[Json]:
     text = _dns_text(process)
     if process.name == "unbound" and not process.container:
         with suppress(OSError, subprocess.SubprocessError):  # records added at run time

@@ -13,14 +13,14 @@ from blackstart.observe.hoststate.agent.deferred import read_deferred_jobs
 from blackstart.observe.hoststate.agent.jobs import Json
 from blackstart.observe.hoststate.agent.network_mounts import read_network_mounts
 from blackstart.observe.hoststate.agent.request_plan import read_answers
-from blackstart.observe.hoststate.agent.services import Services
+from blackstart.observe.hoststate.agent.services import RunningServices
 from blackstart.observe.hoststate.agent.shares import read_kernel_exports
 from blackstart.observe.hoststate.agent.sockets import read_sockets
 
 
 def read(request: Json) -> Json:
     """Return the parts of the host's state that the shell script does not read."""
-    services = Services(request)
+    services = RunningServices(request)
     shares = read_kernel_exports()
     for found in services.configured.values():
         shares |= found.get("shares", {})

@@ -6,14 +6,14 @@ import os
 import posixpath
 from collections.abc import Sequence
 
-from blackstart.linux.mounts import Mount, parse_mountinfo
+from blackstart.linux.mounts import MountInfoEntry, parse_mountinfo
 from blackstart.observe.hoststate.agent.jobs import read_text
 
 MOST_LINKS = 16
-_TABLES: dict[str, list[Mount]] = {}
+_TABLES: dict[str, list[MountInfoEntry]] = {}
 
 
-def mounts_of(pid: int | str) -> list[Mount]:
+def mounts_of(pid: int | str) -> list[MountInfoEntry]:
     """Return the mounts that a process sees. Each table is read once in a run of the agent."""
     try:
         view = os.readlink(f"/proc/{pid}/ns/mnt") + os.readlink(f"/proc/{pid}/root")
@@ -29,13 +29,13 @@ def is_below(path: str, directory: str) -> bool:
     return path == directory or path.startswith(directory.rstrip("/") + "/")
 
 
-def mount_at(path: str, mounts: Sequence[Mount]) -> Mount | None:
+def mount_at(path: str, mounts: Sequence[MountInfoEntry]) -> MountInfoEntry | None:
     """Return the mount that holds a path without symbolic links."""
     holding = (it for it in reversed(mounts) if is_below(path, it.path))
     return max(holding, key=lambda it: len(it.path), default=None)
 
 
-def resolve(path: str, mounts: Sequence[Mount]) -> str:
+def resolve(path: str, mounts: Sequence[MountInfoEntry]) -> str:
     """Follow the symbolic links in a path, up to the first automount point or network mount."""
     stops = {it.path for it in mounts if it.is_remote or it.type == "autofs"}
     done, rest, links = "/", path.split("/")[::-1], 0

@@ -8,13 +8,13 @@ from itertools import islice
 
 from blackstart.observe.hoststate.agent.jobs import READ_HANGS, TIMED_OUT, Job, Json, run_jobs
 from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts_of
-from blackstart.observe.hoststate.agent.services import Services
+from blackstart.observe.hoststate.agent.services import RunningServices
 
 MAX_DIRECTORIES = 200
 _OPEN_TREE, _OPEN_TREE_CLONE, _AT_FDCWD = 428, 1, -100
 
 
-def read_network_mounts(services: Services) -> Json:
+def read_network_mounts(services: RunningServices) -> Json:
     """Return the ``error`` and the ``hidden_files`` of each network mount, by mount point."""
     mounts = mounts_of("self")
     automounts = [mount.path for mount in mounts if mount.type == "autofs"]

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 
 from blackstart.observe.hoststate.agent.jobs import Json
 from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts_of
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.processes import HostProcess
 
 MOST_PER_ENTRY_POINT = 3
 _COMPONENTS = re.compile(r"k3s.*|k0s|rke2|kube(let|lite|-\w.*)|cri-dockerd|k8s-dqlite|kine")
@@ -26,12 +26,12 @@ def is_pod(container: Json) -> bool:
     return container.get("engine") == "kubernetes"
 
 
-def is_of_kubernetes(process: Process) -> bool:
+def is_of_kubernetes(process: HostProcess) -> bool:
     """Return whether the state of a cluster and its entry points show that a process works."""
     return process.in_pod or _COMPONENTS.fullmatch(process.name) is not None
 
 
-def pod_containers(described: Mapping[str, Json], processes: Sequence[Process]) -> Json:
+def pod_containers(described: Mapping[str, Json], processes: Sequence[HostProcess]) -> Json:
     """Return those of the pods' containers that run, in the form of Docker's."""
     first = {process.container: process.pid for process in reversed(processes) if process.in_pod}
     containers = {}

@@ -9,7 +9,7 @@ import subprocess
 from collections.abc import Sequence
 from contextlib import suppress
 
-from blackstart.linux.mounts import Mount
+from blackstart.linux.mounts import MountInfoEntry
 from blackstart.observe.hoststate.agent.jobs import Json, read_text
 from blackstart.observe.hoststate.agent.mounts import mount_at
 
@@ -17,7 +17,7 @@ POOLED = re.compile(r"zfs|btrfs|bcachefs|fuse\.(mergerfs|shfs|unionfs)")
 SYSFS = "/sys"
 
 
-def read_pools(mounts: Sequence[Mount]) -> Json:
+def read_pools(mounts: Sequence[MountInfoEntry]) -> Json:
     """Return the device numbers of each pool's members, by the device number of its mount.
 
     A pool with an unknown member is left out. Only the kernel and mergerfs are queried, no disk.

@@ -22,7 +22,7 @@ _LISTENING = {"tcp": "0A", "udp": "07"}
 
 
 @dataclass
-class Process:
+class HostProcess:
     """A process. ``unit`` is its systemd unit, and ``container`` the id of its container."""
 
     pid: int
@@ -79,7 +79,7 @@ class Process:
 
 
 @dataclass(frozen=True)
-class Socket:
+class ListeningSocket:
     """A listening socket; ``transport`` is ``tcp`` or ``udp``.
 
     ``device`` is the index of the interface to which it is bound, if that is known.
@@ -92,7 +92,7 @@ class Socket:
     device: int = 0
 
 
-def list_processes() -> list[Process]:
+def list_processes() -> list[HostProcess]:
     """Return the processes in order of their start, without kernel threads and those of guests."""
     found = []
     for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
@@ -107,7 +107,7 @@ def list_processes() -> list[Process]:
         if _GUEST.search(group):
             continue
         units = [it for it in group.split("/") if it.endswith((".service", ".scope"))]
-        process = Process(
+        process = HostProcess(
             pid=pid,
             parent=int(fields[1]),
             name=head.partition("(")[2],
@@ -127,7 +127,7 @@ def _read_socket_table(pid: int | str, table: str) -> str:
     return start if has_connection or len(start) < 1 << 16 else read_text(path, 8 << 20)
 
 
-def listening_sockets(pid: int | str) -> Iterator[Socket]:
+def listening_sockets(pid: int | str) -> Iterator[ListeningSocket]:
     """Yield the listening sockets in the network namespace of a process."""
     for table in ("tcp", "tcp6", "udp", "udp6"):
         pattern = rf"(?m)^ *\d+: (\w+):(\w+) 0+:0000 {_LISTENING[table[:3]]}(?: +\S+){{5}} (\d+)"
@@ -136,4 +136,4 @@ def listening_sockets(pid: int | str) -> Iterator[Socket]:
             packed = b"".join(struct.pack("=I", word) for word in words)
             family = socket.AF_INET if len(packed) == 4 else socket.AF_INET6
             address = socket.inet_ntop(family, packed).removeprefix("::ffff:")
-            yield Socket(table[:3], address, int(port, 16), f"socket:[{inode}]")
+            yield ListeningSocket(table[:3], address, int(port, 16), f"socket:[{inode}]")

@@ -11,9 +11,9 @@ from blackstart.observe.hoststate.agent.actions import ACTION
 from blackstart.observe.hoststate.agent.dialogues import DIALOGUES
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT, Job, Json, read_text, run_jobs
 from blackstart.observe.hoststate.agent.pods import entry_questions
-from blackstart.observe.hoststate.agent.processes import Process
-from blackstart.observe.hoststate.agent.protocols import Direct, ask
-from blackstart.observe.hoststate.agent.services import LOOPBACK, Endpoint, Services
+from blackstart.observe.hoststate.agent.processes import HostProcess
+from blackstart.observe.hoststate.agent.protocols import DirectTransport, ask
+from blackstart.observe.hoststate.agent.services import LOOPBACK, RunningServices, ServiceEndpoint
 from blackstart.observe.hoststate.agent.skipped_listeners import (
     ACTIVATORS,
     ON_DEMAND,
@@ -31,7 +31,7 @@ AT_LAN_ADDRESS = " at its LAN address"
 """Ends the id of a question that the host sends to its own address on the LAN."""
 
 
-def read_answers(services: Services) -> Json:
+def read_answers(services: RunningServices) -> Json:
     """Send the requests. With a baseline, its questions replace those found now."""
     record_unasked_ports(services)
     activated = {
@@ -64,7 +64,7 @@ def read_answers(services: Services) -> Json:
     return exchanges
 
 
-def _questions(services: Services) -> Iterator[tuple[Endpoint, Json]]:
+def _questions(services: RunningServices) -> Iterator[tuple[ServiceEndpoint, Json]]:
     """Yield the questions of each identified listener."""
     earlier, sides = services.request["questions"], services.request.get("side_addresses", ())
     for endpoint in services.endpoints:
@@ -85,18 +85,22 @@ def _questions(services: Services) -> Iterator[tuple[Endpoint, Json]]:
         questions = [own for own in questions if own.get("side_address", "") in ("", *sides)]
         yield from ((endpoint, _address(it, endpoint, lan)) for it in questions)
     if read_text("/proc/fs/nfsd/threads").strip() not in ("", "0"):
-        kernel = Process(0, 0, "nfsd", "", "")
-        nfs = Endpoint("2049/tcp", "nfs-server.service", kernel, "2049/tcp", 2049, [*LOOPBACK])
+        kernel = HostProcess(0, 0, "nfsd", "", "")
+        nfs = ServiceEndpoint(
+            "2049/tcp", "nfs-server.service", kernel, "2049/tcp", 2049, [*LOOPBACK]
+        )
         yield nfs, _address({"protocol": "nfs"}, nfs)
 
 
-def _questions_for_entry_points(services: Services) -> Iterator[tuple[Endpoint, Json]]:
+def _questions_for_entry_points(
+    services: RunningServices,
+) -> Iterator[tuple[ServiceEndpoint, Json]]:
     """Yield the questions for the ways into a Kubernetes cluster, and list those that have none."""
     services.gaps.update(services.request.get("unrequested_routes", {}))
     for entry in services.request.get("entry_points", ()):
         name, owner, port = entry["endpoint"], entry["owner"], entry["port"]
-        inner, proxy = entry["target"] or f"{port}/tcp", Process(0, 0, "kube-proxy", "", "")
-        endpoint = Endpoint(name, owner, proxy, inner, port, [entry["address"]])
+        inner, proxy = entry["target"] or f"{port}/tcp", HostProcess(0, 0, "kube-proxy", "", "")
+        endpoint = ServiceEndpoint(name, owner, proxy, inner, port, [entry["address"]])
         questions = entry_questions(entry, services.configured)
         yield from ((endpoint, _address(question, endpoint)) for question in questions)
         if not questions and entry["shared"]["is_published"]:
@@ -113,7 +117,7 @@ def _with_current_upstreams(question: Json, current: Sequence[Json]) -> Json:
     return question
 
 
-def _container_names(services: Services) -> dict[str, set[str]]:
+def _container_names(services: RunningServices) -> dict[str, set[str]]:
     """Return, by owner, the names and addresses by which a proxy can refer to each container."""
     return {
         f"container {key}": {container["name"], *key.split("/")[1:2], *container["addresses"]}
@@ -121,7 +125,7 @@ def _container_names(services: Services) -> dict[str, set[str]]:
     }
 
 
-def _excluded_targets(services: Services) -> set[str]:
+def _excluded_targets(services: RunningServices) -> set[str]:
     """Return the excluded ports as ``:PORT``, and as ``NAME:PORT`` inside their containers."""
     ports = services.request["exclude_ports"]
     if not ports:
@@ -135,7 +139,7 @@ def _excluded_targets(services: Services) -> set[str]:
     }
 
 
-def _lan_address(endpoint: Endpoint, uplinks: Sequence[str]) -> str:
+def _lan_address(endpoint: ServiceEndpoint, uplinks: Sequence[str]) -> str:
     """Return an address at which a listener sees the host as a client on the LAN, or nothing."""
     listening = {*endpoint.addresses} if endpoint.is_published else set()
     usable = (it for it in uplinks if ":" not in it and {it, *LOOPBACK} & listening)
@@ -154,7 +158,7 @@ def _copies_for_lan(questions: Sequence[Json]) -> list[Json]:
 
 
 def _copies_for_side_networks(
-    questions: Sequence[Json], endpoint: Endpoint, addresses: Sequence[str]
+    questions: Sequence[Json], endpoint: ServiceEndpoint, addresses: Sequence[str]
 ) -> list[Json]:
     """Return one question for each further network, which a server may refuse after a late link."""
     protocols = ("dns",) if endpoint.owner.startswith("container ") else ("http", "dns", "smb")
@@ -168,7 +172,7 @@ def _copies_for_side_networks(
 
 
 def _reason_to_skip(  # noqa: PLR0911
-    services: Services, endpoint: Endpoint, question: Json, activated: set[str]
+    services: RunningServices, endpoint: ServiceEndpoint, question: Json, activated: set[str]
 ) -> str:
     excluded = _excluded_targets(services)
     own = {f":{endpoint.port}", f":{endpoint.inner.partition('/')[0]}"}
@@ -250,7 +254,7 @@ def _send(questions: Sequence[Json], request: Json) -> Json:
             timeout_s = request["timeout_s"] / (
                 4 if question.get("name") == "." or is_new_side else 1
             )
-            answers[key] = answer = ask(question, Direct(), timeout_s)
+            answers[key] = answer = ask(question, DirectTransport(), timeout_s)
             refusals[key in answered] += bool(answer.get("refused"))
             timeouts += answer.get("error") == TIMED_OUT
     return answers
@@ -262,7 +266,7 @@ def _is_rejected(answer: Json | None) -> bool:
     return bool(answer.get("refused") or answer.get("skipped") or answer.get("final", 0) >= 400)
 
 
-def _address(question: Json, endpoint: Endpoint, lan: str = "") -> Json:
+def _address(question: Json, endpoint: ServiceEndpoint, lan: str = "") -> Json:
     """Add to a question its id, and where its listener is now."""
     words = (endpoint.key, question["protocol"], question.get("name"), question.get("path"))
     is_lan, side = question.get("lan", False), question.get("side_address")

@@ -11,7 +11,7 @@ from functools import partial
 from ipaddress import ip_address, ip_network
 
 from blackstart.observe.hoststate.agent.containers import engine_jobs
-from blackstart.observe.hoststate.agent.disks import Disks, read_disks
+from blackstart.observe.hoststate.agent.disks import DiskIndex, read_disks
 from blackstart.observe.hoststate.agent.jobs import Json, enter_root, run_jobs
 from blackstart.observe.hoststate.agent.listeners import (
     dns_forwarders,
@@ -21,7 +21,11 @@ from blackstart.observe.hoststate.agent.listeners import (
 from blackstart.observe.hoststate.agent.mounts import mount_at, mounts_of, resolve
 from blackstart.observe.hoststate.agent.pods import is_pod, pod_containers
 from blackstart.observe.hoststate.agent.pools import read_pools
-from blackstart.observe.hoststate.agent.processes import Process, list_processes, listening_sockets
+from blackstart.observe.hoststate.agent.processes import (
+    HostProcess,
+    list_processes,
+    listening_sockets,
+)
 from blackstart.observe.hoststate.agent.shares import (
     read_ganesha_exports,
     read_smb_shares,
@@ -35,7 +39,7 @@ _CONTAINER_INITS = re.compile(r"pause|catatonit|conmon|tini|(docker|dumb)-init|s
 
 
 @dataclass
-class Endpoint:
+class ServiceEndpoint:
     """A listener. ``inner`` is its port as its process knows it, and ``port`` that on the host.
 
     Attributes:
@@ -45,13 +49,13 @@ class Endpoint:
 
     key: str
     owner: str
-    process: Process
+    process: HostProcess
     inner: str
     port: int
     addresses: list[str] = field(default_factory=list)
     is_published: bool = True
     network: str = ""
-    activated: Endpoint | None = None
+    activated: ServiceEndpoint | None = None
 
     @property
     def address(self) -> str:
@@ -60,7 +64,7 @@ class Endpoint:
         return min(reachable, key=lambda it: (":" in it, not it.startswith("127."), it))
 
 
-class Services:
+class RunningServices:
     """What runs on the host. An *owner* is a systemd unit, or ``container KEY``.
 
     Attributes:
@@ -106,13 +110,15 @@ class Services:
         """Return the details of an owner that is a container; none for a unit."""
         return self.containers.get(owner[10:], {}) if owner.startswith("container ") else {}
 
-    def _read_disks(self) -> Disks:
+    def _read_disks(self) -> DiskIndex:
         disks = run_jobs({"disks": read_disks}, 2 * self.timeout_s)["disks"]
         pools: Json = {}
         if disks.get("asleep"):  # in a job of its own, because a suspended pool can hang it
             job = partial(read_pools, mounts_of("self"))
             pools = run_jobs({"pools": job}, 2 * self.timeout_s)["pools"]
-        return Disks(disks.get("uuids", {}), disks.get("asleep", []), pools, disks.get("root", ""))
+        return DiskIndex(
+            disks.get("uuids", {}), disks.get("asleep", []), pools, disks.get("root", "")
+        )
 
     def _record_other_containers(self) -> None:
         """Add a gap for pods whose cluster was not read, and for containers of other engines."""
@@ -128,14 +134,14 @@ class Services:
                     "it is not a service of the system's Docker or of Podman"
                 )
 
-    def _group_by_owner(self) -> dict[str, list[Process]]:
+    def _group_by_owner(self) -> dict[str, list[HostProcess]]:
         """Group the processes by ``container KEY`` or by unit."""
         spaces = {
             _namespace(it["pid"]): key
             for key, it in self.containers.items()
             if _namespace(it["pid"]) not in ("", _namespace("self"))
         }
-        owners: dict[str, list[Process]] = {}
+        owners: dict[str, list[HostProcess]] = {}
         for process in self._processes:
             key = spaces.get(process.link("ns/mnt"), "") if spaces else ""
             if key:
@@ -144,12 +150,12 @@ class Services:
                 owners.setdefault(f"container {key}" if key else process.unit, []).append(process)
         return owners
 
-    def _endpoints(self) -> list[Endpoint]:
+    def _endpoints(self) -> list[ServiceEndpoint]:
         """Return the listeners on the host's network, and those inside containers."""
         here = os.readlink("/proc/self/ns/net")
         spaces = {here: list(listening_sockets("self"))}
-        on_host: list[Endpoint] = []
-        found: dict[str, Endpoint] = {}
+        on_host: list[ServiceEndpoint] = []
+        found: dict[str, ServiceEndpoint] = {}
         for owner, processes in sorted(self.owners.items(), key=lambda item: _boot_order(item[0])):
             container = self.container_of(owner)
             space = processes[0].link("ns/net")
@@ -160,14 +166,16 @@ class Services:
                 process, inner = held[socket.inode], f"{socket.port}/{socket.transport}"
                 if space == here and not _FORWARDERS.fullmatch(process.name):
                     on_host.append(
-                        Endpoint(inner, owner, process, inner, socket.port, [socket.address])
+                        ServiceEndpoint(inner, owner, process, inner, socket.port, [socket.address])
                     )
                 elif space != here and socket.address not in ("127.0.0.1", "::1", "127.0.0.11"):
-                    endpoint = Endpoint(f"{owner} {inner}", owner, process, inner, socket.port)
+                    endpoint = ServiceEndpoint(
+                        f"{owner} {inner}", owner, process, inner, socket.port
+                    )
                     found[endpoint.key] = self._publish(endpoint, container)
         return [*_merge_by_key(on_host, self.request["questions"] or {}), *found.values()]
 
-    def _publish(self, endpoint: Endpoint, container: Json) -> Endpoint:
+    def _publish(self, endpoint: ServiceEndpoint, container: Json) -> ServiceEndpoint:
         """Set the address at which the host reaches a listener in a container."""
         bindings = container["published"].get(endpoint.inner, ())
         if bindings:
@@ -234,7 +242,7 @@ def _boot_order(owner: str) -> tuple[bool, bool]:
     return owner != "init.scope", owner != "systemd-resolved.service"
 
 
-def _merge_by_key(sockets: Sequence[Endpoint], earlier: Json) -> list[Endpoint]:
+def _merge_by_key(sockets: Sequence[ServiceEndpoint], earlier: Json) -> list[ServiceEndpoint]:
     """Join the sockets on the host's network, which have one address each, into listeners.
 
     Two servers may share a port. The first has the key ``53/udp``, and the other ``53/udp on
@@ -242,7 +250,7 @@ def _merge_by_key(sockets: Sequence[Endpoint], earlier: Json) -> list[Endpoint]:
     """
     owners = {question["endpoint"]: question["owner"] for question in earlier.values()}
     holders = {own.inner: own.owner for own in sockets if owners.get(own.inner) == own.owner}
-    listeners: dict[str, Endpoint] = {}
+    listeners: dict[str, ServiceEndpoint] = {}
     for socket in sockets:
         at_address = f"{socket.inner} on {socket.addresses[0]}"
         if at_address not in owners:
@@ -258,7 +266,7 @@ def _merge_by_key(sockets: Sequence[Endpoint], earlier: Json) -> list[Endpoint]:
     return [*listeners.values()]
 
 
-def _name_random_ports(endpoints: Sequence[Endpoint]) -> None:
+def _name_random_ports(endpoints: Sequence[ServiceEndpoint]) -> None:
     """Name each port that the kernel may have chosen after its owner, so that a boot keeps it."""
     numbers: Counter[str] = Counter()
     for endpoint in sorted(endpoints, key=lambda it: it.port):

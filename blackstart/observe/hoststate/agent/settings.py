@@ -10,10 +10,10 @@ from contextlib import suppress
 from functools import cache
 
 from blackstart.linux.mounts import may_hang
-from blackstart.observe.hoststate.agent.disks import Disks
+from blackstart.observe.hoststate.agent.disks import DiskIndex
 from blackstart.observe.hoststate.agent.jobs import read_text
 from blackstart.observe.hoststate.agent.mounts import mount_at, mounts_of, resolve
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.processes import HostProcess
 
 MOST_FILES = 4
 MOST_PER_FILE = 4
@@ -31,7 +31,7 @@ _USER_FILE = re.compile(r"(config|settings)\.(ini|json|toml|xml|ya?ml)|.*\.conf"
 _DIRECTORY_OPTIONS = ("--home", "-home", "--config", "--config-dir")
 
 
-def configured_paths(process: Process, disks: Disks) -> dict[str, str]:
+def configured_paths(process: HostProcess, disks: DiskIndex) -> dict[str, str]:
     """Return a service's data paths by the name of their setting.
 
     The settings are in the files that its command line names, in /etc/NAME, or in its user's
@@ -62,7 +62,7 @@ def configured_paths(process: Process, disks: Disks) -> dict[str, str]:
     return paths
 
 
-def _parse_settings(file: str, process: Process) -> Iterator[tuple[str, str]]:
+def _parse_settings(file: str, process: HostProcess) -> Iterator[tuple[str, str]]:
     if not os.path.isfile(file):
         return
     if not file.endswith(".xml"):
@@ -74,7 +74,7 @@ def _parse_settings(file: str, process: Process) -> Iterator[tuple[str, str]]:
         yield f"folder {name}", home + path[1:] if path.startswith("~") else path
 
 
-def _system_files(process: Process) -> list[str]:
+def _system_files(process: HostProcess) -> list[str]:
     name = re.split("[@.]", process.unit)[0]
     files = [argument.rpartition("=")[2] for argument in process.arguments[1:]]
     files += [f"/etc/{file}" for file in _list_directory("/etc") if file.startswith(f"{name}.")]
@@ -82,7 +82,7 @@ def _system_files(process: Process) -> list[str]:
     return [*dict.fromkeys(filter(_SYSTEM_FILE.fullmatch, files))][:MOST_FILES]
 
 
-def _user_files(process: Process, may_read: Callable[[str], bool]) -> list[str]:
+def _user_files(process: HostProcess, may_read: Callable[[str], bool]) -> list[str]:
     name, variable = re.split("[@.]", process.unit)[0], process.environment.get
     home = variable("HOME", "~")
     usual = [

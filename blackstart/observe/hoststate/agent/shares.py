@@ -11,7 +11,7 @@ from contextlib import suppress
 
 from blackstart.linux.mounts import unescape
 from blackstart.observe.hoststate.agent.jobs import Json, read_text
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.processes import HostProcess
 
 _SHOW_EXPORTS = (
     *("busctl", "--json=short", "--auto-start=no", "call", "org.ganesha.nfsd"),
@@ -20,7 +20,7 @@ _SHOW_EXPORTS = (
 _NO = ("no", "false", "0", "off")
 
 
-def read_smb_shares(process: Process) -> dict[str, Json]:
+def read_smb_shares(process: HostProcess) -> dict[str, Json]:
     """Return Samba's shares by name. smbd reads its files again for each new client."""
     file = process.option("-s", "--configfile") or "/etc/samba/smb.conf"
     sections: dict[str, dict[str, str]] = {}
@@ -64,7 +64,7 @@ def read_kernel_exports() -> dict[str, Json]:
     return found
 
 
-def read_ganesha_exports(process: Process) -> dict[str, Json]:
+def read_ganesha_exports(process: HostProcess) -> dict[str, Json]:
     """Return what NFS-Ganesha exports now; without its D-Bus interface, what its file says."""
     text = re.sub(r"#.*", "", read_text(process.option("-f") or "/etc/ganesha/ganesha.conf"))
     paths = re.findall(r'(?i)\bpath *= *"?(/[^";]*)', text)

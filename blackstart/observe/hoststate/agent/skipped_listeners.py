@@ -8,8 +8,12 @@ from blackstart.linux.databases import queryable_engine
 from blackstart.observe.hoststate.agent.dialogues import DIALOGUES
 from blackstart.observe.hoststate.agent.greetings import read_configuration
 from blackstart.observe.hoststate.agent.pods import is_of_kubernetes
-from blackstart.observe.hoststate.agent.processes import Process
-from blackstart.observe.hoststate.agent.services import EPHEMERAL_PORTS, Endpoint, Services
+from blackstart.observe.hoststate.agent.processes import HostProcess
+from blackstart.observe.hoststate.agent.services import (
+    EPHEMERAL_PORTS,
+    RunningServices,
+    ServiceEndpoint,
+)
 
 ON_DEMAND = "it starts on demand"
 ACTIVATORS = re.compile(r"systemd|x?inetd|inetutils-inetd")
@@ -19,7 +23,7 @@ _GENERATED_UNIT = re.compile(r"(session|tmux-spawn|run)-.*\.scope|run-[rup][\da-
 _DHCP_CLIENT_PORTS = (68, 546)
 
 
-def record_unasked_ports(services: Services) -> None:
+def record_unasked_ports(services: RunningServices) -> None:
     """Add a gap for each listener without a question, unless something else shows that it works."""
     with_tcp = {endpoint.owner for endpoint in services.endpoints if "tcp" in endpoint.inner}
     asked = {
@@ -52,7 +56,7 @@ def record_unasked_ports(services: Services) -> None:
         services.gaps[f"{_name_of(server)}: the answer of port {endpoint.inner}"] = reason
 
 
-def _name_of(server: Endpoint) -> str:
+def _name_of(server: ServiceEndpoint) -> str:
     """Return a listener's owner, or its program if the owner has only a generated name."""
     if server.process.name == "aardvark-dns":
         return "Podman's DNS server"
@@ -60,7 +64,7 @@ def _name_of(server: Endpoint) -> str:
     return server.owner if is_named else server.process.name
 
 
-def risks_ban(services: Services, endpoint: Endpoint, protocol: str) -> bool:
+def risks_ban(services: RunningServices, endpoint: ServiceEndpoint, protocol: str) -> bool:
     """Return whether fail2ban could ban the host for a greeting.
 
     Its stricter modes count a mail session without a login or a mail. It exempts 127.0.0.1 unless
@@ -77,13 +81,13 @@ def risks_ban(services: Services, endpoint: Endpoint, protocol: str) -> bool:
     )
 
 
-def _bans_own_host(fail2ban: Process) -> bool:
+def _bans_own_host(fail2ban: HostProcess) -> bool:
     directory = f"/proc/{fail2ban.pid}/root/{fail2ban.option('-c') or 'etc/fail2ban'}"
     jails = read_configuration(*(f"{directory}/jail.{name}" for name in ("conf", "local", "d/*")))
     return re.search(r"(?mi)^ignoreself\s*[=:]\s*(?!\s|true|yes|on|1)", jails) is not None
 
 
-def _serves_udp(endpoint: Endpoint) -> bool:
+def _serves_udp(endpoint: ServiceEndpoint) -> bool:
     """Return whether a UDP socket serves other machines, rather than a client or the host."""
     is_client = endpoint.port in EPHEMERAL_PORTS or endpoint.port in _DHCP_CLIENT_PORTS
     is_local = [address.startswith("127.") or address == "::1" for address in endpoint.addresses]

@@ -11,7 +11,7 @@ from functools import partial
 
 from blackstart.observe.hoststate.agent.jobs import Json, read_text, run_jobs
 from blackstart.observe.hoststate.agent.mounts import mount_at, mounts_of, resolve
-from blackstart.observe.hoststate.agent.services import Services
+from blackstart.observe.hoststate.agent.services import RunningServices
 
 EVERYONE = "everyone"
 _LISTENING = re.compile(r"(?m)^\w+: +\w+ \w+ 00010000 \w+ \w+ +(\d+) (/.*)")
@@ -22,7 +22,7 @@ _DYNAMIC_IDS = range(61184, 65520)
 _ACL_USER, _ACL_OWNING_GROUP, _ACL_GROUP = 0x02, 0x04, 0x08
 
 
-def read_sockets(services: Services) -> Json:
+def read_sockets(services: RunningServices) -> Json:
     """Return the owner and the permitted clients of each listening socket, by its path."""
     listening = {
         f"socket:[{inode}]": path
@@ -45,7 +45,7 @@ def read_sockets(services: Services) -> Json:
     return found["sockets"]
 
 
-def _read(services: Services, owners: dict[str, str]) -> Json:
+def _read(services: RunningServices, owners: dict[str, str]) -> Json:
     mounts, found = mounts_of("self"), {}
     for path, owner in owners.items():
         mount = mount_at(resolve(path, mounts), mounts)

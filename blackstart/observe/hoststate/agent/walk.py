@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from itertools import islice
 
-from blackstart.observe.hoststate.agent.accounts import READ, SEARCH, Credentials
+from blackstart.observe.hoststate.agent.accounts import READ, SEARCH, ProcessCredentials
 from blackstart.observe.hoststate.agent.jobs import Json
 from blackstart.observe.hoststate.agent.sqlite import measure_databases
 
@@ -32,7 +32,7 @@ def count_files(
     is_excluded: Callable[[str], bool],
     *,
     shallow: bool = False,
-    reader: Credentials | None = None,
+    reader: ProcessCredentials | None = None,
 ) -> Json:
     """Count the files below a path, breadth first. Raises ``OSError`` if it cannot be listed.
 
@@ -81,7 +81,7 @@ def count_files(
     return {**counts, "complete": left > 0, "links": links, **measure_databases(databases)}
 
 
-def _denies(reader: Credentials | None, access: int, path: str) -> bool:
+def _denies(reader: ProcessCredentials | None, access: int, path: str) -> bool:
     with suppress(OSError):
         return reader is not None and not reader.allow(access, path, os.stat(path))
     return False

@@ -13,7 +13,7 @@ from typing import Any
 
 from blackstart.observe.hoststate.agent.actions import expand_variables, mark_action, upstream_of
 from blackstart.observe.hoststate.agent.jobs import read_text
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.processes import HostProcess
 
 MOST_DEPTH = 6
 _LEXEME = re.compile(
@@ -29,7 +29,7 @@ _LOCAL_CLIENT = re.compile(r"\b(127\.|all\b|local\b|0\.0\.0\.0/0)")
 
 
 @dataclass
-class Site:
+class VirtualHost:
     """A virtual host on one port. ``paths`` maps each application's path to its upstreams.
 
     A ``guarded`` one has access rules, so it may refuse a request. One that is not enabled may
@@ -49,14 +49,14 @@ class Site:
 
 
 @dataclass
-class WebServer:
+class WebServerConfig:
     """A web server's configuration.
 
     ``roots`` are the directories that it serves. ``only_http`` means that a port which the files no
     longer name speaks HTTP too. ``other_ports`` must not get a request.
     """
 
-    sites: list[Site] = field(default_factory=list)
+    sites: list[VirtualHost] = field(default_factory=list)
     roots: list[str] = field(default_factory=list)
     only_http: bool = False
     other_ports: set[int] = field(default_factory=set)
@@ -82,7 +82,7 @@ def _port_of(address: str, default: int) -> int:
 # --- nginx
 
 
-def read_nginx(process: Process) -> WebServer:
+def read_nginx(process: HostProcess) -> WebServerConfig:
     """Read nginx's configuration, with the sites that were disabled after it had loaded them."""
     given = re.search(r" -c +(\S+)", " ".join(process.arguments))
     usual = ("/etc/nginx", "/usr/local/openresty/nginx/conf", "/usr/local/nginx/conf")
@@ -90,7 +90,9 @@ def read_nginx(process: Process) -> WebServer:
     file = next((it for it in files if read_text(it)), "")
     base = posixpath.dirname(file)
     top = _parse_nginx(file, base) if file else []
-    server = WebServer(only_http=bool(top) and not [*_find(top, "stream"), *_find(top, "mail")])
+    server = WebServerConfig(
+        only_http=bool(top) and not [*_find(top, "stream"), *_find(top, "mail")]
+    )
     web = [it for _, block in _find(top, "http") for it in block]
     leftovers = [] if given else [*glob.glob(f"{base}/sites-available/*")]
     leftovers += [] if given else glob.glob(f"{base}/conf.d/*.conf?*")
@@ -167,7 +169,7 @@ def _assign_variables(
 
 
 def _add_nginx_server(
-    server: WebServer,
+    server: WebServerConfig,
     block: list[Directive],
     groups: dict[str, list[str]],
     mapped: dict[str, list[str]],
@@ -210,7 +212,7 @@ def _add_nginx_server(
         if "proxy_protocol" in words or ("http2" in words and "ssl" not in words):
             server.other_ports.add(port)
         elif not words[0].startswith("unix:") and "quic" not in words:
-            server.sites.append(Site(port, "ssl" in words, names, paths, roots, guarded))
+            server.sites.append(VirtualHost(port, "ssl" in words, names, paths, roots, guarded))
 
 
 def _parse_nginx(file: str, base: str, depth: int = 0) -> list[Directive]:
@@ -244,17 +246,17 @@ def _find(block: list[Directive], name: str, *, deep: bool = False) -> Iterator[
 # --- Apache
 
 
-def read_apache(process: Process) -> WebServer:
+def read_apache(process: HostProcess) -> WebServerConfig:
     """Read the virtual hosts of Apache httpd."""
     usual = ("/etc/apache2/apache2.conf", "/etc/httpd/conf/httpd.conf")
     files = (process.option("-f"), *usual, "/usr/local/apache2/conf/httpd.conf")
     file = next((it for it in files if read_text(it)), "")
-    server = WebServer(only_http=bool(file))
-    site = main = Site(0, paths={"/": []})
+    server = WebServerConfig(only_http=bool(file))
+    site = main = VirtualHost(0, paths={"/": []})
     lines = [*_apache_lines(file, posixpath.dirname(file).removesuffix("/conf"))]
     for key, *values in _resolve_apache_proxies(lines):
         if key == "<virtualhost":
-            site = Site(_port_of(values[0].rstrip(">"), 80), paths={"/": []})
+            site = VirtualHost(_port_of(values[0].rstrip(">"), 80), paths={"/": []})
             server.sites.append(site)
         elif key == "</virtualhost>":
             site = main
@@ -318,7 +320,7 @@ def _apache_lines(file: str, base: str, depth: int = 0) -> Iterator[list[str]]:
 # --- Caddy
 
 
-def read_caddy(process: Process) -> WebServer:
+def read_caddy(process: HostProcess) -> WebServerConfig:
     """Read the configuration that Caddy runs, from the copy that it saves at each load.
 
     Over TLS only names that already have a certificate are used, because on-demand TLS would order
@@ -330,7 +332,7 @@ def read_caddy(process: Process) -> WebServer:
     certified = {posixpath.basename(it) for it in glob.glob(f"{storage}/*/*")}
     apps = (json.loads(saved or "null") or {}).get("apps", {})
     on_demand = '"on_demand"' in saved
-    web, server = apps.get("http", {}), WebServer()
+    web, server = apps.get("http", {}), WebServerConfig()
     for declared in web.get("servers", {}).values():
         automatic = declared.get("automatic_https", {})
         for route in declared.get("routes", ()):
@@ -350,7 +352,7 @@ def read_caddy(process: Process) -> WebServer:
                 usable = [it for it in names if is_host_name(it) or it in certified]
                 usable = [it for it in usable if it in certified or not (tls and on_demand)]
                 if usable or not (tls or names):
-                    site = Site(port, tls, usable, {"/": upstreams}, roots, guarded)
+                    site = VirtualHost(port, tls, usable, {"/": upstreams}, roots, guarded)
                     site.lan_only = _excludes_loopback(allowed)
                     server.sites.append(site)
     return server

@@ -5,7 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from blackstart.observe.hoststate.behaviour.exposure import fault_of, names_interruption
-from blackstart.observe.hoststate.behaviour.signs import ServicePair, Sign, Strength
+from blackstart.observe.hoststate.behaviour.signs import (
+    BehaviourDifference,
+    EvidenceStrength,
+    ServiceBeforeAfter,
+)
 from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S
 
 MAX_INTERVAL_S = 15.0
@@ -16,7 +20,7 @@ IDLE_S = 60.0
 """For how long a steady writer may stay idle after the fault has ended."""
 
 
-def idle_signs(pair: ServicePair) -> Iterator[Sign]:
+def idle_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
     """Yield a sign if a steady writer has written nothing since an error about the fault.
 
     Such a service still runs and responds, but has paused its work until someone resumes it.
@@ -42,11 +46,24 @@ def idle_signs(pair: ServicePair) -> Iterator[Sign]:
     left_s = max(pair.new.unix_time(now.seen_at), fault.ended_at) + IDLE_S - pair.new.taken_at
     if left_s > 0:
         text = "may have stopped working after an error"
-        yield Sign(
-            "errors", key, Strength.WEAK, text, error=error, has_ended=True, due_s=left_s + 1
+        yield BehaviourDifference(
+            "errors",
+            key,
+            EvidenceStrength.WEAK,
+            text,
+            error=error,
+            has_ended=True,
+            due_s=left_s + 1,
         )
     else:
         text = "was writing steadily, and has written nothing since this error"
-        yield Sign(
-            "errors", key, Strength.STRONG, text, "writing", "idle", error=error, has_ended=True
+        yield BehaviourDifference(
+            "errors",
+            key,
+            EvidenceStrength.STRONG,
+            text,
+            "writing",
+            "idle",
+            error=error,
+            has_ended=True,
         )

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.behaviour.errors import new_errors
-from blackstart.observe.hoststate.behaviour.model import Behaviour, LoggedError
+from blackstart.observe.hoststate.behaviour.model import HostBehaviour, LoggedError
 from blackstart.observe.hoststate.behaviour.templates import digest, message_of, template_digest
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.model import HostState, Question
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.model import HostState, ServiceRequest
 
 _UPSTREAM = re.compile(r"unix[:/]/*(/[^\s:|]+)|^(.*?):(\d+)")
 _MYSQL = r"mysql|mariadb|SQLSTATE\[HY000\] \[2002"
@@ -25,7 +25,7 @@ _REJECTION = re.compile(r"(?i)connect|auth|login|denied")
 
 
 @dataclass(frozen=True, slots=True)
-class Blame:
+class FailureChain:
     """The services behind a loss, from the nearest to the one at fault, and that one's error."""
 
     chain: tuple[str, ...] = ()
@@ -43,13 +43,13 @@ def peers_of(owner: str, state: HostState) -> list[str]:
     return peers + [name for name, other in containers.items() if named & {*other.addresses}]
 
 
-def question_of(problem: Problem, state: HostState) -> Question | None:
+def question_of(problem: StateRegression, state: HostState) -> ServiceRequest | None:
     """Return the request whose answer was lost."""
     exchange = (state.answers.value or {}).get(problem.subject.partition("#")[0])
     return exchange.question if exchange and problem.part == "answers" else None
 
 
-def backends_of(problem: Problem, state: HostState) -> list[str]:
+def backends_of(problem: StateRegression, state: HostState) -> list[str]:
     """Return the services on the same host to which a proxy passed a request that now fails."""
     question = question_of(problem, state)
     upstreams = filter(None, map(_UPSTREAM.search, question.upstreams if question else ()))
@@ -72,7 +72,9 @@ def _listening_at(state: HostState, path: str, host: str, port: str) -> Iterator
             yield owner
 
 
-def databases_behind(problem: Problem, before: HostState, after: HostState) -> tuple[str, ...]:
+def databases_behind(
+    problem: StateRegression, before: HostState, after: HostState
+) -> tuple[str, ...]:
     """Return the database servers that the new errors of a service and of its backends name.
 
     A connection that lasts for one request, as PHP's, is never observed.
@@ -100,18 +102,20 @@ def is_known(line: str, owner: str, before: HostState) -> bool:
     return not digests.isdisjoint(behaviour.services[owner].errors)
 
 
-def blame(problem: Problem, before: HostState, after: HostState) -> Blame:
+def blame(problem: StateRegression, before: HostState, after: HostState) -> FailureChain:
     """Explain the loss of a service that still runs, with errors that are new and belong to it."""
     old, new = before.behaviour.value, after.behaviour.value
     if old is None or new is None:
-        return Blame()
+        return FailureChain()
     if question := question_of(problem, before):
         exchange = (after.answers.value or {}).get(question.id)
         status = exchange.answer.final if exchange else 0
         return _blame_for_answer(problem, question, status, before, (old, new))
     errors = new_errors(old, new, problem.owner)
     if problem.kind == "errors" and problem.part == "behaviour":
-        return Blame(line=_best(e for key, e in errors.items() if problem.subject.endswith(key)))
+        return FailureChain(
+            line=_best(e for key, e in errors.items() if problem.subject.endswith(key))
+        )
     names = {digest(generalise(need[5:])) for need in problem.needs if need.startswith("path ")}
     names |= {digest(need.partition("/")[0]) for need in (*problem.needs, problem.port)}
     line = _best(error for error in errors.values() if names.intersection(error.mentions))
@@ -120,16 +124,16 @@ def blame(problem: Problem, before: HostState, after: HostState) -> Blame:
         # A network error that does not name the lost item is about something else.
         fitting = (e for e in own if e.category != "network" or problem.kind == "connections")
         line = line or _best(error for error in fitting if error.is_severe or error.category)
-    return Blame(line=line)
+    return FailureChain(line=line)
 
 
 def _blame_for_answer(
-    problem: Problem,
-    question: Question,
+    problem: StateRegression,
+    question: ServiceRequest,
     status: int,
     before: HostState,
-    reads: tuple[Behaviour, Behaviour],
-) -> Blame:
+    reads: tuple[HostBehaviour, HostBehaviour],
+) -> FailureChain:
     old, new = reads
 
     def provoked(owner: str) -> list[LoggedError]:
@@ -144,9 +148,9 @@ def _blame_for_answer(
     databases = [server.owner for server in (before.databases.value or {}).values()]
     for owner in (*peers_of(serving, before), *databases) if status in (500, 503) else ():
         if line := _best(error for error in provoked(owner) if _REJECTION.search(error.line)):
-            return Blame((*backends, owner), line)
+            return FailureChain((*backends, owner), line)
     if backends and (line := _best(provoked(serving))):
-        return Blame(backends, line)
+        return FailureChain(backends, line)
     errors = provoked(problem.owner)
     if question.upstreams or question.roots or question.name:
         targets = [*question.upstreams, *question.roots, question.name]
@@ -158,7 +162,7 @@ def _blame_for_answer(
             for e in new_errors(old, new, serving).values()
             if e.is_severe and not e.is_of_client and e.category != "network"
         ]
-    return Blame(backends if not errors else (), _best(errors))
+    return FailureChain(backends if not errors else (), _best(errors))
 
 
 def _best(errors: Iterable[LoggedError]) -> str:

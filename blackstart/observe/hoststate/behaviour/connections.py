@@ -8,14 +8,18 @@ from ipaddress import ip_address
 
 from blackstart.observe.hoststate.agent.behaviour_roles import IN_USE_S
 from blackstart.observe.hoststate.behaviour.exposure import was_interrupted
-from blackstart.observe.hoststate.behaviour.model import DOCUMENT_BYTES, Connection, Listening
+from blackstart.observe.hoststate.behaviour.model import (
+    DOCUMENT_BYTES,
+    OutgoingConnection,
+    ServiceListener,
+)
 from blackstart.observe.hoststate.behaviour.servers import lost_server_sign
 from blackstart.observe.hoststate.behaviour.signs import (
     LASTING_S,
     RECENT_S,
-    ServicePair,
-    Sign,
-    Strength,
+    BehaviourDifference,
+    EvidenceStrength,
+    ServiceBeforeAfter,
 )
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.observe.hoststate.model import RANDOM_PORTS, HostState
@@ -27,7 +31,7 @@ _POOLED_PORTS = frozenset({389, 636, 1433, 3306, 5432, 6379, 6432, 9200, 11211, 
 _WEB_PORTS = frozenset({80, 443, 853, 8080, 8443})
 
 
-def connection_signs(pair: ServicePair) -> Iterator[Sign]:
+def connection_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
     """Yield a sign for each peer to which a service is no longer connected."""
     for key, was in pair.was.connections.items():
         if key in pair.now.connections or was.is_fleeting or _is_replaced(pair, was):
@@ -39,8 +43,10 @@ def connection_signs(pair: ServicePair) -> Iterator[Sign]:
             continue
         strength = _connection_strength(pair, was)
         if is_remote(was) and not pair.is_recent and was.address not in pair.comparison.rules.peers:
-            strength = min(strength, Strength.MODERATE if pair.restarted else Strength.WEAK)
-        yield Sign(
+            strength = min(
+                strength, EvidenceStrength.MODERATE if pair.restarted else EvidenceStrength.WEAK
+            )
+        yield BehaviourDifference(
             "connections",
             key.removeprefix("container "),
             strength,
@@ -56,19 +62,19 @@ def connection_signs(pair: ServicePair) -> Iterator[Sign]:
         )
 
 
-def _is_socket_activated(pair: ServicePair, unit: str) -> bool:
+def _is_socket_activated(pair: ServiceBeforeAfter, unit: str) -> bool:
     units = pair.comparison.before.units.value
     return units is not None and units.triggers.get(unit, "").endswith(".socket")
 
 
-def is_remote(connection: Connection) -> bool:
+def is_remote(connection: OutgoingConnection) -> bool:
     """Return whether a connection leads to another machine."""
     if connection.peer or not connection.port:
         return False
     return not ip_address(connection.address).is_loopback
 
 
-def _describe_peer(pair: ServicePair, connection: Connection) -> str:
+def _describe_peer(pair: ServiceBeforeAfter, connection: OutgoingConnection) -> str:
     address, port, peers = connection.address, connection.port, pair.comparison.rules.peers
     endpoint = f"{address} port {port}" if port else address
     name = peers.get(f"{address}:{port}") or peers.get(address)
@@ -76,7 +82,7 @@ def _describe_peer(pair: ServicePair, connection: Connection) -> str:
     return f"{name} ({endpoint})" if name else endpoint
 
 
-def _needs(connection: Connection) -> tuple[str, ...]:
+def _needs(connection: OutgoingConnection) -> tuple[str, ...]:
     if not connection.peer:
         return ()
     listener = f"{connection.port}/tcp" if connection.port else f"sockets/{connection.address}"
@@ -84,10 +90,10 @@ def _needs(connection: Connection) -> tuple[str, ...]:
     return connection.peer, listener, *(f"{part} of {connection.peer}" for part in parts)
 
 
-def _is_replaced(pair: ServicePair, was: Connection) -> bool:
+def _is_replaced(pair: ServiceBeforeAfter, was: OutgoingConnection) -> bool:
     """Return whether a connection to another peer may serve the same purpose."""
 
-    def is_public(connection: Connection) -> bool:
+    def is_public(connection: OutgoingConnection) -> bool:
         return is_remote(connection) and ip_address(connection.address).is_global
 
     for key, now in pair.now.connections.items():
@@ -106,22 +112,22 @@ def _share_range(first: int, second: int) -> bool:
     return min(first, second) > 1024 and abs(first - second) < 100
 
 
-def _connection_strength(pair: ServicePair, was: Connection) -> Strength:
+def _connection_strength(pair: ServiceBeforeAfter, was: OutgoingConnection) -> EvidenceStrength:
     if _is_on_demand(pair, was):
-        return Strength.WEAK
+        return EvidenceStrength.WEAK
     is_unprompted = was.precedes_clients or (was.count == 1 and not was.follows_client)
     is_long_held = pair.is_long_held(was.held_s)
     is_in_use = was.idle_s <= IN_USE_S and was.segments * IN_USE_S >= was.held_s
     if was.port in _SESSION_PORTS and is_in_use and (is_unprompted or is_long_held or was.recurs):
-        return Strength.STRONG
+        return EvidenceStrength.STRONG
     if not (is_long_held and pair.is_of_first_process(was)):
-        return Strength.WEAK
+        return EvidenceStrength.WEAK
     return _strength_of_lasting(pair, was, is_unprompted=is_unprompted, is_in_use=is_in_use)
 
 
 def _strength_of_lasting(
-    pair: ServicePair, was: Connection, *, is_unprompted: bool, is_in_use: bool
-) -> Strength:
+    pair: ServiceBeforeAfter, was: OutgoingConnection, *, is_unprompted: bool, is_in_use: bool
+) -> EvidenceStrength:
     """Weigh a connection that one of the service's first processes held for most of its run."""
     is_old = was.held_s >= LASTING_S
     is_active = is_in_use and (was.is_busy or was.is_polling or is_old)
@@ -129,33 +135,37 @@ def _strength_of_lasting(
         is_own = is_active and was.count == 1 and was.port not in _POOLED_PORTS
         # A connected client may be what keeps it in use.
         if is_own and (is_old or was.is_polling):
-            return Strength.MODERATE if pair.was.clients else Strength.STRONG
-        return Strength.WEAK
+            return EvidenceStrength.MODERATE if pair.was.clients else EvidenceStrength.STRONG
+        return EvidenceStrength.WEAK
     if not (pair.restarted or is_active):
         if was.first_listener is None and was.count == 1 and was_interrupted(pair, was):
             # No client can prompt it. If it has closed the dead socket, it has noticed the loss.
             has_noticed = pair.now.sockets is not None and was.id not in pair.now.sockets
             if has_noticed or (is_in_use and was.port not in _POOLED_PORTS):
-                return Strength.STRONG
-            return Strength.MODERATE
+                return EvidenceStrength.STRONG
+            return EvidenceStrength.MODERATE
         # A pool notices only at its next query that the server has closed a connection.
         may_wait = was.first_listener is not None or not is_in_use or was.port in _POOLED_PORTS
-        return Strength.WEAK if may_wait else Strength.STRONG
+        return EvidenceStrength.WEAK if may_wait else EvidenceStrength.STRONG
     # In a long run, a later connection can fill any gap among the descriptors.
     is_certain = (was.precedes_clients and not is_old) or (is_active and not _may_be_pool(was))
-    return Strength.STRONG if is_certain or _dates_from_start(pair, was) else Strength.MODERATE
+    return (
+        EvidenceStrength.STRONG
+        if is_certain or _dates_from_start(pair, was)
+        else EvidenceStrength.MODERATE
+    )
 
 
-def _may_be_pool(connection: Connection) -> bool:
+def _may_be_pool(connection: OutgoingConnection) -> bool:
     return connection.port in _POOLED_PORTS and not connection.precedes_clients
 
 
-def _dates_from_start(pair: ServicePair, connection: Connection) -> bool:
+def _dates_from_start(pair: ServiceBeforeAfter, connection: OutgoingConnection) -> bool:
     """Return whether both its descriptor and its age place a connection at the start."""
     return connection.precedes_clients and pair.earlier_age_s - connection.held_s < LASTING_S
 
 
-def _is_on_demand(pair: ServicePair, was: Connection) -> bool:
+def _is_on_demand(pair: ServiceBeforeAfter, was: OutgoingConnection) -> bool:
     """Return whether a connection is a transfer, a proxied request, or one of changing peers."""
     if was.port in _SESSION_PORTS:
         return False
@@ -170,7 +180,7 @@ def _is_on_demand(pair: ServicePair, was: Connection) -> bool:
     return is_symmetric or (is_remote(was) and _is_of_swarm(pair, was))
 
 
-def _is_of_swarm(pair: ServicePair, was: Connection) -> bool:
+def _is_of_swarm(pair: ServiceBeforeAfter, was: OutgoingConnection) -> bool:
     """Return whether a remote peer is one of several that come and go."""
     peers = [other for other in pair.was.connections.values() if is_remote(other)]
     alike = [other for other in peers if other.port == was.port]
@@ -191,7 +201,7 @@ def _upstreams(state: HostState, owner: str) -> Iterator[str]:
             yield from exchange.question.upstreams
 
 
-def listener_signs(pair: ServicePair) -> Iterator[Sign]:
+def listener_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
     """Yield a sign for each lost listener that the host's list of ports does not decide.
 
     These are the ports in the kernel's range, those inside containers, and Unix sockets.
@@ -208,16 +218,18 @@ def listener_signs(pair: ServicePair) -> Iterator[Sign]:
         is_lasting = pair.is_of_first_process(was) and pair.is_long_held(was.held_s)
         if not port:
             strength = (
-                Strength.MODERATE
+                EvidenceStrength.MODERATE
                 if is_lasting and "*" not in key and "tmp" not in key
-                else Strength.WEAK
+                else EvidenceStrength.WEAK
             )
         elif was.is_configured or (is_lasting and (is_fixed or not was.is_local)):
-            strength = Strength.STRONG if is_fixed or pair.restarted else Strength.WEAK
+            strength = (
+                EvidenceStrength.STRONG if is_fixed or pair.restarted else EvidenceStrength.WEAK
+            )
         else:
-            strength = Strength.WEAK
+            strength = EvidenceStrength.WEAK
         what = f"port {key}" if port else key
-        yield Sign(
+        yield BehaviourDifference(
             "listeners",
             key,
             strength,
@@ -230,7 +242,7 @@ def listener_signs(pair: ServicePair) -> Iterator[Sign]:
         )
 
 
-def _is_host_port(pair: ServicePair, key: str) -> bool:
+def _is_host_port(pair: ServiceBeforeAfter, key: str) -> bool:
     """Return whether the comparison of the host's ports decides about a listener."""
     listener = pair.host_ports.get(key)
     if pair.owner.startswith("container "):  # it may share the host's network
@@ -238,7 +250,7 @@ def _is_host_port(pair: ServicePair, key: str) -> bool:
     return listener is not None or int(key.partition("/")[0]) < RANDOM_PORTS
 
 
-def _is_fixed(pair: ServicePair, key: str, listener: Listening) -> bool:
+def _is_fixed(pair: ServiceBeforeAfter, key: str, listener: ServiceListener) -> bool:
     """Return whether there is evidence that a port's number was not chosen at random."""
     port, _, transport = key.partition("/")
     before = pair.comparison.before
@@ -252,7 +264,7 @@ def _is_fixed(pair: ServicePair, key: str, listener: Listening) -> bool:
     return any(re.search(rf"(?<![\w:-]){port}(?![\w:-])", rule) for rule in rules)
 
 
-def _has_moved(pair: ServicePair, was: Listening) -> bool:
+def _has_moved(pair: ServiceBeforeAfter, was: ServiceListener) -> bool:
     """Return whether the service listens on a new TCP port instead."""
     return any(
         key.endswith("/tcp") and key not in pair.was.listeners and now.is_local <= was.is_local

@@ -7,13 +7,13 @@ from itertools import pairwise
 
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.behaviour.exposure import fault_of, was_exposed
-from blackstart.observe.hoststate.behaviour.model import Behaviour, LoggedError
+from blackstart.observe.hoststate.behaviour.model import HostBehaviour, LoggedError
 from blackstart.observe.hoststate.behaviour.signs import (
     LASTING_S,
     START_S,
-    ServicePair,
-    Sign,
-    Strength,
+    BehaviourDifference,
+    EvidenceStrength,
+    ServiceBeforeAfter,
 )
 from blackstart.observe.hoststate.behaviour.templates import digest
 from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S
@@ -26,7 +26,7 @@ RETRY_S = 12
 """The time within which a program that has just failed usually tries again."""
 
 
-def new_errors(old: Behaviour, new: Behaviour, owner: str) -> dict[str, LoggedError]:
+def new_errors(old: HostBehaviour, new: HostBehaviour, owner: str) -> dict[str, LoggedError]:
     """Return the errors of a service that its earlier run did not log, the oldest first."""
     if owner not in old.services or owner not in new.services:
         return {}
@@ -35,7 +35,7 @@ def new_errors(old: Behaviour, new: Behaviour, owner: str) -> dict[str, LoggedEr
     return {key: error for key, error in ordered if key not in known}
 
 
-def error_signs(pair: ServicePair) -> Iterator[Sign]:
+def error_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
     """Yield a sign for each new kind of error that no client has caused."""
     for key, error in new_errors(pair.old, pair.new, pair.owner).items():
         times = _unprompted_times(pair, error)
@@ -48,7 +48,7 @@ def error_signs(pair: ServicePair) -> Iterator[Sign]:
         is_of_start = pair.restarted and times[0] - pair.now.start < 2 * START_S
         log = pair.was.logs.get(error.source)
         if _is_beyond_baseline(pair, error):
-            strength = Strength.WEAK
+            strength = EvidenceStrength.WEAK
         elif persists:
             strength = _strength_of_persistent(pair, error)
         elif is_of_start and log is not None and log.has_start:
@@ -56,18 +56,18 @@ def error_signs(pair: ServicePair) -> Iterator[Sign]:
         elif key in pair.was.earlier_errors:
             continue
         elif is_of_start or pair.new.now - times[-1] < LASTING_S:
-            strength = Strength.WEAK
+            strength = EvidenceStrength.WEAK
         else:
             continue
         text = "keeps logging a new error" if persists else "has logged a new error"
-        yield Sign(
+        yield BehaviourDifference(
             "errors", key, strength, text, after="logged", error=error, has_ended=not persists
         )
 
 
 def _sign_after_fault(
-    pair: ServicePair, key: str, error: LoggedError, times: list[float]
-) -> Sign | None:
+    pair: ServiceBeforeAfter, key: str, error: LoggedError, times: list[float]
+) -> BehaviourDifference | None:
     """Weigh an error that began with a fault, in a service that used what the fault took away.
 
     It is a loss once a whole interval has passed since the site could recover, and it still
@@ -84,48 +84,54 @@ def _sign_after_fault(
     patience_s = 1.5 * interval_s + SLOWER_S
     if now - times[-1] > patience_s:
         text = "has logged a new error"
-        return Sign("errors", key, Strength.WEAK, text, after="logged", error=error, has_ended=True)
+        return BehaviourDifference(
+            "errors", key, EvidenceStrength.WEAK, text, after="logged", error=error, has_ended=True
+        )
     decided_at = now + fault.recovered_at - pair.new.taken_at + interval_s
     if times[-1] > decided_at and len(times) >= LEAST_REPEATS:
         text = "keeps logging a new error"
-        return Sign("errors", key, Strength.STRONG, text, after="logged", error=error)
+        return BehaviourDifference(
+            "errors", key, EvidenceStrength.STRONG, text, after="logged", error=error
+        )
     due_s = max(decided_at, times[-1]) + patience_s - now + 1
     text = "may still be logging a new error"
-    return Sign("errors", key, Strength.WEAK, text, after="logged", error=error, due_s=due_s)
+    return BehaviourDifference(
+        "errors", key, EvidenceStrength.WEAK, text, after="logged", error=error, due_s=due_s
+    )
 
 
-def _is_beyond_baseline(pair: ServicePair, error: LoggedError) -> bool:
+def _is_beyond_baseline(pair: ServiceBeforeAfter, error: LoggedError) -> bool:
     """Return whether the earlier run was read too soon after its start to have logged an error."""
     return pair.earlier_age_s < min(error.first_at - pair.now.start, LASTING_S) - SLOWER_S
 
 
-def _strength_of_persistent(pair: ServicePair, error: LoggedError) -> Strength:
+def _strength_of_persistent(pair: ServiceBeforeAfter, error: LoggedError) -> EvidenceStrength:
     log = pair.was.logs.get(error.source)
     # A log that had just been rotated cannot show that an error is new.
     if log is None or not (log.has_start or log.since < pair.old.now - 2 * START_S):
-        return Strength.WEAK
+        return EvidenceStrength.WEAK
     if error.is_severe and error.category and pair.restarted and pair.is_recent:
-        return Strength.STRONG
-    return Strength.MODERATE if error.is_severe or error.category else Strength.WEAK
+        return EvidenceStrength.STRONG
+    return EvidenceStrength.MODERATE if error.is_severe or error.category else EvidenceStrength.WEAK
 
 
-def _strength_at_start(pair: ServicePair, error: LoggedError) -> Strength:
+def _strength_at_start(pair: ServiceBeforeAfter, error: LoggedError) -> EvidenceStrength:
     """Weigh an error that the previous start did not have. One that has ended is often a race."""
     if not error.is_severe:
-        return Strength.MODERATE if error.gives_up else Strength.WEAK
+        return EvidenceStrength.MODERATE if error.gives_up else EvidenceStrength.WEAK
     edited = (digest(generalise(path)) for path in pair.comparison.before.edited.value or ())
     if error.gives_up or any(name in error.mentions for name in edited):
-        return Strength.STRONG if pair.is_recent else Strength.MODERATE
-    return Strength.WEAK if error.category == "network" else Strength.MODERATE
+        return EvidenceStrength.STRONG if pair.is_recent else EvidenceStrength.MODERATE
+    return EvidenceStrength.WEAK if error.category == "network" else EvidenceStrength.MODERATE
 
 
-def may_repeat(pair: ServicePair, error: LoggedError) -> bool:
+def may_repeat(pair: ServiceBeforeAfter, error: LoggedError) -> bool:
     """Return whether a service has only just started, and may go on logging an error."""
     is_fresh = pair.new.now - error.times[-1] < RETRY_S and pair.age_s < YOUNG_S
     return is_fresh and error.is_severe and bool(error.category)
 
 
-def _unprompted_times(pair: ServicePair, error: LoggedError) -> list[float]:
+def _unprompted_times(pair: ServiceBeforeAfter, error: LoggedError) -> list[float]:
     """Return when an error was logged without a request, at most once for each second."""
     if error.is_of_client:
         return []

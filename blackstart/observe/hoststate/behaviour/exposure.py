@@ -7,20 +7,20 @@ from collections.abc import Iterator
 
 from blackstart.linux.mounts import is_remote
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
-from blackstart.observe.hoststate.behaviour.model import Connection, LoggedError
-from blackstart.observe.hoststate.behaviour.signs import ServicePair
+from blackstart.observe.hoststate.behaviour.model import LoggedError, OutgoingConnection
+from blackstart.observe.hoststate.behaviour.signs import ServiceBeforeAfter
 from blackstart.observe.hoststate.behaviour.templates import digest
 from blackstart.observe.hoststate.fault_window import FaultWindow
-from blackstart.observe.hoststate.model import HostState, Mount
+from blackstart.observe.hoststate.model import HostState, MountedFilesystemState
 from blackstart.observe.hoststate.storage.users import mount_point_of, users_of
 
 
-def fault_of(pair: ServicePair) -> FaultWindow | None:
+def fault_of(pair: ServiceBeforeAfter) -> FaultWindow | None:
     """Return the fault that a service's host lived through without a reboot."""
     return None if pair.comparison.rebooted else pair.comparison.rules.fault
 
 
-def was_interrupted(pair: ServicePair, connection: Connection) -> bool:
+def was_interrupted(pair: ServiceBeforeAfter, connection: OutgoingConnection) -> bool:
     """Return whether the fault took away the other end of a connection."""
     fault = fault_of(pair)
     return fault is not None and (
@@ -28,13 +28,13 @@ def was_interrupted(pair: ServicePair, connection: Connection) -> bool:
     )
 
 
-def uses_interrupted_mount(pair: ServicePair) -> bool:
+def uses_interrupted_mount(pair: ServiceBeforeAfter) -> bool:
     """Return whether a service uses a share that the fault took away, or an image on one."""
     fault, before = fault_of(pair), pair.comparison.before
     return fault is not None and pair.owner in users_of(_interrupted_mounts(before, fault), before)
 
 
-def was_exposed(pair: ServicePair, error: LoggedError) -> bool:
+def was_exposed(pair: ServiceBeforeAfter, error: LoggedError) -> bool:
     """Return whether a service used what the fault took away, or names it in an error."""
     fault = fault_of(pair)
     if fault is None:
@@ -49,14 +49,14 @@ def was_exposed(pair: ServicePair, error: LoggedError) -> bool:
     )
 
 
-def names_interruption(pair: ServicePair, error: LoggedError) -> bool:
+def names_interruption(pair: ServiceBeforeAfter, error: LoggedError) -> bool:
     """Return whether an error names an address, port or path that the fault took away."""
     fault = fault_of(pair)
     names = _interrupted_names(pair, fault) if fault is not None else ()
     return any(digest(name) in error.mentions for name in names)
 
 
-def _stopped_peers(pair: ServicePair, fault: FaultWindow) -> set[str]:
+def _stopped_peers(pair: ServiceBeforeAfter, fault: FaultWindow) -> set[str]:
     """Return the other services of this host that the fault stopped, directly or not."""
     restarted = {
         owner
@@ -67,7 +67,7 @@ def _stopped_peers(pair: ServicePair, fault: FaultWindow) -> set[str]:
     return (restarted | fault.units) - {pair.owner}
 
 
-def _interrupted_names(pair: ServicePair, fault: FaultWindow) -> Iterator[str]:
+def _interrupted_names(pair: ServiceBeforeAfter, fault: FaultWindow) -> Iterator[str]:
     """Yield the addresses, ports and paths by which an error can refer to what was away."""
     yield from fault.machines
     yield from map(generalise, _interrupted_mounts(pair.comparison.before, fault))
@@ -87,7 +87,7 @@ def _interrupted_mounts(state: HostState, fault: FaultWindow) -> set[str]:
     return {*shares, *images}
 
 
-def _is_interrupted(mount: Mount, fault: FaultWindow) -> bool:
+def _is_interrupted(mount: MountedFilesystemState, fault: FaultWindow) -> bool:
     if mount.type == "autofs":  # an idle automount does not show its server
         return bool(fault.machines) or (fault.is_local and not fault.units)
     if not is_remote(mount.type):

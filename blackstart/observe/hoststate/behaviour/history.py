@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.observe.hoststate.behaviour.model import Connection, Held, Service
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.behaviour.model import (
+    OutgoingConnection,
+    ServiceBehaviour,
+    ServiceResource,
+)
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
 
 MOST_ERRORS = 400
@@ -30,7 +34,7 @@ def with_history(
     old, new = previous.behaviour.value if previous else None, state.behaviour.value
     if previous is None or old is None or new is None:
         return state
-    rebooted = Comparison(previous, state).rebooted
+    rebooted = StateChangesBuilder(previous, state).rebooted
     services = dict(new.services)
     for owner in services.keys() & old.services.keys():
         was, now = old.services[owner], services[owner]
@@ -47,12 +51,14 @@ def with_history(
     return state.model_copy(update={"behaviour": part})
 
 
-def _merge(was: Service, now: Service, *, restarted: bool, is_second_read: bool) -> Service:
-    def merge_item(old: Held | None, new: Held) -> Held:
+def _merge(
+    was: ServiceBehaviour, now: ServiceBehaviour, *, restarted: bool, is_second_read: bool
+) -> ServiceBehaviour:
+    def merge_item(old: ServiceResource | None, new: ServiceResource) -> ServiceResource:
         update = {"recurs": old is not None and (restarted or old.recurs)}
         if is_second_read:
             update["is_fleeting"] = old is None or old.id != new.id
-            if isinstance(old, Connection) and isinstance(new, Connection):
+            if isinstance(old, OutgoingConnection) and isinstance(new, OutgoingConnection):
                 update["is_busy"] = new.segments > old.segments
         return new.model_copy(update=update)
 

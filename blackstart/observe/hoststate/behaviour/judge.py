@@ -25,9 +25,14 @@ from blackstart.observe.hoststate.behaviour.resources import (
     process_signs,
 )
 from blackstart.observe.hoststate.behaviour.servers import named_socket_signs
-from blackstart.observe.hoststate.behaviour.signs import START_S, ServicePair, Sign, Strength
+from blackstart.observe.hoststate.behaviour.signs import (
+    START_S,
+    BehaviourDifference,
+    EvidenceStrength,
+    ServiceBeforeAfter,
+)
 from blackstart.observe.hoststate.behaviour.templates import digest
-from blackstart.observe.hoststate.comparison import Comparison, display_name
+from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import YOUNG_S
 
 PART = "behaviour"
@@ -47,21 +52,23 @@ _FINDERS = (
 """Each with the field that it needs in full. Causes come before their effects."""
 
 
-def find_signs(pair: ServicePair) -> list[Sign]:
+def find_signs(pair: ServiceBeforeAfter) -> list[BehaviourDifference]:
     """Return the signs of a service, weakened where a new version may explain them."""
     signs = [sign for field, find in _FINDERS if field not in pair.now.gaps for sign in find(pair)]
     if not pair.has_new_version:
         return signs
     return [
-        sign if sign.is_essential else replace(sign, strength=Strength(max(sign.strength - 1, 1)))
+        sign
+        if sign.is_essential
+        else replace(sign, strength=EvidenceStrength(max(sign.strength - 1, 1)))
         for sign in signs
     ]
 
 
-def decisive_signs(signs: Sequence[Sign]) -> list[Sign]:
+def decisive_signs(signs: Sequence[BehaviourDifference]) -> list[BehaviourDifference]:
     """Return the signs that show a loss, alone or together."""
     ended = {sign.holder for sign in signs if sign.kind == "processes"}
-    decisive = {id(sign) for sign in signs if sign.strength is Strength.STRONG}
+    decisive = {id(sign) for sign in signs if sign.strength is EvidenceStrength.STRONG}
     for first, second in combinations(signs, 2):
         # A job that ends takes its files and connections with it, which is one sign.
         is_independent = first.kind != second.kind and not {first.holder, second.holder} <= ended
@@ -76,10 +83,10 @@ def decisive_signs(signs: Sequence[Sign]) -> list[Sign]:
     ]
 
 
-def _agree(first: Sign, second: Sign) -> bool:
+def _agree(first: BehaviourDifference, second: BehaviourDifference) -> bool:
     """Return whether two signs point to the same loss. An error is always the second."""
     error = second.error
-    if min(first.strength, second.strength) >= Strength.MODERATE:
+    if min(first.strength, second.strength) >= EvidenceStrength.MODERATE:
         if error is not None and first.kind in ("mounts", "users", "groups"):
             # These persist even if they are harmless, as for a service that awaits its mount.
             return error.category in first.categories and not _was_retried(second)
@@ -87,17 +94,17 @@ def _agree(first: Sign, second: Sign) -> bool:
     if error is None or _was_retried(second):
         return False
     is_named = any(digest(name) in error.mentions for name in first.names)
-    if first.strength is Strength.WEAK:
-        return is_named and second.strength >= Strength.MODERATE
+    if first.strength is EvidenceStrength.WEAK:
+        return is_named and second.strength >= EvidenceStrength.MODERATE
     return is_named or (first.kind == "connections" and error.category in first.categories)
 
 
-def _was_retried(sign: Sign) -> bool:
+def _was_retried(sign: BehaviourDifference) -> bool:
     """Return whether an error was repeated for a while, and has ended."""
     return bool(sign.error and sign.has_ended and sign.error.times[-1] - sign.error.times[0] > 0.9)
 
 
-def judge_services(comparison: Comparison, pairs: Sequence[ServicePair]) -> None:
+def judge_services(comparison: StateChangesBuilder, pairs: Sequence[ServiceBeforeAfter]) -> None:
     """Add the losses, warnings and gaps of these services to a comparison."""
     cut_off = _cut_off(pairs) if comparison.rules.isolated else set()
     for pair in pairs:
@@ -111,11 +118,11 @@ def judge_services(comparison: Comparison, pairs: Sequence[ServicePair]) -> None
             signs = kept
         elif comparison.rules.isolated and pair.owner not in comparison.rules.self_contained:
             # Other hardware and a missing network cause errors of every kind.
-            signs = [replace(s, strength=Strength.WEAK) if s.error else s for s in signs]
+            signs = [replace(s, strength=EvidenceStrength.WEAK) if s.error else s for s in signs]
         _report(pair, signs)
 
 
-def _cut_off(pairs: Sequence[ServicePair]) -> set[str]:
+def _cut_off(pairs: Sequence[ServiceBeforeAfter]) -> set[str]:
     """Return the services that need what an isolated copy lacks, and their clients."""
     owners = {
         pair.owner
@@ -134,14 +141,14 @@ def _cut_off(pairs: Sequence[ServicePair]) -> set[str]:
     return owners
 
 
-def _may_miss_network(pair: ServicePair) -> bool:
+def _may_miss_network(pair: ServiceBeforeAfter) -> bool:
     if pair.owner in pair.comparison.rules.self_contained:
         return False
     errors = new_errors(pair.old, pair.new, pair.owner).values()
     return any(error.category == "network" for error in errors)
 
 
-def _add_gaps(pair: ServicePair) -> None:
+def _add_gaps(pair: ServiceBeforeAfter) -> None:
     for field, reason in (pair.was.gaps | pair.now.gaps).items():
         pair.comparison.add_gap(pair.owner, f"its {field}", reason)
     log = pair.was.logs.get("output")
@@ -150,7 +157,7 @@ def _add_gaps(pair: ServicePair) -> None:
         pair.comparison.add_gap(pair.owner, "the errors of its start", reason)
 
 
-def _report(pair: ServicePair, signs: Sequence[Sign]) -> None:
+def _report(pair: ServiceBeforeAfter, signs: Sequence[BehaviourDifference]) -> None:
     comparison, name = pair.comparison, display_name(pair.owner)
     decisive = decisive_signs(signs)
     # A backup may predate the setting that made the service do something.
@@ -163,7 +170,7 @@ def _report(pair: ServicePair, signs: Sequence[Sign]) -> None:
         # The finding quotes the error that agrees with another sign.
         reported = [sign for sign in decisive if not sign.error] or decisive
         for sign in (replace(sign, needs=needs) for sign in reported):
-            final = sign.is_final and sign.strength is Strength.STRONG
+            final = sign.is_final and sign.strength is EvidenceStrength.STRONG
             comparison.add_missing(PART, f"{name} {sign.text}", final=final, **_fields(pair, sign))
         return
     undecided = max(signs, key=lambda sign: sign.due_s, default=None)
@@ -182,7 +189,7 @@ def _report(pair: ServicePair, signs: Sequence[Sign]) -> None:
         comparison.add_warning(PART, f"{name} {sign.text}", **_fields(pair, sign))
 
 
-def _has_retired_peer(pair: ServicePair) -> bool:
+def _has_retired_peer(pair: ServiceBeforeAfter) -> bool:
     """Return whether a peer has stopped, and the comparison does not count that as a loss."""
     comparison = pair.comparison
     stopped = pair.old.services.keys() - pair.new.services.keys()
@@ -194,7 +201,7 @@ def _has_retired_peer(pair: ServicePair) -> bool:
     )
 
 
-def _named_by_errors(pair: ServicePair, signs: Sequence[Sign]) -> list[str]:
+def _named_by_errors(pair: ServiceBeforeAfter, signs: Sequence[BehaviourDifference]) -> list[str]:
     """Return the ports, mounts and containers that the errors among these signs name."""
     mentions = {name for sign in signs if sign.error for name in sign.error.mentions}
     state = pair.comparison.before
@@ -206,8 +213,8 @@ def _named_by_errors(pair: ServicePair, signs: Sequence[Sign]) -> list[str]:
     return [need for name, need in names if digest(name) in mentions]
 
 
-def _deserves_warning(pair: ServicePair, sign: Sign) -> bool:
-    if sign.strength is Strength.WEAK:
+def _deserves_warning(pair: ServiceBeforeAfter, sign: BehaviourDifference) -> bool:
+    if sign.strength is EvidenceStrength.WEAK:
         return False
     if sign.error:
         is_usual = sign.item in pair.was.earlier_errors or _was_retried(sign)
@@ -220,8 +227,8 @@ def _deserves_warning(pair: ServicePair, sign: Sign) -> bool:
     return sign.kind in ("users", "groups", "mounts", "processes") or pair.age_s >= START_S
 
 
-def _fields(pair: ServicePair, sign: Sign) -> dict[str, Any]:
-    """Return the fields of a sign's ``Problem``."""
+def _fields(pair: ServiceBeforeAfter, sign: BehaviourDifference) -> dict[str, Any]:
+    """Return the fields of a sign's ``StateRegression``."""
     owner = pair.owner
     return {
         "subject": f"{owner.removeprefix('container ')}/{sign.kind}/{sign.item.strip('/')}",
@@ -234,7 +241,7 @@ def _fields(pair: ServicePair, sign: Sign) -> dict[str, Any]:
     }
 
 
-def _fix(pair: ServicePair, sign: Sign) -> str:
+def _fix(pair: ServiceBeforeAfter, sign: BehaviourDifference) -> str:
     comparison, owner = pair.comparison, pair.owner
     is_system_unit = not (owner.startswith("container ") or comparison.is_user_unit(owner))
     if sign.kind == "mounts" and is_system_unit:

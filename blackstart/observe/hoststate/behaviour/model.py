@@ -11,7 +11,7 @@ _BULK_SEGMENT_BYTES = 500
 _POLL_SEGMENTS = 20
 
 
-class Held(Record):
+class ServiceResource(Record):
     """Something that a service has.
 
     Attributes:
@@ -27,7 +27,7 @@ class Held(Record):
     recurs: bool = False
 
 
-class Descriptor(Held):
+class DescriptorGroup(ServiceResource):
     """The first of ``count`` like descriptors, and the first on which its process listens."""
 
     count: int = 1
@@ -40,7 +40,7 @@ class Descriptor(Held):
         return self.first_listener is None or self.descriptor <= self.first_listener + 1
 
 
-class Connection(Descriptor):
+class OutgoingConnection(DescriptorGroup):
     """An outgoing connection. That to a Unix socket has a path, no port and no traffic counts.
 
     Attributes:
@@ -81,7 +81,7 @@ class Connection(Descriptor):
         return more > max(DOCUMENT_BYTES, 20 * less, _BULK_SEGMENT_BYTES * self.segments)
 
 
-class OpenFile(Descriptor):
+class OpenFile(DescriptorGroup):
     """An open ``file`` or ``device``, or a file system with an inotify ``watch``.
 
     Attributes:
@@ -96,7 +96,7 @@ class OpenFile(Descriptor):
     beneath: str = ""
 
 
-class Program(Held):
+class RunningProgram(ServiceResource):
     """A running program, which started ``delay_s`` after its service.
 
     ``accounts`` has the users that run it, each with the ids of its groups by name. Its ``role`` is
@@ -109,7 +109,7 @@ class Program(Held):
     accounts: dict[str, dict[str, int]] = {}
 
 
-class Listening(Held):
+class ServiceListener(ServiceResource):
     """A listening port or Unix socket. A setting names a port that ``is_configured``."""
 
     held_s: int = 0
@@ -142,14 +142,14 @@ class LoggedError(Record):
     line: str = Field(default="", exclude=True, repr=False)
 
 
-class Log(Record):
+class LogCoverage(Record):
     """A log that was read completely ``since`` a time, and perhaps at the service's start."""
 
     since: float
     has_start: bool
 
 
-class Writes(Record):
+class WriteCallCount(Record):
     """The ``count`` of write calls that a service's processes have made.
 
     Attributes:
@@ -162,7 +162,7 @@ class Writes(Record):
     last_after: float | None = None
 
 
-class Service(Record):
+class ServiceBehaviour(Record):
     """What a unit or container does.
 
     Attributes:
@@ -183,18 +183,18 @@ class Service(Record):
     start: float
     version: str = ""
     clients: int = 0
-    processes: dict[str, Program] = {}
-    connections: dict[str, Connection] = {}
+    processes: dict[str, RunningProgram] = {}
+    connections: dict[str, OutgoingConnection] = {}
     files: dict[str, OpenFile] = {}
-    listeners: dict[str, Listening] = {}
+    listeners: dict[str, ServiceListener] = {}
     named_sockets: dict[str, str] = {}
     has_name_server: bool | None = None
     configured_devices: dict[str, bool] = {}
     reserved: dict[str, str] = {}
     sockets: tuple[int, ...] | None = None
     blocked: tuple[str, ...] = ()
-    writes: Writes | None = None
-    logs: dict[str, Log] = {}
+    writes: WriteCallCount | None = None
+    logs: dict[str, LogCoverage] = {}
     errors: dict[str, LoggedError] = {}
     earlier_errors: tuple[str, ...] = ()
     gaps: dict[str, str] = {}
@@ -205,30 +205,30 @@ class Service(Record):
         accounts = (own for program in self.processes.values() for own in program.accounts.values())
         return {name: number for groups in accounts for name, number in groups.items()}
 
-    def is_same_run(self, other: Service) -> bool:
+    def is_same_run(self, other: ServiceBehaviour) -> bool:
         """Return whether two reads in one boot saw the same start of the service."""
         return abs(self.start - other.start) < 1
 
 
-class Upcoming(Record):
+class UpcomingJobs(Record):
     """The owners that run ``scripts``, and the time until cron or at starts its next job."""
 
     scripts: tuple[str, ...] = ()
     next_job_s: int
 
 
-class Behaviour(Record):
+class HostBehaviour(Record):
     """The services by owner, read ``now``, and the periods in which blackstart sent requests.
 
     ``taken_at`` is ``now`` as a Unix time. ``unix_listeners`` has the program behind each path.
     """
 
-    services: dict[str, Service]
+    services: dict[str, ServiceBehaviour]
     now: float
     taken_at: float = 0
     requests: tuple[tuple[float, float], ...] = ()
     unix_listeners: dict[str, str] | None = None
-    upcoming: Upcoming | None = None
+    upcoming: UpcomingJobs | None = None
 
     def unix_time(self, time: float) -> float:
         """Convert a time on the host's monotonic clock to a Unix time."""

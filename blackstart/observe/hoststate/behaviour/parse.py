@@ -7,20 +7,25 @@ from typing import Any
 
 from blackstart.observe.hoststate.agent.behaviour_logs import MOST_TIMES
 from blackstart.observe.hoststate.behaviour import templates
-from blackstart.observe.hoststate.behaviour.model import Behaviour, Log, LoggedError, Service
+from blackstart.observe.hoststate.behaviour.model import (
+    HostBehaviour,
+    LogCoverage,
+    LoggedError,
+    ServiceBehaviour,
+)
 from blackstart.observe.hoststate.model import UNAVAILABLE
-from blackstart.observe.hoststate.subject import Output, Unknown
+from blackstart.observe.hoststate.subject import HostScriptOutput, Unknown
 from blackstart.runtime.echoes import without_excerpts
 
 _OUTSIDE_S = 0.7
 
 
-def parse_behaviour(output: Output) -> Behaviour:
+def parse_behaviour(output: HostScriptOutput) -> HostBehaviour:
     """Return what the host's services do. Raises ``Unknown``."""
     report = output.agent("behaviour")
     if "services" not in report:
         raise Unknown(report.get("failed") or UNAVAILABLE + report["unavailable"])
-    return Behaviour(
+    return HostBehaviour(
         services={owner: _parse_service(fields) for owner, fields in report["services"].items()},
         now=report["now"],
         taken_at=report["taken_at"],
@@ -31,11 +36,11 @@ def parse_behaviour(output: Output) -> Behaviour:
     )
 
 
-def _parse_service(fields: Mapping[str, Any]) -> Service:
+def _parse_service(fields: Mapping[str, Any]) -> ServiceBehaviour:
     errors: dict[str, LoggedError] = {}
     earlier, logs = set(), {}
     for source, log in fields["logs"].items():
-        logs[source] = Log(since=log["since"], has_start=log["has_start"])
+        logs[source] = LogCoverage(since=log["since"], has_start=log["has_start"])
         for entry in log["errors"]:
             message = templates.message_of(entry["line"])
             level = templates.level_of(message, is_marked=entry["is_marked"])
@@ -61,4 +66,6 @@ def _parse_service(fields: Mapping[str, Any]) -> Service:
                 mentions=templates.mentions_in(message),
                 line=" ".join(without_excerpts([message, *details])),
             )
-    return Service(**{**fields, "logs": logs}, errors=errors, earlier_errors=tuple(sorted(earlier)))
+    return ServiceBehaviour(
+        **{**fields, "logs": logs}, errors=errors, earlier_errors=tuple(sorted(earlier))
+    )

@@ -16,9 +16,9 @@ from blackstart.observe.hoststate.behaviour.signs import (
     LASTING_S,
     RECENT_S,
     START_S,
-    ServicePair,
-    Sign,
-    Strength,
+    BehaviourDifference,
+    EvidenceStrength,
+    ServiceBeforeAfter,
 )
 from blackstart.observe.hoststate.model import HostState
 
@@ -35,7 +35,7 @@ _SHARED_DEVICE = re.compile(
 """Matches devices that are usually open only during a job, such as playing or transcoding."""
 
 
-def process_signs(pair: ServicePair) -> Iterator[Sign]:
+def process_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
     """Yield a sign for each program that ran since the service's start, and runs no more."""
     added = pair.now.processes.keys() - pair.was.processes.keys()
     is_replaced = any(
@@ -50,26 +50,28 @@ def process_signs(pair: ServicePair) -> Iterator[Sign]:
         is_old, is_worker = lasted_s >= 24 * RECENT_S, was.role == WORKER
         is_late = was.delay_s > min(START_S, 2 + pair.earlier_age_s / 4)
         if is_replaced or was.role == ON_DEMAND or (is_late and not (is_worker and is_old)):
-            strength = Strength.WEAK
+            strength = EvidenceStrength.WEAK
         elif is_old or (pair.restarted and (is_worker or (was.recurs and lasted_s >= LASTING_S))):
-            strength = Strength.STRONG
+            strength = EvidenceStrength.STRONG
         else:
-            strength = Strength.MODERATE if pair.restarted else Strength.WEAK
+            strength = EvidenceStrength.MODERATE if pair.restarted else EvidenceStrength.WEAK
         text = f"no longer runs {name}"
         if is_worker:
             text += ", which kept a connection in use to write data"
-        yield Sign("processes", name, strength, text, before="running", holder=name)
+        yield BehaviourDifference("processes", name, strength, text, before="running", holder=name)
 
 
-def blocked_signs(pair: ServicePair) -> Iterator[Sign]:
+def blocked_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
     """Yield a sign for each program that still waits in the kernel after its share has returned."""
     if pair.now.blocked and not pair.was.blocked and uses_interrupted_mount(pair):
         for name in pair.now.blocked:
             text = f"hangs: {name} is stuck in uninterruptible sleep (state D)"
-            yield Sign("blocked", name, Strength.STRONG, text, "running", "blocked", holder=name)
+            yield BehaviourDifference(
+                "blocked", name, EvidenceStrength.STRONG, text, "running", "blocked", holder=name
+            )
 
 
-def account_signs(pair: ServicePair) -> Iterator[Sign]:
+def account_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
     """Yield a sign for each program that runs as another user, and for each lost group."""
     lost: set[str] = set()
     for name, was in pair.was.processes.items():
@@ -83,16 +85,22 @@ def account_signs(pair: ServicePair) -> Iterator[Sign]:
         if was.accounts and not users:
             before, after = (", ".join(program.accounts) for program in (was, now))
             text = f"ran {name} as the user {before}, and now as {after}"
-            yield Sign(
-                "users", name, Strength.MODERATE, text, before, after, categories=("access",)
+            yield BehaviourDifference(
+                "users",
+                name,
+                EvidenceStrength.MODERATE,
+                text,
+                before,
+                after,
+                categories=("access",),
             )
     for group in sorted(lost - pair.now.groups.keys()):
         path = pair.now.reserved.get(group)
         use = f", which gave it access to {path}" if path else ""
-        yield Sign(
+        yield BehaviourDifference(
             "groups",
             group,
-            Strength.STRONG if path else Strength.MODERATE,
+            EvidenceStrength.STRONG if path else EvidenceStrength.MODERATE,
             f"is no longer in the group {group}{use}",
             before="a member",
             names=(generalise(path),) if path else (),
@@ -102,24 +110,35 @@ def account_signs(pair: ServicePair) -> Iterator[Sign]:
         )
 
 
-def prerequisite_signs(pair: ServicePair) -> Iterator[Sign]:
+def prerequisite_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
     """Yield a sign for what a service will miss at its next use: a device or a name server."""
     if pair.comparison.rules.isolated:
         return
     for path, was_usable in pair.was.configured_devices.items():
         if was_usable and pair.now.configured_devices.get(path) is False:
             text = f"may no longer use the device {path}, which its settings name"
-            yield Sign(
-                "devices", path, Strength.STRONG, text, "usable", "denied", is_essential=True
+            yield BehaviourDifference(
+                "devices",
+                path,
+                EvidenceStrength.STRONG,
+                text,
+                "usable",
+                "denied",
+                is_essential=True,
             )
     if pair.was.has_name_server and pair.now.has_name_server is False:
         text = "has no name server in /etc/resolv.conf: it may have started before the host had one"
-        yield Sign(
-            "files", "/etc/resolv.conf", Strength.STRONG, text, "a name server", is_essential=True
+        yield BehaviourDifference(
+            "files",
+            "/etc/resolv.conf",
+            EvidenceStrength.STRONG,
+            text,
+            "a name server",
+            is_essential=True,
         )
 
 
-def file_signs(pair: ServicePair) -> Iterator[Sign]:
+def file_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
     """Yield a sign for each file or device that a service no longer holds."""
     for path, was in pair.was.files.items():
         now = pair.now.files.get(path)
@@ -134,7 +153,7 @@ def file_signs(pair: ServicePair) -> Iterator[Sign]:
             text = f"held {was.count} devices {path}, and now holds {now.count}"
         else:
             text = f"no longer holds {'the device ' if is_device else ''}{path} open"
-        yield Sign(
+        yield BehaviourDifference(
             "devices" if is_device else "files",
             path,
             _device_strength(pair, path, was) if is_device else _file_strength(pair, path, was),
@@ -148,7 +167,7 @@ def file_signs(pair: ServicePair) -> Iterator[Sign]:
         )
 
 
-def _is_replaced(pair: ServicePair, path: str) -> bool:
+def _is_replaced(pair: ServiceBeforeAfter, path: str) -> bool:
     """Return whether the service holds a new file of the same type in the same directory."""
 
     def family(name: str) -> tuple[str, str]:
@@ -157,19 +176,23 @@ def _is_replaced(pair: ServicePair, path: str) -> bool:
     return any(family(name) == family(path) for name in pair.now.files.keys() - pair.was.files)
 
 
-def _device_strength(pair: ServicePair, path: str, was: OpenFile) -> Strength:
+def _device_strength(pair: ServiceBeforeAfter, path: str, was: OpenFile) -> EvidenceStrength:
     is_terminal = "/pts/" in path and any(name.endswith("ptmx") for name in pair.was.files)
     if is_terminal or path.endswith("ptmx") or not pair.is_of_first_process(was):
-        return Strength.WEAK
+        return EvidenceStrength.WEAK
     if not _SHARED_DEVICE.match(path):
-        return Strength.STRONG if pair.restarted or pair.is_recent else Strength.MODERATE
+        return (
+            EvidenceStrength.STRONG
+            if pair.restarted or pair.is_recent
+            else EvidenceStrength.MODERATE
+        )
     if not (pair.restarted and was.precedes_clients):
-        return Strength.WEAK
+        return EvidenceStrength.WEAK
     is_first = was.first_listener is not None and was.descriptor < FIRST_DESCRIPTORS
-    return Strength.STRONG if is_first else Strength.MODERATE
+    return EvidenceStrength.STRONG if is_first else EvidenceStrength.MODERATE
 
 
-def _file_strength(pair: ServicePair, path: str, was: OpenFile) -> Strength:
+def _file_strength(pair: ServiceBeforeAfter, path: str, was: OpenFile) -> EvidenceStrength:
     if (
         was.kind == "watch"
         and was.is_remote
@@ -177,36 +200,36 @@ def _file_strength(pair: ServicePair, path: str, was: OpenFile) -> Strength:
         and uses_interrupted_mount(pair)
     ):
         # The kernel drops the watches of a share that is unmounted, and a new mount has none.
-        return Strength.STRONG if pair.is_of_first_process(was) else Strength.WEAK
+        return EvidenceStrength.STRONG if pair.is_of_first_process(was) else EvidenceStrength.WEAK
     is_disposable = SCRATCH.search(path) or LOG_FILE.search(path) or _ARCHIVE.search(path)
     is_transferring = any(
         connection.is_bulk and connection.holder == was.holder and not _DATABASE.search(path)
         for connection in pair.was.connections.values()
     )
     if is_disposable or is_transferring or not (pair.restarted and pair.is_of_first_process(was)):
-        return Strength.WEAK
+        return EvidenceStrength.WEAK
     if was.kind == "watch":
         # The kernel names only the file system, which may be mounted in unrelated places too.
         used = _directories(pair.comparison.before, pair.owner)
         return (
-            Strength.MODERATE
+            EvidenceStrength.MODERATE
             if any(f"{name}/".startswith(path) for name in used)
-            else Strength.WEAK
+            else EvidenceStrength.WEAK
         )
     is_database = was.mode != "read" and _DATABASE.search(path) is not None
     if not (was.precedes_clients and was.descriptor < FIRST_DESCRIPTORS):
         # A program with several databases opens some of them on demand.
         is_last = is_database and not any(map(_DATABASE.search, pair.now.files))
-        return Strength.MODERATE if is_last and was.is_locked else Strength.WEAK
+        return EvidenceStrength.MODERATE if is_last and was.is_locked else EvidenceStrength.WEAK
     name = posixpath.basename(path)
     has_moved = any(posixpath.basename(other) == name for other in pair.now.files)
     if (is_database or was.mode == "append") and not has_moved:
-        return Strength.STRONG
+        return EvidenceStrength.STRONG
     # In a process that does not listen, a job's files have the first numbers too.
-    return Strength.WEAK if was.first_listener is None else Strength.MODERATE
+    return EvidenceStrength.WEAK if was.first_listener is None else EvidenceStrength.MODERATE
 
 
-def mount_signs(pair: ServicePair) -> Iterator[Sign]:
+def mount_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
     """Yield a sign for each file system that was mounted only after the service had started."""
     hidden = {file.beneath: path for path, file in pair.now.files.items() if file.beneath}
     hidden |= {
@@ -223,14 +246,14 @@ def mount_signs(pair: ServicePair) -> Iterator[Sign]:
         text, path = f"started before {point} was mounted", hidden.get(point)
         if path is not None:
             is_disposable = path.startswith("/var/log/") or _TEMPORARY.match(path)
-            strength = Strength.MODERATE if is_disposable else Strength.STRONG
+            strength = EvidenceStrength.MODERATE if is_disposable else EvidenceStrength.STRONG
             text = f"holds {path} beneath the later mount of {point}"
         elif pair.restarted and point in (before.mounts.value or {}):
             is_used = any(is_below(name, generalise(point)) for name in used)
-            strength = Strength.MODERATE if is_used else Strength.WEAK
+            strength = EvidenceStrength.MODERATE if is_used else EvidenceStrength.WEAK
         else:
             continue
-        yield Sign(
+        yield BehaviourDifference(
             "mounts",
             point,
             strength,

@@ -7,12 +7,18 @@ from dataclasses import replace
 
 from blackstart.observe.hoststate.agent.behaviour_processes import SESSION, UNMANAGED
 from blackstart.observe.hoststate.agent.behaviour_roles import ON_DEMAND
-from blackstart.observe.hoststate.behaviour.model import Connection
-from blackstart.observe.hoststate.behaviour.signs import ServicePair, Sign, Strength
+from blackstart.observe.hoststate.behaviour.model import OutgoingConnection
+from blackstart.observe.hoststate.behaviour.signs import (
+    BehaviourDifference,
+    EvidenceStrength,
+    ServiceBeforeAfter,
+)
 from blackstart.observe.hoststate.model import HostState
 
 
-def lost_server_sign(pair: ServicePair, key: str, was: Connection) -> Sign | None:
+def lost_server_sign(
+    pair: ServiceBeforeAfter, key: str, was: OutgoingConnection
+) -> BehaviourDifference | None:
     """Return a strong sign if the process behind a lost connection is gone, and unreplaced.
 
     Nothing else reports such a process if it is not a service itself.
@@ -31,7 +37,7 @@ def lost_server_sign(pair: ServicePair, key: str, was: Connection) -> Sign | Non
     )
 
 
-def named_socket_signs(pair: ServicePair) -> Iterator[Sign]:
+def named_socket_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
     """Yield a sign for each socket that a service names, and that a login had provided.
 
     The service may connect only for a single request, which no read would show.
@@ -45,21 +51,21 @@ def named_socket_signs(pair: ServicePair) -> Iterator[Sign]:
             yield replace(sign, before="listening", is_essential=True)
 
 
-def _stopped_server_sign(item: str, use: str, program: str, peer: str) -> Sign:
+def _stopped_server_sign(item: str, use: str, program: str, peer: str) -> BehaviourDifference:
     """Return the sign for a missing program; it is final if a login session had started it."""
     is_by_hand = SESSION.fullmatch(peer) is not None
     origin = "was started by a login session, and " if is_by_hand else ""
-    return Sign(
+    return BehaviourDifference(
         "connections",
         item,
-        Strength.STRONG,
+        EvidenceStrength.STRONG,
         f"{use}, which {origin}is not running",
         is_final=is_by_hand,
         fix=f"start {program} from a systemd unit" if is_by_hand else "",
     )
 
 
-def _lost_server(pair: ServicePair, was: Connection) -> str:
+def _lost_server(pair: ServiceBeforeAfter, was: OutgoingConnection) -> str:
     before, after = pair.comparison.before, pair.comparison.after
     if was.peer.startswith("container "):
         details = (before.engines.value or {}).get(was.peer.removeprefix("container "))
@@ -79,7 +85,7 @@ def _lost_server(pair: ServicePair, was: Connection) -> str:
     return _lost_child(pair, was)
 
 
-def _listener_at(state: HostState, connection: Connection) -> str | None:
+def _listener_at(state: HostState, connection: OutgoingConnection) -> str | None:
     """Return the program that listens at a connection's target, or ``None`` if that is unknown."""
     if not connection.port:
         sockets = state.behaviour.value.unix_listeners if state.behaviour.value else None
@@ -96,7 +102,7 @@ def _starts_on_demand(after: HostState, before: HostState, name: str) -> bool:
     return is_triggered or (unit is not None and unit.type == "dbus")
 
 
-def _lost_child(pair: ServicePair, was: Connection) -> str:
+def _lost_child(pair: ServiceBeforeAfter, was: OutgoingConnection) -> str:
     """Return the program that listened for a running service, if that no longer runs it."""
     old, new = pair.old.services.get(was.peer), pair.new.services.get(was.peer)
     listener = old.listeners.get(f"{was.port}/tcp" if was.port else was.address) if old else None

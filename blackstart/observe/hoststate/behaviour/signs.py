@@ -7,8 +7,13 @@ from dataclasses import dataclass
 from enum import IntEnum
 
 from blackstart.observe.hoststate.agent.behaviour_roles import ON_DEMAND
-from blackstart.observe.hoststate.behaviour.model import Behaviour, Held, LoggedError, Service
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.behaviour.model import (
+    HostBehaviour,
+    LoggedError,
+    ServiceBehaviour,
+    ServiceResource,
+)
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import Listener
 
 START_S = 60
@@ -19,7 +24,7 @@ RECENT_S = 3600
 """Between states that are further apart, other machines and the use of a service have changed."""
 
 
-class Strength(IntEnum):
+class EvidenceStrength(IntEnum):
     """How well a sign shows a loss.
 
     Attributes:
@@ -34,7 +39,7 @@ class Strength(IntEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Sign:
+class BehaviourDifference:
     """One difference in the behaviour of a service.
 
     Attributes:
@@ -43,7 +48,7 @@ class Sign:
         holder: The program that had the item.
         names: The paths, addresses and ports by which an error may refer to the item.
         categories: The categories of the errors that would explain it.
-        needs: The other losses that would explain it, as in ``Problem``.
+        needs: The other losses that would explain it, as in ``StateRegression``.
         is_essential: Whether it keeps its strength when the program has a new version.
         is_final: Whether only a restart of the service can undo it.
         has_ended: Whether its ``error`` is no longer being logged.
@@ -53,7 +58,7 @@ class Sign:
 
     kind: str
     item: str
-    strength: Strength
+    strength: EvidenceStrength
     text: str
     before: str = ""
     after: str = ""
@@ -70,7 +75,7 @@ class Sign:
 
 
 @dataclass(frozen=True, slots=True)
-class ServicePair:
+class ServiceBeforeAfter:
     """One service in the two states of a comparison.
 
     Attributes:
@@ -78,20 +83,20 @@ class ServicePair:
         host_ports: The ports that the comparison of the host's ports covers.
     """
 
-    comparison: Comparison
+    comparison: StateChangesBuilder
     owner: str
-    old: Behaviour
-    new: Behaviour
+    old: HostBehaviour
+    new: HostBehaviour
     lasting: Container[str]
     host_ports: Mapping[str, Listener]
 
     @property
-    def was(self) -> Service:
+    def was(self) -> ServiceBehaviour:
         """Return the service in the earlier state."""
         return self.old.services[self.owner]
 
     @property
-    def now(self) -> Service:
+    def now(self) -> ServiceBehaviour:
         """Return the service in the later state."""
         return self.new.services[self.owner]
 
@@ -127,7 +132,7 @@ class ServicePair:
         is_upgraded = bool(had and has and had.versions != has.versions)
         return self.restarted and (is_upgraded or self.was.version != self.now.version)
 
-    def is_of_first_process(self, item: Held) -> bool:
+    def is_of_first_process(self, item: ServiceResource) -> bool:
         """Return whether an item lasted, in a program that had run since the service's start."""
         program = self.was.processes.get(item.holder)
         if program is None or program.is_fleeting or item.is_fleeting or program.role == ON_DEMAND:

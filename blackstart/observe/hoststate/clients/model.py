@@ -32,7 +32,7 @@ class ResolverSettings(Record):
         return (*self.servers, *self.upstreams)
 
 
-class Lookup(Record):
+class NameLookupResult(Record):
     """The ``addresses`` of a name, from DNS or /etc/hosts, or the ``error`` of its lookup."""
 
     addresses: tuple[str, ...] = ()
@@ -66,7 +66,7 @@ class NetworkPath(Record):
         )
 
 
-class Client(Record):
+class NetworkClient(Record):
     """The host or a container, or the ``error`` that kept it from being tested.
 
     Attributes:
@@ -77,7 +77,7 @@ class Client(Record):
     """
 
     settings: ResolverSettings = Field(default_factory=ResolverSettings)
-    lookups: dict[str, Lookup] = Field(default_factory=dict)
+    lookups: dict[str, NameLookupResult] = Field(default_factory=dict)
     replies: dict[str, dict[str, str]] = Field(default_factory=dict)
     paths: dict[str, NetworkPath] = Field(default_factory=dict)
     networks: tuple[str, ...] = ()
@@ -94,7 +94,7 @@ class Client(Record):
         return [name for name, result in replies if result == "NOERROR" and name != "localhost"]
 
 
-class Link(Record):
+class HostInterface(Record):
     """An interface of the host, with the ``ports`` that it is built on.
 
     ``manager`` is ``ifupdown``, ``networkd``, ``NetworkManager`` or empty, and ``profile`` its file
@@ -111,7 +111,7 @@ class Link(Record):
     has_gateway: bool = False
 
 
-class Binding(Record):
+class SocketBinding(Record):
     """A listening socket. It receives only on its ``interfaces``, unless they are ``None``."""
 
     owner: str
@@ -120,7 +120,7 @@ class Binding(Record):
     interfaces: tuple[str, ...] | None = None
 
 
-class Clients(Record):
+class NetworkClients(Record):
     """The ``clients`` by ``host`` or ``container KEY``, and the host's network set-up.
 
     Attributes:
@@ -134,12 +134,12 @@ class Clients(Record):
         dangling_resolv_conf: The target of /etc/resolv.conf, if that is a link to a missing file.
     """
 
-    clients: dict[str, Client]
+    clients: dict[str, NetworkClient]
     outside_name: str = ""
     outside_port: int = 0
     reaches_mirror: bool | None = None
-    links: dict[str, Link] = Field(default_factory=dict)
-    bindings: dict[str, tuple[Binding, ...]] = Field(default_factory=dict)
+    links: dict[str, HostInterface] = Field(default_factory=dict)
+    bindings: dict[str, tuple[SocketBinding, ...]] = Field(default_factory=dict)
     forwarders: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     refused: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     resolv_conf_manager: str = ""
@@ -149,7 +149,7 @@ class Clients(Record):
     dangling_resolv_conf: str = ""
 
     @property
-    def host(self) -> Client:
+    def host(self) -> NetworkClient:
         """Return the host as a client."""
         return self.clients["host"]
 

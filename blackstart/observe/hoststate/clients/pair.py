@@ -13,36 +13,41 @@ from blackstart.model.firewall.listing import read_ruleset
 from blackstart.model.firewall.rules import DROP, Packet, ruleset_verdicts
 from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.agent.clients import INTERNET
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.clients.model import PART, Client, Clients, NetworkPath
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.clients.model import (
+    PART,
+    NetworkClient,
+    NetworkClients,
+    NetworkPath,
+)
 from blackstart.observe.hoststate.clients.site import is_on_host, is_site_address
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import RANDOM_PORTS, HostState
 
 _FORWARDING = re.compile(r"(?i)forward|postrouting|masquerade|docker|podman")
 
 
 @dataclass(frozen=True)
-class ClientPair:
+class ClientBeforeAfter:
     """The client ``key`` in the ``earlier`` and the ``later`` read of its host.
 
     Attributes:
         causes: The first problem with each cause, which all clients of the host share.
     """
 
-    comparison: Comparison
-    earlier: Clients
-    later: Clients
+    comparison: StateChangesBuilder
+    earlier: NetworkClients
+    later: NetworkClients
     key: str = HOST
     causes: dict[str, str] = field(default_factory=dict)
 
     @property
-    def old(self) -> Client:
+    def old(self) -> NetworkClient:
         """Return the client in the earlier state."""
         return self.earlier.clients[self.key]
 
     @property
-    def new(self) -> Client:
+    def new(self) -> NetworkClient:
         """Return the client in the later state."""
         return self.later.clients[self.key]
 
@@ -57,7 +62,7 @@ class ClientPair:
         return self.owner or "the host"
 
     @property
-    def problems(self) -> tuple[Problem, ...]:
+    def problems(self) -> tuple[StateRegression, ...]:
         """Return what the comparison has found missing so far."""
         return (*self.comparison.lost, *self.comparison.pending)
 
@@ -110,7 +115,7 @@ class ClientPair:
         )
 
     def _is_dropped(
-        self, state: HostState, survey: Clients, path: NetworkPath, service: tuple[str, int]
+        self, state: HostState, survey: NetworkClients, path: NetworkPath, service: tuple[str, int]
     ) -> bool:
         firewall = state.firewall.value
         if firewall is None or not path.source:

@@ -8,9 +8,9 @@ from ipaddress import ip_interface
 from blackstart.linux.networks import ENGINE_BRIDGE, TRANSIENT_INTERFACE, TUNNEL
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
 from blackstart.observe.hoststate.clients import repairs
-from blackstart.observe.hoststate.clients.model import PART, SERVER, Binding
-from blackstart.observe.hoststate.clients.pair import ClientPair
-from blackstart.observe.hoststate.comparison import Comparison, display_name
+from blackstart.observe.hoststate.clients.model import PART, SERVER, SocketBinding
+from blackstart.observe.hoststate.clients.pair import ClientBeforeAfter
+from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import HostState
 
 MAX_SIDE_NETWORKS = 4
@@ -33,7 +33,7 @@ def side_addresses(state: HostState) -> list[str]:
     return [own for own in ranked if own not in state.uplink_addresses[:1]][:MAX_SIDE_NETWORKS]
 
 
-def explain_refused_networks(comparison: Comparison) -> None:
+def explain_refused_networks(comparison: StateChangesBuilder) -> None:
     """Name the network that a server has stopped answering, if it still answers the host itself."""
     exchanges = comparison.after.answers.value or {}
     lost = {problem.key for problem in comparison.lost}
@@ -50,7 +50,7 @@ def explain_refused_networks(comparison: Comparison) -> None:
             comparison.lost[index] = problem.model_copy(update={"text": text, "fix": fix})
 
 
-def compare_servers(host: ClientPair, ports: Iterable[str]) -> None:
+def compare_servers(host: ClientBeforeAfter, ports: Iterable[str]) -> None:
     """Record each of these ports that is still open, but not as its clients knew it."""
     comparison = host.comparison
     before, after = (
@@ -81,7 +81,7 @@ def compare_servers(host: ClientPair, ports: Iterable[str]) -> None:
                 _improve_port_loss(comparison, port, service, lost if same else ())
 
 
-def _networks(comparison: Comparison, state: HostState) -> dict[Network, set[str]]:
+def _networks(comparison: StateChangesBuilder, state: HostState) -> dict[Network, set[str]]:
     """Return the host's addresses on each of its networks."""
     networks = {("lo", "127.0.0.0/8"): {"127.0.0.1"}}
     for text, link in (state.addresses.value or {}).items():
@@ -92,7 +92,7 @@ def _networks(comparison: Comparison, state: HostState) -> dict[Network, set[str
     return networks
 
 
-def _served(bindings: Sequence[Binding], networks: dict[Network, set[str]]) -> set[Network]:
+def _served(bindings: Sequence[SocketBinding], networks: dict[Network, set[str]]) -> set[Network]:
     # A socket on `::` also accepts IPv4, unless the service has separate sockets for that.
     is_dual_stack = all(":" in binding.address for binding in bindings)
     wildcards = {_ANY_IPV4, _ANY} if is_dual_stack else {_ANY_IPV4}
@@ -105,7 +105,7 @@ def _served(bindings: Sequence[Binding], networks: dict[Network, set[str]]) -> s
     }
 
 
-def _is_same_service(old: Binding, new: Binding) -> bool:
+def _is_same_service(old: SocketBinding, new: SocketBinding) -> bool:
     """Allow for a renamed program, a program that has got a unit, and socket activation."""
     return (
         old.owner == new.owner
@@ -115,11 +115,11 @@ def _is_same_service(old: Binding, new: Binding) -> bool:
 
 
 def _add_loss(
-    comparison: Comparison,
+    comparison: StateChangesBuilder,
     port: str,
-    service: Binding,
+    service: SocketBinding,
     lost: Sequence[Network],
-    usurpers: Sequence[Binding],
+    usurpers: Sequence[SocketBinding],
 ) -> None:
     owner, where = service.owner, ", ".join(f"{network} on {name}" for name, network in lost)
     text = f"{display_name(owner)} no longer serves {where} at port {port}"
@@ -152,7 +152,7 @@ def _add_loss(
 
 
 def _improve_port_loss(
-    comparison: Comparison, port: str, service: Binding, lost: Sequence[Network]
+    comparison: StateChangesBuilder, port: str, service: SocketBinding, lost: Sequence[Network]
 ) -> None:
     """Give the repair to the comparison of ports, if that has noticed the loss too."""
     if fix := repairs.wait_for_networks(comparison, service.owner, lost):

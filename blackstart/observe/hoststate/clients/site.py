@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from blackstart.linux.networks import TUNNEL, is_in_site, is_loopback
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.clients.model import MTU, NAMES, PART, Client
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.clients.model import MTU, NAMES, PART, NetworkClient
 from blackstart.observe.hoststate.model import HostState
 
 
@@ -22,7 +22,7 @@ def is_on_host(state: HostState, address: str) -> bool:
     return is_loopback(address) or address in own or bool(container_at(state, address))
 
 
-def is_site_address(state: HostState, client: Client, address: str) -> bool:
+def is_site_address(state: HostState, client: NetworkClient, address: str) -> bool:
     """Return whether a client reaches an address without the internet, which a tunnel needs."""
     path = client.paths.get(address)
     is_tunnelled = path is not None and TUNNEL.match(path.interface) is not None
@@ -48,7 +48,7 @@ def site_resolvers(state: HostState) -> dict[str, str]:
     }
 
 
-def is_set_once(problem: Problem, before: HostState, after: HostState) -> bool:
+def is_set_once(problem: StateRegression, before: HostState, after: HostState) -> bool:
     """Return whether a client has lost a setting that no daemon, lease or tunnel will bring."""
     old, new = before.clients.value, after.clients.value
     if problem.part != PART or old is None or new is None:
@@ -79,7 +79,7 @@ def compared_lookups(before: HostState, after: HostState) -> Iterator[str]:
     if old is None or new is None:
         return
     for key, client in old.clients.items():
-        later = new.clients.get(key, Client()).lookups
+        later = new.clients.get(key, NetworkClient()).lookups
         worked = (
             name for name, was in client.lookups.items() if was.addresses and not was.is_from_file
         )

@@ -11,8 +11,8 @@ from enum import Enum
 
 from blackstart.observe.hoststate.guests import commands
 from blackstart.observe.hoststate.guests.boot_errors import find_guest_dead_end
-from blackstart.observe.hoststate.guests.model import Activity, Guest
-from blackstart.observe.hoststate.guests.pair import GuestPair
+from blackstart.observe.hoststate.guests.model import GuestActivity, GuestState
+from blackstart.observe.hoststate.guests.pair import GuestBeforeAfter
 
 NOT_BOOTED = "not booted"
 FIRMWARE_S = 60
@@ -29,7 +29,7 @@ MARGIN = 2
 """By which factor a counter must have exceeded its threshold to be expected again."""
 
 
-class Sign(Enum):
+class BootIndicator(Enum):
     """A sign of a running operating system; its value describes its absence."""
 
     READS = "it has not loaded a kernel from its disks"
@@ -40,48 +40,60 @@ class Sign(Enum):
     ADDRESS = "it does not answer at its address"
 
 
-def _signs(activity: Activity, factor: int = 1) -> dict[Sign, bool]:
+def _signs(activity: GuestActivity, factor: int = 1) -> dict[BootIndicator, bool]:
     """Return whether each sign that can be observed is present."""
     counters = {
-        Sign.READS: (activity.read_bytes, KERNEL_BYTES * factor),
-        Sign.FRAMES: (activity.frames, 1),
-        Sign.DRIVER: (None if activity.frames is None else activity.nic_driver, 1),
-        Sign.WRITES: (activity.written_bytes, MOUNT_BYTES * factor),
-        Sign.AGENT: (activity.agent, 1),
-        Sign.ADDRESS: (None if activity.addresses is None else len(activity.addresses), 1),
+        BootIndicator.READS: (activity.read_bytes, KERNEL_BYTES * factor),
+        BootIndicator.FRAMES: (activity.frames, 1),
+        BootIndicator.DRIVER: (None if activity.frames is None else activity.nic_driver, 1),
+        BootIndicator.WRITES: (activity.written_bytes, MOUNT_BYTES * factor),
+        BootIndicator.AGENT: (activity.agent, 1),
+        BootIndicator.ADDRESS: (None if activity.addresses is None else len(activity.addresses), 1),
     }
     return {sign: count >= least for sign, (count, least) in counters.items() if count is not None}
 
 
-def shows_system(activity: Activity) -> bool:
+def shows_system(activity: GuestActivity) -> bool:
     """Return whether a machine has done something that neither firmware nor a bare kernel does."""
     present = {sign for sign, is_present in _signs(activity).items() if is_present}
-    has_network = Sign.FRAMES in present and bool(present & {Sign.READS, Sign.DRIVER})
-    return has_network or Sign.AGENT in present or (activity.written_bytes or 0) >= WRITTEN_BYTES
+    has_network = BootIndicator.FRAMES in present and bool(
+        present & {BootIndicator.READS, BootIndicator.DRIVER}
+    )
+    return (
+        has_network
+        or BootIndicator.AGENT in present
+        or (activity.written_bytes or 0) >= WRITTEN_BYTES
+    )
 
 
-def missing_signs(old: Guest, new: Guest, floating: Collection[str] = ()) -> list[Sign]:
+def missing_signs(
+    old: GuestState, new: GuestState, floating: Collection[str] = ()
+) -> list[BootIndicator]:
     """Return the signs that a machine showed before, and is seen not to show now."""
     before, after = _signs(old.activity, MARGIN), _signs(new.activity)
-    missing = [sign for sign in Sign if before.get(sign) and after.get(sign) is False]
-    excused = set() if {*(old.activity.addresses or ())} - {*floating} else {Sign.ADDRESS}
+    missing = [sign for sign in BootIndicator if before.get(sign) and after.get(sign) is False]
+    excused = set() if {*(old.activity.addresses or ())} - {*floating} else {BootIndicator.ADDRESS}
     if new.activity.agent or new.activity.resumed:
-        excused |= {Sign.READS, Sign.DRIVER, Sign.WRITES}
+        excused |= {BootIndicator.READS, BootIndicator.DRIVER, BootIndicator.WRITES}
     if new.activity.resumed:
-        excused.add(Sign.FRAMES)
+        excused.add(BootIndicator.FRAMES)
     # A new process may have another NIC model. The old one keeps its counters when it is reset.
-    if new.process != old.process and after.get(Sign.WRITES) and after.get(Sign.FRAMES):
-        excused.add(Sign.DRIVER)
+    if (
+        new.process != old.process
+        and after.get(BootIndicator.WRITES)
+        and after.get(BootIndicator.FRAMES)
+    ):
+        excused.add(BootIndicator.DRIVER)
     return [sign for sign in missing if sign not in excused]
 
 
-def has_booted(old: Guest, new: Guest, floating: Collection[str] = ()) -> bool:
+def has_booted(old: GuestState, new: GuestState, floating: Collection[str] = ()) -> bool:
     """Return whether a machine shows an operating system, and every sign that it did before."""
     is_up = shows_system(new.activity) or new.activity.resumed
     return is_up and not missing_signs(old, new, floating)
 
 
-def compare_boot(pair: GuestPair) -> bool:
+def compare_boot(pair: GuestBeforeAfter) -> bool:
     """Record a machine whose boot has failed or was not seen. Return whether it is up."""
     old, new, floating = pair.old, pair.new, pair.comparison.rules.floating
     missing = missing_signs(old, new, floating)
@@ -92,7 +104,7 @@ def compare_boot(pair: GuestPair) -> bool:
     if _is_up_without(new, missing) or old.has_login:  # a login that fails is reported by itself
         return True
     reasons, fix = _describe(old, missing), commands.inspect_boot(new)
-    start_s = FIRMWARE_S if Sign.READS in missing else BOOT_S
+    start_s = FIRMWARE_S if BootIndicator.READS in missing else BOOT_S
     if _is_conclusive(old, new, missing):
         verb = "is not back as before" if shows_system(new.activity) else "has not booted"
         # A sign that varies between the reads of a baseline must not excuse the whole guest.
@@ -116,7 +128,7 @@ def compare_boot(pair: GuestPair) -> bool:
     return False
 
 
-def _report_dead_end(pair: GuestPair, missing: Collection[Sign]) -> bool:
+def _report_dead_end(pair: GuestBeforeAfter, missing: Collection[BootIndicator]) -> bool:
     """Record a screen that shows a failed boot, unless the machine may have shown it before."""
     screen = pair.new.screen
     dead_end = find_guest_dead_end(screen.line) if screen else None
@@ -127,7 +139,7 @@ def _report_dead_end(pair: GuestPair, missing: Collection[Sign]) -> bool:
     text = f'runs, but has not booted: {dead_end.text} ("{screen.line}")'
     if screen.file:
         text += f"; its screen is in {screen.file}"
-    boots_from_network = dead_end.in_firmware and Sign.READS not in missing
+    boots_from_network = dead_end.in_firmware and BootIndicator.READS not in missing
     is_final = not (dead_end.may_end or boots_from_network)
     fix = commands.inspect_boot(pair.new)
     problem = pair.problem(text, fix=fix, after=NOT_BOOTED, kind=NOT_BOOTED, final=is_final)
@@ -135,27 +147,29 @@ def _report_dead_end(pair: GuestPair, missing: Collection[Sign]) -> bool:
     return True
 
 
-def _is_up_without(guest: Guest, missing: Collection[Sign]) -> bool:
+def _is_up_without(guest: GuestState, missing: Collection[BootIndicator]) -> bool:
     """Return whether other evidence makes up for the missing signs, as in a quiet appliance."""
     if guest.screen and guest.screen.has_login_prompt:
-        return {*missing} <= {Sign.WRITES, Sign.DRIVER}
+        return {*missing} <= {BootIndicator.WRITES, BootIndicator.DRIVER}
     answers = bool(guest.activity.addresses) and shows_system(guest.activity)
-    return answers and guest.screen is not None and {*missing} == {Sign.WRITES}
+    return answers and guest.screen is not None and {*missing} == {BootIndicator.WRITES}
 
 
-def _is_conclusive(old: Guest, new: Guest, missing: Collection[Sign]) -> bool:
+def _is_conclusive(old: GuestState, new: GuestState, missing: Collection[BootIndicator]) -> bool:
     """Return whether the missing signs show a failure. An idle system may lack one counter."""
     if not shows_system(old.activity):
-        return Sign.READS in missing
-    if {Sign.AGENT, Sign.ADDRESS} & {*missing} or len(missing) > 1:
+        return BootIndicator.READS in missing
+    if {BootIndicator.AGENT, BootIndicator.ADDRESS} & {*missing} or len(missing) > 1:
         return True
-    return bool({Sign.READS, Sign.DRIVER} & {*missing}) and not shows_system(new.activity)
+    return bool({BootIndicator.READS, BootIndicator.DRIVER} & {*missing}) and not shows_system(
+        new.activity
+    )
 
 
-def _describe(old: Guest, missing: Collection[Sign]) -> str:
+def _describe(old: GuestState, missing: Collection[BootIndicator]) -> str:
     addresses = ", ".join(old.activity.addresses or ())
     return ", and ".join(
-        f"{sign.value} ({addresses})" if sign is Sign.ADDRESS else sign.value
+        f"{sign.value} ({addresses})" if sign is BootIndicator.ADDRESS else sign.value
         for sign in missing
-        if sign in [*missing][:2] or sign is Sign.AGENT
+        if sign in [*missing][:2] or sign is BootIndicator.AGENT
     )

@@ -9,7 +9,7 @@ PASSPHRASE = re.compile(r"Please unlock disk|[Ee]nter (the )?passphrase|Enter ke
 
 
 @dataclass(frozen=True, slots=True)
-class DeadEnd:
+class StuckBootState:
     """A state from which a boot does not go on by itself.
 
     ``finds_no_disk``: a twin with another disk controller may get there, too.
@@ -27,44 +27,46 @@ class DeadEnd:
 
 
 DEAD_ENDS = (
-    DeadEnd(r"Kernel panic|Kernel Offset: ", "the kernel panics", before_init=True),
-    DeadEnd(r"grub rescue>", "GRUB stops in its rescue shell"),
-    DeadEnd(r"^grub>", "GRUB stops at its prompt"),
-    DeadEnd(r"Failed to boot both default and fallback", "GRUB cannot load the kernel"),
-    DeadEnd(
+    StuckBootState(r"Kernel panic|Kernel Offset: ", "the kernel panics", before_init=True),
+    StuckBootState(r"grub rescue>", "GRUB stops in its rescue shell"),
+    StuckBootState(r"^grub>", "GRUB stops at its prompt"),
+    StuckBootState(r"Failed to boot both default and fallback", "GRUB cannot load the kernel"),
+    StuckBootState(
         r"No bootable (device|option)|^Shell>|UEFI Interactive Shell",
         "the firmware finds nothing to boot",
         in_firmware=True,
     ),
-    DeadEnd(r"\(initramfs\)|^dracut:/#|rdsosreport", "the initrd stops in its shell", True, True),
-    DeadEnd(
+    StuckBootState(
+        r"\(initramfs\)|^dracut:/#|rdsosreport", "the initrd stops in its shell", True, True
+    ),
+    StuckBootState(
         r"in (emergency|rescue) mode|root password for (system )?maintenance|root account is locked"
         r"|Press Enter for (system )?maintenance",
         "the boot stops in emergency mode",
     ),
-    DeadEnd(r"Freezing execution", "systemd has crashed"),
+    StuckBootState(r"Freezing execution", "systemd has crashed"),
 )
 GUEST_DEAD_ENDS = (
     *DEAD_ENDS,
-    DeadEnd(
+    StuckBootState(
         r"Start (PXE|HTTP Boot) over IPv[46]|PXE-E\d\d|iPXE>|Nothing to boot"
         r"|Configuring \(net\d[ \w:]*\)",
         "the firmware tries to boot from the network",
         in_firmware=True,
         may_end=True,
     ),
-    DeadEnd(
+    StuckBootState(
         r"Boot failed|Missing operating system|Boot error|BOOTMGR is missing|not a bootable disk",
         "the firmware cannot boot from the disk",
         in_firmware=True,
         may_end=True,
     ),
-    DeadEnd(r"^mountroot>", "the kernel finds no root file system"),
-    DeadEnd(r"emergency recovery shell", "the initrd stops in its shell"),
-    DeadEnd(PASSPHRASE.pattern, "it waits for a passphrase", may_end=True),
+    StuckBootState(r"^mountroot>", "the kernel finds no root file system"),
+    StuckBootState(r"emergency recovery shell", "the initrd stops in its shell"),
+    StuckBootState(PASSPHRASE.pattern, "it waits for a passphrase", may_end=True),
 )
 
 
-def find_guest_dead_end(line: str) -> DeadEnd | None:
+def find_guest_dead_end(line: str) -> StuckBootState | None:
     """Return the dead end that a line of a guest's screen shows."""
     return next((end for end in GUEST_DEAD_ENDS if re.search(end.pattern, line)), None)

@@ -8,7 +8,7 @@ import shlex
 from blackstart.model.hypervisors.incus_guests import instance_cli_arguments
 from blackstart.model.results.fixes import is_repair
 from blackstart.model.snapshots.precondition_facts import restart_after_ha_error_command
-from blackstart.observe.hoststate.guests.model import Guest
+from blackstart.observe.hoststate.guests.model import GuestState
 
 _AUTOSTART = {
     "proxmox": ("set", "--onboot 1"),
@@ -21,7 +21,7 @@ _PROGRAM = re.compile(
 )
 
 
-def command(guest: Guest, verb: str, *options: str) -> str:
+def command(guest: GuestState, verb: str, *options: str) -> str:
     """Return a command of the guest's manager, such as ``qm start 100``."""
     target = shlex.quote(guest.id)
     if guest.manager == "proxmox":
@@ -33,7 +33,7 @@ def command(guest: Guest, verb: str, *options: str) -> str:
     return " ".join([tool, verb, target, *options])
 
 
-def start(guest: Guest) -> str:
+def start(guest: GuestState) -> str:
     """Return the command that makes a stopped, paused or sleeping guest run."""
     if not guest.manager:
         return "start it, and make it start at boot"
@@ -44,22 +44,22 @@ def start(guest: Guest) -> str:
     return command(guest, "start")
 
 
-def clear_ha_error(guest: Guest) -> str:
+def clear_ha_error(guest: GuestState) -> str:
     """Return the commands that make the HA manager start a guest on which it has given up."""
     return restart_after_ha_error_command(f"{'vm' if guest.is_vm else 'ct'}:{guest.id}")
 
 
-def on_its_node(guest: Guest, fix: str) -> str:
+def on_its_node(guest: GuestState, fix: str) -> str:
     """Return a fix with the node on which to run it, if the guest has left the compared host."""
     return f"on {guest.node}: {fix}" if guest.node and fix else fix
 
 
-def enable_autostart(guest: Guest) -> str:
+def enable_autostart(guest: GuestState) -> str:
     """Return the command that makes a guest start at boot."""
     return command(guest, *_AUTOSTART[guest.manager])
 
 
-def inspect_boot(guest: Guest) -> str:
+def inspect_boot(guest: GuestState) -> str:
     """Return how to find out why a guest has not booted."""
     if not guest.manager:
         return "open its console"
@@ -67,7 +67,7 @@ def inspect_boot(guest: Guest) -> str:
     return f"open its console, and check its disks and NICs: {command(guest, verb)}"
 
 
-def run_inside(guest: Guest, fix: str) -> str:
+def run_inside(guest: GuestState, fix: str) -> str:
     """Return a fix for the inside of a guest, so that it can be used on the hypervisor."""
     unquoted = _QUOTED.sub("", fix)
     is_prose = not _PROGRAM.match(fix) or re.search(r"[,:;] | \(| (and|or|then) ", unquoted)

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections import Counter
 
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.guests.boot import compare_boot
 from blackstart.observe.hoststate.guests.inside import Compare, compare_inside
-from blackstart.observe.hoststate.guests.model import Guest, Hypervisor, guest_of_process
-from blackstart.observe.hoststate.guests.pair import PART, GuestPair
+from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState, guest_of_process
+from blackstart.observe.hoststate.guests.pair import PART, GuestBeforeAfter
 from blackstart.observe.hoststate.guests.stopped import compare_stopped
 from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE, HostState
 
 
-def guests_of(state: HostState) -> dict[str, Guest]:
+def guests_of(state: HostState) -> dict[str, GuestState]:
     """Return a state's guests by key, with those of which only a process is known."""
     guests = dict(state.hypervisor.value.guests) if state.hypervisor.value else {}
     own = {guest.process_key for guest in guests.values() if guest.process}
@@ -36,7 +36,7 @@ def compared_ids(before: HostState | None, after: HostState | None) -> list[str]
     ]
 
 
-def compare_guests(comparison: Comparison, compare: Compare) -> None:
+def compare_guests(comparison: StateChangesBuilder, compare: Compare) -> None:
     """Record what became of each guest that ran. ``compare`` compares two states of a host."""
     before, after = comparison.before, comparison.after
     if PART in comparison.rules.omit or not (before.guests.known and after.guests.known):
@@ -57,7 +57,7 @@ def compare_guests(comparison: Comparison, compare: Compare) -> None:
         new = _find(old, present, after)
         name = _name(old if old.manager else new)
         _compare_guest(
-            GuestPair(comparison, old.id if names[name] > 1 else name, old, new), compare
+            GuestBeforeAfter(comparison, old.id if names[name] > 1 else name, old, new), compare
         )
         compared.add(new.key)
     if not before.hypervisor.known:
@@ -68,11 +68,11 @@ def compare_guests(comparison: Comparison, compare: Compare) -> None:
         ]
 
 
-def _name(guest: Guest) -> str:
+def _name(guest: GuestState) -> str:
     return guest.declared_as or guest.name or guest.id
 
 
-def _find(old: Guest, present: dict[str, Guest], after: HostState) -> Guest:
+def _find(old: GuestState, present: dict[str, GuestState], after: HostState) -> GuestState:
     """Return the present record of a guest, also if it was renamed or is not listed."""
     new = present.get(old.key)
     if new is not None and new.status != "absent":
@@ -89,10 +89,10 @@ def _find(old: Guest, present: dict[str, Guest], after: HostState) -> Guest:
     return old.model_copy(update={"status": "stopped", "autostart": None, "event": None})
 
 
-def _compare_guest(pair: GuestPair, compare: Compare) -> None:
+def _compare_guest(pair: GuestBeforeAfter, compare: Compare) -> None:
     comparison, new = pair.comparison, pair.new
     observed = comparison.after.hypervisor
-    hypervisor = observed.value or Hypervisor()
+    hypervisor = observed.value or HypervisorState()
     if new.is_vm and comparison.rules.isolated and not new.runs_here:
         pair.add_gap("the start", "a copy of a host cannot run it")
         return
@@ -115,7 +115,7 @@ def _compare_guest(pair: GuestPair, compare: Compare) -> None:
             compare_inside(pair, compare)
 
 
-def _report_unread(pair: GuestPair, error: str) -> None:
+def _report_unread(pair: GuestBeforeAfter, error: str) -> None:
     """Record a running guest whose hypervisor could not be queried."""
     is_lasting, reason = error.startswith(UNAVAILABLE), error.removeprefix(UNAVAILABLE)
     if is_lasting and not (pair.new.is_vm and pair.has_restarted):

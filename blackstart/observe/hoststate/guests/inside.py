@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from blackstart.model.network.address_map import Role
+from blackstart.model.network.address_map import ServerRole
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.causes import group_by_cause, owner_of
-from blackstart.observe.hoststate.changes import Problem, StateChanges
-from blackstart.observe.hoststate.comparison import Rules
+from blackstart.observe.hoststate.changes import StateChanges, StateRegression
+from blackstart.observe.hoststate.comparison import ComparisonOptions
 from blackstart.observe.hoststate.guests import commands
-from blackstart.observe.hoststate.guests.pair import PART, GuestPair
+from blackstart.observe.hoststate.guests.pair import PART, GuestBeforeAfter
 from blackstart.observe.hoststate.logs import explain
 from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE, HostState
 
-Compare = Callable[[HostState, HostState, Rules], StateChanges]
+Compare = Callable[[HostState, HostState, ComparisonOptions], StateChanges]
 START_S = 60
 """For how long a guest counts as starting, if no systemd in it can tell."""
 _SYMPTOMS = ("ports", "answers")
@@ -22,7 +22,7 @@ _SYMPTOMS = ("ports", "answers")
 _EXPLANATORY = ("edited", "edit_times", "killed", "programs")
 
 
-def compare_inside(pair: GuestPair, compare: Compare) -> None:
+def compare_inside(pair: GuestBeforeAfter, compare: Compare) -> None:
     """Record what a running guest has lost, and one line for all that was not compared."""
     comparison, old, new = pair.comparison, pair.old, pair.new
     if new.has_reader:
@@ -47,7 +47,7 @@ def compare_inside(pair: GuestPair, compare: Compare) -> None:
         pair.add_gap("the inside", reason)
 
 
-def _earlier_error(pair: GuestPair) -> str:
+def _earlier_error(pair: GuestBeforeAfter) -> str:
     """Return the error that kept a guest's inside out of the earlier state."""
     before = pair.comparison.before
     if pair.old.manager:
@@ -69,7 +69,7 @@ def _without_agent_gaps(state: HostState) -> HostState:
     return state.model_copy(update=dict.fromkeys(parts, omitted))
 
 
-def _forward(pair: GuestPair, before: HostState, changes: StateChanges) -> None:
+def _forward(pair: GuestBeforeAfter, before: HostState, changes: StateChanges) -> None:
     comparison, prefix = pair.comparison, f"{PART}/{pair.name}/"
     is_starting = not before.units.known and pair.is_younger_than(START_S)
     for cause in group_by_cause((*changes.lost, *changes.pending), before):
@@ -101,8 +101,8 @@ def _forward(pair: GuestPair, before: HostState, changes: StateChanges) -> None:
 
 
 def _qualify(
-    pair: GuestPair, problem: Problem, text: str = "", needs: tuple[str, ...] = ()
-) -> Problem:
+    pair: GuestBeforeAfter, problem: StateRegression, text: str = "", needs: tuple[str, ...] = ()
+) -> StateRegression:
     """Return a guest's problem as its hypervisor reports it."""
     return problem.model_copy(
         update={
@@ -117,7 +117,7 @@ def _qualify(
     )
 
 
-def _compare_addresses(pair: GuestPair) -> None:
+def _compare_addresses(pair: GuestBeforeAfter) -> None:
     """Compare the addresses that the hypervisor sees. Of a machine, it may see only some."""
     old, new = pair.old.activity.addresses, pair.new.activity.addresses
     if old is None or new is None:
@@ -138,13 +138,13 @@ def _compare_addresses(pair: GuestPair) -> None:
             pair.add_due(problem, START_S)
 
 
-def _role_of(address: str, host: HostState) -> Role | None:
+def _role_of(address: str, host: HostState) -> ServerRole | None:
     if f"default via {address}" in (host.routes.value or ()):
-        return Role.GATEWAY
-    return Role.RESOLVER if address in (host.name_servers.value or ()) else None
+        return ServerRole.GATEWAY
+    return ServerRole.RESOLVER if address in (host.name_servers.value or ()) else None
 
 
-def _compare_ports(pair: GuestPair) -> None:
+def _compare_ports(pair: GuestBeforeAfter) -> None:
     """Compare the ports of a container that cannot be entered, such as one without a shell."""
     old, new = pair.old.activity.ports, pair.new.activity.ports
     if old is None or new is None:

@@ -13,7 +13,7 @@ CONTAINER = "container "
 """With a guest's id, these two form its key, as in ``HostState.guests``."""
 
 
-class Activity(Record):
+class GuestActivity(Record):
     """What a running guest has done since its start; ``None`` if it cannot be observed.
 
     Attributes:
@@ -35,7 +35,7 @@ class Activity(Record):
     ports: tuple[int, ...] | None = None
 
 
-class Event(Record):
+class GuestEvent(Record):
     """The latest thing that happened to a guest since an earlier state, with the log's ``text``.
 
     Only a request by the owner counts as ``stopped``; the host's shutdown does not. A guest has
@@ -48,7 +48,7 @@ class Event(Record):
     is_of_this_boot: bool = True
 
 
-class Screen(Record):
+class RecognisedScreen(Record):
     """What was recognised on a screen. ``file`` is its picture on this computer, if one was kept.
 
     ``line`` has only the words that identify a failed boot.
@@ -59,7 +59,7 @@ class Screen(Record):
     file: str = ""
 
 
-class Guest(Record):
+class GuestState(Record):
     """A virtual machine or container. ``manager`` is empty if only its process is known.
 
     Attributes:
@@ -98,9 +98,9 @@ class Guest(Record):
     missing_bridges: tuple[str, ...] = ()
     is_temporary: bool = False
     is_windows: bool = False
-    activity: Activity = Field(default_factory=Activity)
-    event: Event | None = None
-    screen: Screen | None = None
+    activity: GuestActivity = Field(default_factory=GuestActivity)
+    event: GuestEvent | None = None
+    screen: RecognisedScreen | None = None
     has_login: bool = False
     has_reader: bool = False
     not_entered: str = ""
@@ -137,7 +137,7 @@ class Guest(Record):
         return self.status == "running" and (self.is_followed or not self.node)
 
 
-class Hypervisor(Record):
+class HypervisorState(Record):
     """The guests that run on a host or ran there earlier, by key.
 
     Attributes:
@@ -145,14 +145,14 @@ class Hypervisor(Record):
         errors: Why the guests of a manager could not be listed.
     """
 
-    guests: dict[str, Guest] = Field(default_factory=dict)
+    guests: dict[str, GuestState] = Field(default_factory=dict)
     uptime_s: int = 0
     is_starting: bool = False
     errors: dict[str, str] = Field(default_factory=dict)
 
 
-def guest_of_process(key: str) -> Guest:
+def guest_of_process(key: str) -> GuestState:
     """Return the record of a running guest of which only the key is known."""
     is_vm = key.startswith(VIRTUAL_MACHINE)
     guest_id = key.removeprefix(VIRTUAL_MACHINE if is_vm else CONTAINER)
-    return Guest(id=guest_id, is_vm=is_vm, status="running")
+    return GuestState(id=guest_id, is_vm=is_vm, status="running")

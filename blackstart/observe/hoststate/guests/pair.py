@@ -5,25 +5,25 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.guests.commands import on_its_node
-from blackstart.observe.hoststate.guests.model import Guest
+from blackstart.observe.hoststate.guests.model import GuestState
 
 PART = "guests"
 
 
 @dataclass(frozen=True, slots=True)
-class GuestPair:
+class GuestBeforeAfter:
     """A guest that ran in the earlier state. ``name`` is unique among the guests of its host.
 
-    The keyword arguments of the methods are fields of ``Problem``.
+    The keyword arguments of the methods are fields of ``StateRegression``.
     """
 
-    comparison: Comparison
+    comparison: StateChangesBuilder
     name: str
-    old: Guest
-    new: Guest
+    old: GuestState
+    new: GuestState
 
     @property
     def label(self) -> str:
@@ -49,22 +49,22 @@ class GuestPair:
             "node": self.new.node,
         }
 
-    def problem(self, predicate: str, item: str = "", **more: Any) -> Problem:
+    def problem(self, predicate: str, item: str = "", **more: Any) -> StateRegression:
         """Return a problem whose text begins with the guest's label."""
         event = None if self.new.is_seen_running else self.new.event
         ended_s = event.age_s if event and event.kind in ("stopped", "ended") else None
         fields = {"before": "running", "ended_s": ended_s, **self.identify(item), **more}
         fields["fix"] = on_its_node(self.new, fields.get("fix", ""))
-        return Problem(text=f"{self.label} {predicate}", **fields)
+        return StateRegression(text=f"{self.label} {predicate}", **fields)
 
-    def add_missing(self, problem: Problem, *, is_pending: bool) -> None:
+    def add_missing(self, problem: StateRegression, *, is_pending: bool) -> None:
         """Record a loss, unless the guest is still starting."""
         if is_pending:
             self.comparison.pending.append(problem.model_copy(update={"final": False}))
         else:
             self.comparison.lost.append(problem)
 
-    def add_due(self, problem: Problem, start_s: float) -> None:
+    def add_due(self, problem: StateRegression, start_s: float) -> None:
         """Record a loss, which is pending for the first ``start_s`` seconds of the guest."""
         if self.is_younger_than(start_s):
             problem = problem.model_copy(update={"due_s": start_s - (self.new.age_s or 0)})

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.guest_shell import GuestRunner
+from blackstart.drivers.guest_shell import GuestCommandRunner
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.outages.subjects import hosts_with_login
@@ -16,7 +16,7 @@ from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.guests.compare import guests_of
-from blackstart.observe.hoststate.guests.model import Guest, Hypervisor
+from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
 from blackstart.observe.hoststate.guests.scope import GuestScope
 from blackstart.observe.hoststate.guests.screenshots import (
     needs_screenshot,
@@ -36,12 +36,12 @@ _SOURCE = "the hypervisor"
 _INNER_PARTS = RUNNING - {"guests"}
 
 
-def guest_runner(runner: CommandRunner, node: str, guest: Guest) -> GuestRunner:
+def guest_runner(runner: CommandRunner, node: str, guest: GuestState) -> GuestCommandRunner:
     """Return a runner that enters a guest from ``node``, or from the node it has moved to."""
     kind: str = guest.manager
     if guest.manager == "proxmox":
         kind = "qemu" if guest.is_vm else "attach"
-    return GuestRunner(runner, guest.node or node, guest.id, kind)
+    return GuestCommandRunner(runner, guest.node or node, guest.id, kind)
 
 
 def identify(runner: CommandRunner, guest: str) -> bool:
@@ -62,10 +62,10 @@ class HypervisorReader:
     runner: CommandRunner
     scope: GuestScope
     is_brief: bool = False
-    _agents: dict[str, remote.Agent] = field(default_factory=dict)
+    _agents: dict[str, remote.RemoteAgentRunner] = field(default_factory=dict)
     _readers: dict[str, StateReader] = field(default_factory=dict)
     _entered_from: dict[str, str] = field(default_factory=dict)
-    _suspects: dict[str, Guest] = field(default_factory=dict)
+    _suspects: dict[str, GuestState] = field(default_factory=dict)
     _earlier: Mapping[str, HostState] = field(default_factory=dict)
 
     def hold_refusals(self, earlier: HostState) -> None:
@@ -109,24 +109,24 @@ class HypervisorReader:
             else:
                 guests[key], states[key] = result
         hypervisor = report.model_copy(update={"guests": guests})
-        observed = Observed[Hypervisor](source=_SOURCE, value=hypervisor)
+        observed = Observed[HypervisorState](source=_SOURCE, value=hypervisor)
         return state.model_copy(update={"hypervisor": observed, "guest_states": states})
 
     def _probe(self, node: str, **request: Any) -> dict[str, Any] | str:
-        agent = self._agents.setdefault(node, remote.Agent(PROBE))
+        agent = self._agents.setdefault(node, remote.RemoteAgentRunner(PROBE))
         return agent.run(self.runner, node, {"timeout_s": QUERY_S, **request})
 
     def _follow(
-        self, earlier: Mapping[str, Guest], guests: Mapping[str, Guest], since: int
-    ) -> dict[str, Guest]:
+        self, earlier: Mapping[str, GuestState], guests: Mapping[str, GuestState], since: int
+    ) -> dict[str, GuestState]:
         """Return the guests that have moved, as their new nodes report them."""
         inventory = self.scope.inventory
         logins = inventory.nodes.keys() & hosts_with_login(inventory)
-        moved: dict[str, dict[str, Guest]] = {}
+        moved: dict[str, dict[str, GuestState]] = {}
         for key, guest in guests.items():
             if guest.node in logins and key in earlier:
                 moved.setdefault(guest.node, {})[key] = earlier[key]
-        followed: dict[str, Guest] = {}
+        followed: dict[str, GuestState] = {}
         for node, expected in moved.items():
             report = self._list_guests(node, expected, since)
             if isinstance(report, str):
@@ -134,7 +134,9 @@ class HypervisorReader:
             followed |= {key: _on_new_node(guests[key], report) for key in expected}
         return followed
 
-    def _list_guests(self, node: str, earlier: Mapping[str, Guest], since: int) -> Hypervisor | str:
+    def _list_guests(
+        self, node: str, earlier: Mapping[str, GuestState], since: int
+    ) -> HypervisorState | str:
         """Return the guests that run or ran on a node, or why they cannot be listed."""
         expected = {
             key: {"manager": guest.manager, "addresses": guest.activity.addresses or ()}
@@ -160,11 +162,11 @@ class HypervisorReader:
             return f"{UNAVAILABLE}reading guests requires root"
         for event in filter(None, (guest.get("event") for guest in report["guests"].values())):
             event["text"] = clean(event["text"])
-        return Hypervisor.model_validate(report)
+        return HypervisorState.model_validate(report)
 
     def _read_screens(
-        self, earlier: Mapping[str, Guest], guests: Mapping[str, Guest]
-    ) -> dict[str, Guest]:
+        self, earlier: Mapping[str, GuestState], guests: Mapping[str, GuestState]
+    ) -> dict[str, GuestState]:
         suspects = {
             key: guest
             for key, guest in guests.items()
@@ -185,8 +187,8 @@ class HypervisorReader:
         return screened
 
     def _read_inside(
-        self, guest: Guest, baseline: HostState | None, first: HostState | None, *, last: bool
-    ) -> tuple[Guest, HostState]:
+        self, guest: GuestState, baseline: HostState | None, first: HostState | None, *, last: bool
+    ) -> tuple[GuestState, HostState]:
         """Return a guest with the logs that explain its losses, and its state."""
         is_entered = self._entered_from.get(guest.key) == guest.node
         reader = self._readers[guest.key] if is_entered else self._enter(guest)
@@ -201,7 +203,7 @@ class HypervisorReader:
         logs = read_logs(reader.runner, guest.id, result.owners, before)
         return guest.model_copy(update={"logs": logs}), state
 
-    def _enter(self, guest: Guest) -> StateReader:
+    def _enter(self, guest: GuestState) -> StateReader:
         runner = guest_runner(self.runner, self.scope.node, guest)
         reader = StateReader(runner, guest.id, self.scope.inventory.compare, _INNER_PARTS)
         reader.has_python = identify(runner, guest.id)
@@ -212,7 +214,7 @@ class HypervisorReader:
         return reader
 
 
-def _on_new_node(guest: Guest, report: Hypervisor | str) -> Guest:
+def _on_new_node(guest: GuestState, report: HypervisorState | str) -> GuestState:
     """Return a moved guest as the ``report`` of its new node has it, or with the error."""
     found = None if isinstance(report, str) else report.guests.get(guest.key)
     if found is None or found.node or found.status == "absent":

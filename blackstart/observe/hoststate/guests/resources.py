@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 
 _EMULATOR = re.compile(r"kvm|qemu-(system.*|kvm)")
 _CONSOLE_PORT = re.compile(r"5[79]\d\d/tcp")
 
 
-def drop_guest_resources(comparison: Comparison) -> None:
+def drop_guest_resources(comparison: StateChangesBuilder) -> None:
     """Remove the problems that only repeat that a guest has stopped or moved, which may be fine.
 
     Console ports are assigned in the order in which machines start, so they are never compared.
@@ -32,7 +32,7 @@ def drop_guest_resources(comparison: Comparison) -> None:
     if comparison.before.ports.value and comparison.after.ports.value:
         comparison.counts["port"] -= len(consoles & comparison.before.ports.value.listeners.keys())
 
-    def is_resource(problem: Problem) -> bool:
+    def is_resource(problem: StateRegression) -> bool:
         if problem.part == "mounts":
             return any(volume in problem.subject for volume in volumes)
         is_console = problem.part == "ports" and problem.subject in consoles

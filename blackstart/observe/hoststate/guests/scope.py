@@ -9,7 +9,7 @@ from blackstart.model.hypervisors.guest_ids import find_declared_guest
 from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.site.census import is_undeclared
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.guests.model import Guest
+from blackstart.observe.hoststate.guests.model import GuestState
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,7 +20,7 @@ class GuestScope:
     node: str
     enters_declared: bool = False
 
-    def annotate(self, guest: Guest) -> Guest:
+    def annotate(self, guest: GuestState) -> GuestState:
         """Add a guest's declared name, who else reads it, and why it is not entered."""
         inventory, name = self.inventory, self._declared_name(guest)
         logins = hosts_with_login(inventory)
@@ -39,14 +39,14 @@ class GuestScope:
             update["activity"] = guest.activity.model_copy(update={"ports": None})
         return guest.model_copy(update=update)
 
-    def _declared_name(self, guest: Guest) -> str:
+    def _declared_name(self, guest: GuestState) -> str:
         if self.node not in self.inventory.nodes:
             return ""
         ids = (int(guest.id),) if guest.manager == "proxmox" else (guest.id, guest.uuid)
         name = find_declared_guest(self.inventory, self.node, *ids)
         return "" if name is None or is_undeclared(self.inventory.guests[name]) else name
 
-    def _obstacle(self, guest: Guest) -> str:
+    def _obstacle(self, guest: GuestState) -> str:
         if not self.inventory.compare.enter_guests:
             return "`compare.enter_guests` is false"
         if guest.manager == "libvirt" and not guest.is_vm:

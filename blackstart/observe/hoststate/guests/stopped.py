@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from blackstart.observe.hoststate.changes import STOPPED
 from blackstart.observe.hoststate.guests import commands
-from blackstart.observe.hoststate.guests.model import Guest, Hypervisor
-from blackstart.observe.hoststate.guests.pair import GuestPair
+from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
+from blackstart.observe.hoststate.guests.pair import GuestBeforeAfter
 
 SCRIPTED_START_S = 120
 """For how long after a boot a hook or a cron job may still start a guest without autostart."""
@@ -18,7 +18,7 @@ _DAEMONS: dict[str, tuple[str, ...]] = {
 }
 
 
-def compare_stopped(pair: GuestPair, hypervisor: Hypervisor) -> None:
+def compare_stopped(pair: GuestBeforeAfter, hypervisor: HypervisorState) -> None:
     """Record why a guest is not seen running, and whether it may still start."""
     comparison, guest, event = pair.comparison, pair.new, pair.new.event
     if guest.has_ha_error:
@@ -50,7 +50,7 @@ def compare_stopped(pair: GuestPair, hypervisor: Hypervisor) -> None:
         _compare_not_started(pair, hypervisor)
 
 
-def _is_deliberate(pair: GuestPair) -> bool:
+def _is_deliberate(pair: GuestBeforeAfter) -> bool:
     """Return whether the owner stopped a guest, and no later boot should have started it."""
     event = pair.new.event
     if event is None or event.kind != "stopped" or not pair.comparison.rules.allows_stops:
@@ -58,7 +58,7 @@ def _is_deliberate(pair: GuestPair) -> bool:
     return event.is_of_this_boot or not pair.new.autostart
 
 
-def _start_error(guest: Guest) -> str:
+def _start_error(guest: GuestState) -> str:
     """Return why a guest's latest start has failed, as far as that is known."""
     causes = [f"the node has no bridge {name}" for name in guest.missing_bridges]
     if guest.event and guest.event.kind == "failed":
@@ -66,7 +66,7 @@ def _start_error(guest: Guest) -> str:
     return "; ".join(causes)
 
 
-def _report_ha_error(pair: GuestPair) -> None:
+def _report_ha_error(pair: GuestBeforeAfter) -> None:
     guest = pair.new
     text = "is stopped in the HA state error"
     if guest.node and not guest.is_followed:
@@ -82,7 +82,7 @@ def _report_ha_error(pair: GuestPair) -> None:
     pair.comparison.lost.append(problem)
 
 
-def _compare_not_followed(pair: GuestPair) -> None:
+def _compare_not_followed(pair: GuestBeforeAfter) -> None:
     """Judge a moved guest by what its former host knows about it."""
     comparison, guest = pair.comparison, pair.new
     moved = f"has moved to {guest.node or 'another host'}"
@@ -106,7 +106,7 @@ def _compare_not_followed(pair: GuestPair) -> None:
         pair.add_unjudged_boot(f"it {moved}" + (", which has no ssh login" if guest.node else ""))
 
 
-def _compare_not_started(pair: GuestPair, hypervisor: Hypervisor) -> None:
+def _compare_not_started(pair: GuestBeforeAfter, hypervisor: HypervisorState) -> None:
     comparison, guest = pair.comparison, pair.new
     is_booting = hypervisor.is_starting or comparison.booting
     daemons = _DAEMONS.get(guest.manager) or tuple(

@@ -11,23 +11,23 @@ from functools import cached_property
 from pathlib import PurePosixPath
 
 from blackstart.observe.hoststate.behaviour.blame import question_of
-from blackstart.observe.hoststate.changes import Problem, join_first_names
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.changes import StateRegression, join_first_names
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.kubernetes.entry_points import POD_NETWORK
-from blackstart.observe.hoststate.kubernetes.model import Kubernetes, is_platform
+from blackstart.observe.hoststate.kubernetes.model import KubernetesState, is_platform
 from blackstart.observe.hoststate.kubernetes.reader import DELETED
-from blackstart.observe.hoststate.model import Question
+from blackstart.observe.hoststate.model import ServiceRequest
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable
 from blackstart.observe.hoststate.subjects.workloads import PART, is_retired, may_be_deliberate
 
 _UNREACHED = ("timed out", "connection refused", "no route to host", "502", "503", "504")
 
 
-def attribute_to_workloads(comparison: Comparison) -> None:
+def attribute_to_workloads(comparison: StateChangesBuilder) -> None:
     """Drop or group the problems of pods. Call this after the subjects have been compared."""
     if (old := comparison.before.kubernetes.value) is None:
         return
-    attribution = _Attribution(comparison, old, comparison.after.kubernetes.value)
+    attribution = _FailureAttribution(comparison, old, comparison.after.kubernetes.value)
     for problems in (comparison.lost, comparison.pending, comparison.warnings):
         problems[:] = [*filter(None, map(attribution.relate, [*problems]))]
     attribution.group_unreached(comparison.lost)
@@ -38,10 +38,10 @@ def attribute_to_workloads(comparison: Comparison) -> None:
 
 
 @dataclass
-class _Attribution:
-    comparison: Comparison
-    old: Kubernetes
-    new: Kubernetes | None
+class _FailureAttribution:
+    comparison: StateChangesBuilder
+    old: KubernetesState
+    new: KubernetesState | None
 
     @cached_property
     def _workloads(self) -> dict[str, str]:
@@ -75,7 +75,7 @@ class _Attribution:
         """Return whether a container's workload was deleted, or scaled to zero, on purpose."""
         return owner in self._workloads and is_retired(self.comparison, self._workloads[owner])
 
-    def relate(self, problem: Problem) -> Problem | None:
+    def relate(self, problem: StateRegression) -> StateRegression | None:
         """Return a problem with the causes that would explain it; ``None`` if it is none."""
         if problem.part == "ports" and (holder := self._holders.get(problem.subject)):
             fix = self.comparison.log_command(holder)
@@ -95,7 +95,9 @@ class _Attribution:
             return None
         return _with_needs(problem, f"{PART}/{workload}")
 
-    def _relate_entry_point(self, problem: Problem, question: Question) -> Problem | None:
+    def _relate_entry_point(
+        self, problem: StateRegression, question: ServiceRequest
+    ) -> StateRegression | None:
         is_deleted = problem.after == DELETED
         if self.is_gone(problem.owner) or (is_deleted and may_be_deliberate(self.comparison)):
             return None
@@ -120,7 +122,7 @@ class _Attribution:
             problem = self._with_reverted_edit(problem, question.via, workload or "")
         return _with_needs(problem, *needs)
 
-    def _with_reverted_edit(self, problem: Problem, *workloads: str) -> Problem:
+    def _with_reverted_edit(self, problem: StateRegression, *workloads: str) -> StateRegression:
         """Name an edit that k3s reverts in the manifest of a workload that served a request."""
         names = {workload.rpartition("/")[2] for workload in workloads}
         for edit in self.old.edits:
@@ -129,7 +131,7 @@ class _Attribution:
                 return problem.model_copy(update={"text": text, "fix": edit.remedy})
         return problem
 
-    def _answers_on_node(self, question: Question) -> bool:
+    def _answers_on_node(self, question: ServiceRequest) -> bool:
         answers = self.comparison.after.answers.value or {}
         inside, outside = (answers.get(question.id.removesuffix(end)) for end in (FROM_OUTSIDE, ""))
         return bool(inside and outside and outside.answer.error and is_comparable(inside.answer))
@@ -141,7 +143,9 @@ class _Attribution:
             return [pod.node for pod in known.ready_pods]
         return [via[5:] for via in self._passed_through if via.startswith("node/")]
 
-    def _describe_partition(self, problem: Problem, question: Question) -> Problem:
+    def _describe_partition(
+        self, problem: StateRegression, question: ServiceRequest
+    ) -> StateRegression:
         cluster, other = self.new or self.old, question.via.removeprefix("node/")
         names = {
             key.rpartition("/")[2] for key, pod in cluster.local_pods() if not pod.host_network
@@ -156,7 +160,7 @@ class _Attribution:
         fix = "".join(f"ip -d link show {name}; " for name in cluster.tunnels[:1]) + "ip route"
         return problem.model_copy(update={"text": text, "fix": fix})
 
-    def group_unreached(self, problems: list[Problem]) -> None:
+    def group_unreached(self, problems: list[StateRegression]) -> None:
         """Report it as one problem if requests reach none of several pods that work."""
         before = self.comparison.before
         questions = {problem.key: question_of(problem, before) for problem in problems}
@@ -188,5 +192,5 @@ class _Attribution:
             problems[index] = _with_needs(problems[index], problems[first].key)
 
 
-def _with_needs(problem: Problem, *needs: str) -> Problem:
+def _with_needs(problem: StateRegression, *needs: str) -> StateRegression:
     return problem.model_copy(update={"needs": (*needs, *problem.needs)})

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.agent.actions import mark_action
-from blackstart.observe.hoststate.kubernetes.model import ContainerPort, Kubernetes, Pod
+from blackstart.observe.hoststate.kubernetes.model import ContainerPort, KubernetesState, Pod
 
 POD_NETWORK = "the pod network to "
 """Begins the name of the entry point that tests the way to another node."""
@@ -39,7 +39,7 @@ class ServicePort(Record):
     application: str = ""
 
 
-class Service(Record):
+class KubernetesService(Record):
     """A Service with its load balancer's ``addresses``, and the uids of its ``pods``.
 
     One that ``is_external`` leads to something other than pods.
@@ -53,7 +53,7 @@ class Service(Record):
     ports: tuple[ServicePort, ...] = ()
 
 
-class Route(Record):
+class IngressRoute(Record):
     """A host and path of an Ingress or an HTTPRoute, with the addresses in its status."""
 
     kind: str = "Ingress"
@@ -72,11 +72,11 @@ class Route(Record):
         return f"the {self.kind} {self.host or '*'}"
 
 
-class Network(Record):
+class KubernetesNetwork(Record):
     """The Services by ``NAMESPACE/NAME``. An agent has ``peers``: a DNS pod's address by node."""
 
-    services: dict[str, Service] = {}
-    routes: tuple[Route, ...] = ()
+    services: dict[str, KubernetesService] = {}
+    routes: tuple[IngressRoute, ...] = ()
     peers: dict[str, str] = {}
 
 
@@ -122,9 +122,11 @@ class _Backend(NamedTuple):
         return self.pod.containers[self.container].image
 
 
-def find_entry_points(cluster: Kubernetes, network: Network) -> dict[str, EntryPoint]:
+def find_entry_points(
+    cluster: KubernetesState, network: KubernetesNetwork
+) -> dict[str, EntryPoint]:
     """Return the entry points by name."""
-    finder = _Finder(cluster, network)
+    finder = _EntryPointFinder(cluster, network)
     routes = [*finder.routes()]
     # A proxy's own page says nothing that its routes do not.
     doors = {(address, entry.port) for entry in routes for address in entry.addresses}
@@ -137,7 +139,9 @@ def find_entry_points(cluster: Kubernetes, network: Network) -> dict[str, EntryP
     return {entry.name: entry for entry in (*routes, *others, *finder.other_nodes())}
 
 
-def unrequested_routes(network: Network, entries: Mapping[str, EntryPoint]) -> dict[str, str]:
+def unrequested_routes(
+    network: KubernetesNetwork, entries: Mapping[str, EntryPoint]
+) -> dict[str, str]:
     """Return the reason for each host of a route that gets no request, by the name of its gap."""
     reasons = {}
     for route in network.routes:
@@ -152,9 +156,9 @@ def unrequested_routes(network: Network, entries: Mapping[str, EntryPoint]) -> d
 
 
 @dataclass
-class _Finder:
-    cluster: Kubernetes
-    network: Network
+class _EntryPointFinder:
+    cluster: KubernetesState
+    network: KubernetesNetwork
 
     @cached_property
     def _pods(self) -> dict[str, tuple[str, Pod]]:
@@ -172,7 +176,7 @@ class _Finder:
         own = self._addresses_of(self.cluster.node)
         return sorted(addresses, key=lambda address: (":" in address, address not in own))
 
-    def _backends(self, service: Service, port: ServicePort) -> list[_Backend]:
+    def _backends(self, service: KubernetesService, port: ServicePort) -> list[_Backend]:
         """Return the containers behind a Service's port; ready ones on this node come first."""
         backends = []
         for workload, pod in (self._pods[uid] for uid in service.pods if uid in self._pods):
@@ -204,12 +208,12 @@ class _Finder:
 
     def routes(self) -> Iterator[EntryPoint]:
         """Yield an entry point for each host, with its start page or else its shortest path."""
-        chosen: dict[tuple[str, str], Route] = {}
+        chosen: dict[tuple[str, str], IngressRoute] = {}
         for route in sorted(self.network.routes, key=lambda route: len(route.path)):
             if _PLAIN_PATH.fullmatch(route.path) and "*" not in route.host:
                 chosen.setdefault((route.kind, route.host), route)
         for route in chosen.values():
-            service = self.network.services.get(route.service, Service())
+            service = self.network.services.get(route.service, KubernetesService())
             ports = (
                 own for own in service.ports if route.service_port in (own.name, str(own.number))
             )
@@ -226,7 +230,7 @@ class _Finder:
                 is_wanted=(entry.is_wanted or service.is_external) and not route.on_demand,
             )
 
-    def _door(self, route: Route) -> tuple[Sequence[str], int, str]:
+    def _door(self, route: IngressRoute) -> tuple[Sequence[str], int, str]:
         """Return the addresses and port of the proxy that serves a route, and its workload."""
         doors = self._doors.get(route.port, [])
         if route.addresses:
@@ -261,7 +265,7 @@ class _Finder:
                 yield from self._of_service_port(name, service, port)
 
     def _of_service_port(
-        self, name: str, service: Service, port: ServicePort
+        self, name: str, service: KubernetesService, port: ServicePort
     ) -> Iterator[EntryPoint]:
         backends = self._backends(service, port)
         title = f"{name} {port.number}/{port.transport}"

@@ -127,7 +127,7 @@ class Workload(Record):
         return [pod for pod in self.pods if pod.is_ready]
 
 
-class Node(Record):
+class KubernetesNodeState(Record):
     """A node of the cluster."""
 
     is_ready: bool
@@ -136,7 +136,7 @@ class Node(Record):
     detail: str = Field(default="", exclude=True, repr=False)
 
 
-class Edit(Record):
+class ManifestDrift(Record):
     """An ``item`` that differs from the ``manifest`` which k3s applies at its next start."""
 
     item: str
@@ -152,7 +152,7 @@ class Edit(Record):
         return f"move the change to a manifest of your own, or to {self.manifest} if it is yours"
 
 
-class Kubernetes(Record):
+class KubernetesState(Record):
     """A cluster. A server sees all of it, and an agent only its own ``node`` and that node's pods.
 
     Attributes:
@@ -171,9 +171,9 @@ class Kubernetes(Record):
     node: str
     host_names: tuple[str, ...] = ()
     tunnels: tuple[str, ...] = ()
-    nodes: dict[str, Node] = {}
+    nodes: dict[str, KubernetesNodeState] = {}
     workloads: dict[str, Workload] = {}
-    edits: tuple[Edit, ...] = ()
+    edits: tuple[ManifestDrift, ...] = ()
 
     @property
     def counts(self) -> dict[str, tuple[int, int]]:

@@ -11,19 +11,19 @@ from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.hoststate.kubernetes.entry_points import (
     POD_NETWORK,
     EntryPoint,
-    Network,
+    KubernetesNetwork,
     find_entry_points,
     unrequested_routes,
 )
-from blackstart.observe.hoststate.kubernetes.model import ENGINE, Kubernetes
+from blackstart.observe.hoststate.kubernetes.model import ENGINE, KubernetesState
 from blackstart.observe.hoststate.model import (
     UNAVAILABLE,
-    Exchange,
     HostState,
-    Question,
+    RequestAndReply,
     ServiceReply,
+    ServiceRequest,
 )
-from blackstart.observe.hoststate.remote import Agent
+from blackstart.observe.hoststate.remote import RemoteAgentRunner
 from blackstart.pace import paced
 
 PROBE = "blackstart.observe.hoststate.kubernetes.probe"
@@ -35,7 +35,7 @@ Json = dict[str, Any]
 
 
 @dataclass(frozen=True)
-class NodeReading:
+class KubernetesReadResult:
     """One read of a host's cluster; the default is that of a host which is not a node.
 
     Attributes:
@@ -46,37 +46,45 @@ class NodeReading:
 
     parts: Json = field(default_factory=dict)
     request: Json = field(default_factory=dict)
-    unsent: dict[str, Exchange] = field(default_factory=dict)
+    unsent: dict[str, RequestAndReply] = field(default_factory=dict)
 
 
 @dataclass
-class NodeReader:
+class KubernetesReader:
     """Reads the cluster of one host."""
 
-    _probe: Agent = field(default_factory=lambda: Agent(PROBE))
+    _probe: RemoteAgentRunner = field(default_factory=lambda: RemoteAgentRunner(PROBE))
 
     def read(
-        self, runner: CommandRunner, host: str, state: HostState, earlier: list[Question] | None
-    ) -> NodeReading:
+        self,
+        runner: CommandRunner,
+        host: str,
+        state: HostState,
+        earlier: list[ServiceRequest] | None,
+    ) -> KubernetesReadResult:
         """Read the cluster. ``earlier`` are the baseline's questions, if this read has one."""
         report = self._probe.run(runner, host, {"timeout_s": API_S, "risks": earlier is None})
         if not report:
-            return NodeReading()
+            return KubernetesReadResult()
         if isinstance(report, dict) and "cluster" in report:
             return describe_node(report, state, earlier)
         if isinstance(report, dict):
             report = report.get("failed") or UNAVAILABLE + report["unavailable"]
         # Clients need no API server, so the published addresses still get their requests.
         entries = [_repeat(question) for question in earlier or () if question.is_published]
-        return NodeReading({"workloads": unknown_fact(_SOURCE, report)}, {"entry_points": entries})
+        return KubernetesReadResult(
+            {"workloads": unknown_fact(_SOURCE, report)}, {"entry_points": entries}
+        )
 
 
-def describe_node(report: Json, state: HostState, earlier: list[Question] | None) -> NodeReading:
+def describe_node(
+    report: Json, state: HostState, earlier: list[ServiceRequest] | None
+) -> KubernetesReadResult:
     """Build the reading from the probe's report."""
-    cluster = Kubernetes(**report["cluster"])
-    network = Network(**report["network"])
+    cluster = KubernetesState(**report["cluster"])
+    network = KubernetesNetwork(**report["network"])
     entries = find_entry_points(cluster, network)
-    unsent: dict[str, Exchange] = {}
+    unsent: dict[str, RequestAndReply] = {}
     if earlier is None:
         requests = [
             _first_request(entry, state)
@@ -88,18 +96,18 @@ def describe_node(report: Json, state: HostState, earlier: list[Question] | None
         for question in (question for question in earlier if question.is_entry_point):
             followed = _follow(question, entries.get(question.endpoint), cluster)
             if isinstance(followed, ServiceReply):
-                unsent[question.id] = Exchange(question=question, answer=followed)
+                unsent[question.id] = RequestAndReply(question=question, answer=followed)
             else:
                 update = {"exposed_on": _lan_of(followed.address, state)}
                 requests.append(_repeat(followed.model_copy(update=update)))
     parts = {
-        "kubernetes": Observed[Kubernetes](source=_SOURCE, value=cluster),
+        "kubernetes": Observed[KubernetesState](source=_SOURCE, value=cluster),
         "workloads": Observed(source=_SOURCE, value=cluster.counts),
     }
     request: Json = {"pods": _containers(cluster, network), "entry_points": requests}
     if earlier is None:
         request["unrequested_routes"] = unrequested_routes(network, entries)
-    return NodeReading(parts, request, unsent)
+    return KubernetesReadResult(parts, request, unsent)
 
 
 def _first_request(entry: EntryPoint, state: HostState) -> Json:
@@ -121,14 +129,14 @@ def _first_request(entry: EntryPoint, state: HostState) -> Json:
     }
 
 
-def _repeat(question: Question) -> Json:
+def _repeat(question: ServiceRequest) -> Json:
     place = question.model_dump(include={"endpoint", "owner", "address", "port"})
     return {**place, "target": "", "shared": {}, "questions": [question.model_dump()]}
 
 
 def _follow(
-    question: Question, entry: EntryPoint | None, cluster: Kubernetes
-) -> Question | ServiceReply:
+    question: ServiceRequest, entry: EntryPoint | None, cluster: KubernetesState
+) -> ServiceRequest | ServiceReply:
     """Return an earlier question with its present address, or the answer if it has none."""
     if entry is None:
         no_target = ServiceReply(skipped="that node has no ready pod with a known port")
@@ -156,7 +164,7 @@ def _lan_of(address: str, state: HostState) -> str:
     return next((str(network) for network in networks if ip_address(address) in network), "")
 
 
-def _containers(cluster: Kubernetes, network: Network) -> Json:
+def _containers(cluster: KubernetesState, network: KubernetesNetwork) -> Json:
     """Describe this node's containers for the agent. The oldest replica stands for the others."""
     aliases: dict[str, list[str]] = {}
     for service in network.services.values():

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.kubernetes.model import Kubernetes
+from blackstart.observe.hoststate.kubernetes.model import KubernetesState
 from blackstart.observe.hoststate.model import HostState
 
 _CLUSTER_WIDE = re.compile(r"/(workloads/.+|answers/the (Ingress|HTTPRoute|LoadBalancer) .+)")
@@ -24,7 +24,7 @@ def with_guests(state: HostState) -> list[HostState]:
     return [state, *state.guest_states.values()]
 
 
-def clusters_in(*states: HostState) -> list[Kubernetes]:
+def clusters_in(*states: HostState) -> list[KubernetesState]:
     """Return the cluster as each Kubernetes node among these hosts and their guests sees it."""
     views = (own.kubernetes.value for state in states for own in with_guests(state))
     return [view for view in views if view is not None]

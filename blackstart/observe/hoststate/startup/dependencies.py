@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from blackstart.model.hosts.races import NETWORK, Dependency, Use
+from blackstart.model.hosts.races import NETWORK, DependencyKind, ObservedDependency
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
-from blackstart.observe.hoststate.model import HostState, Interface
+from blackstart.observe.hoststate.model import AddressInterface, HostState
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
 _INTERFACE_UNITS = {
@@ -27,14 +27,18 @@ _SYSTEM_MOUNTS = ("/", "/usr")
 _EVERY_ADDRESS = {"0.0.0.0", "::"}  # noqa: S104
 
 
-def dependencies_of(state: HostState) -> list[Dependency]:
+def dependencies_of(state: HostState) -> list[ObservedDependency]:
     """Return one dependency for each pair of a lasting service and a provider on its host."""
-    pairs: dict[tuple[str, str], Dependency] = {}
-    uses = {Use.CONNECTION: _connections, Use.MOUNT: _mounts, Use.ADDRESS: _addresses}
+    pairs: dict[tuple[str, str], ObservedDependency] = {}
+    uses = {
+        DependencyKind.CONNECTION: _connections,
+        DependencyKind.MOUNT: _mounts,
+        DependencyKind.ADDRESS: _addresses,
+    }
     for use, find in uses.items():
         for consumer, provider, detail in find(state):
             if consumer != provider and is_lasting_service(consumer, state):
-                dependency = Dependency(
+                dependency = ObservedDependency(
                     consumer=consumer, provider=provider, use=use, detail=detail
                 )
                 pairs.setdefault((consumer, provider), dependency)
@@ -93,7 +97,7 @@ def is_lasting_service(owner: str, state: HostState) -> bool:
     return is_service(owner) and not (is_pod or may_be_stopped(state, owner))
 
 
-def _creator_of(interface: Interface, units: list[str]) -> str:
+def _creator_of(interface: AddressInterface, units: list[str]) -> str:
     patterns = [rf"(a?wg-quick|tinc|openvpn(-client|-server)?)@{re.escape(interface.name)}"]
     patterns += (
         unit for name, unit in _INTERFACE_UNITS.items() if re.fullmatch(name, interface.name)

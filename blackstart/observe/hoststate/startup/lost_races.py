@@ -14,30 +14,30 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
 from blackstart.linux.resolvers import RESOLV_CONF, parse_servers
 from blackstart.linux.systemd import quote_units
-from blackstart.model.hosts.races import NAMES, NETWORK, LostRace, Race
+from blackstart.model.hosts.races import NAMES, NETWORK, LostRace, StartupRace
 from blackstart.model.hosts.units import mount_unit
 from blackstart.model.results.fixes import (
     RETRY_SETTINGS,
     add_drop_in_command,
     chain,
 )
-from blackstart.observe.hoststate.assessment import Assessment, Loss
+from blackstart.observe.hoststate.assessment import RecoveryAssessment, RootCauseProblems
 from blackstart.observe.hoststate.behaviour.blame import blame
 from blackstart.observe.hoststate.behaviour.errors import RETRY_S, new_errors
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.logs import best_line
 from blackstart.observe.hoststate.startup.dependencies import (
     address_providers,
     is_service,
     name_servers,
 )
-from blackstart.observe.hoststate.startup.ordering import ORDERING, Ordering, parse_ordering
-from blackstart.observe.hoststate.startup.symptoms import Suspect, suspects_of
+from blackstart.observe.hoststate.startup.ordering import ORDERING, UnitOrdering, parse_ordering
+from blackstart.observe.hoststate.startup.symptoms import SuspectedProvider, suspects_of
 from blackstart.observe.hoststate.startup.timeline import (
     TIMELINE,
-    Attempt,
-    Timeline,
+    BootTimeline,
+    StartAttempt,
     parse_timeline,
 )
 
@@ -53,21 +53,21 @@ _REPORTING_TYPES = ("notify", "notify-reload", "forking", "oneshot", "dbus")
 
 
 @dataclass(frozen=True, slots=True)
-class _Lead:
+class _RaceSuspect:
     """A suspect for a loss. ``failed_at`` is the time of a running service's last such error."""
 
-    suspect: Suspect
+    suspect: SuspectedProvider
     failed_at: float | None = None
     least_delay_s: float = 0.0
 
 
-def read_lost_races(runner: CommandRunner, result: Assessment) -> dict[str, LostRace]:
+def read_lost_races(runner: CommandRunner, result: RecoveryAssessment) -> dict[str, LostRace]:
     """Return the race behind each loss that has one, by key. ``result`` must have its logs.
 
     The host is contacted only if a loss of a reboot has the symptom of a race.
     """
     has_leads = any(any(_leads(loss, result)) for loss in result.losses)
-    if not (has_leads and Comparison(result.before, result.after).rebooted):
+    if not (has_leads and StateChangesBuilder(result.before, result.after).rebooted):
         return {}
     wanted = [TIMELINE, ORDERING, RESOLVERS]
     timeout_s = sections.max_duration_s(wanted) + sections.LOGIN_S
@@ -77,13 +77,17 @@ def read_lost_races(runner: CommandRunner, result: Assessment) -> dict[str, Lost
         return {}
     journal, units, resolvers = (answers[section.name].lines for section in wanted)
     timeline = parse_timeline(journal, result.after)
-    return Boot(result, timeline, parse_ordering(units), parse_servers(resolvers)).lost_races()
+    return BootRaceAnalysis(
+        result, timeline, parse_ordering(units), parse_servers(resolvers)
+    ).lost_races()
 
 
-def with_lost_races(result: Assessment, races: Mapping[str, LostRace]) -> Assessment:
+def with_lost_races(
+    result: RecoveryAssessment, races: Mapping[str, LostRace]
+) -> RecoveryAssessment:
     """Return an assessment whose losses name their races, and have the fixes for those."""
 
-    def explained(loss: Loss) -> Loss:
+    def explained(loss: RootCauseProblems) -> RootCauseProblems:
         if (race := races.get(loss.problem.key)) is None:
             return loss
         problem = loss.problem.model_copy(update={"fix": race.fix or loss.problem.fix})
@@ -92,13 +96,13 @@ def with_lost_races(result: Assessment, races: Mapping[str, LostRace]) -> Assess
     return replace(result, losses=tuple(map(explained, result.losses)))
 
 
-def _leads(loss: Loss, result: Assessment) -> Iterator[_Lead]:
+def _leads(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterator[_RaceSuspect]:
     problem, before = loss.problem, result.before
     consumer = owner_of(problem)
     if problem.inner or not is_service(consumer):
         return
     if problem.part in _PROCESSES:
-        yield from map(_Lead, suspects_of(_fatal_error(loss.log), consumer, before))
+        yield from map(_RaceSuspect, suspects_of(_fatal_error(loss.log), consumer, before))
         return
     old, new = before.behaviour.value, result.after.behaviour.value
     errors = [*new_errors(old, new, consumer).values()] if old and new else []
@@ -110,13 +114,15 @@ def _leads(loss: Loss, result: Assessment) -> Iterator[_Lead]:
             continue
         for suspect in suspects_of(error.line, consumer, before):
             if error.line == quoted or (problem.part == "ports" and suspect.provider in binders):
-                yield _Lead(suspect, error.times[-1])
+                yield _RaceSuspect(suspect, error.times[-1])
     if (problem.part, problem.kind) == ("behaviour", "connections") and not errors:
         peers = filter(is_service, problem.needs[:1])
-        yield from (_Lead(Suspect(peer), least_delay_s=SILENT_DELAY_S) for peer in peers)
+        yield from (
+            _RaceSuspect(SuspectedProvider(peer), least_delay_s=SILENT_DELAY_S) for peer in peers
+        )
     if (problem.part, problem.kind) == ("behaviour", "mounts") and new:
         points = {file.beneath for file in new.services[consumer].files.values()} - {""}
-        yield from (_Lead(Suspect(mount_unit(point))) for point in sorted(points))
+        yield from (_RaceSuspect(SuspectedProvider(mount_unit(point))) for point in sorted(points))
 
 
 def _fatal_error(log: Sequence[str]) -> str:
@@ -126,7 +132,7 @@ def _fatal_error(log: Sequence[str]) -> str:
     return " ".join(other for other in log if line and other.endswith(reason))
 
 
-def _binders(port: str, result: Assessment) -> set[str]:
+def _binders(port: str, result: RecoveryAssessment) -> set[str]:
     """Return the providers of the addresses to which a port was bound."""
     ports, providers = result.before.ports.value, address_providers(result.before)
     listener = ports.listeners.get(port) if ports else None
@@ -134,12 +140,12 @@ def _binders(port: str, result: Assessment) -> set[str]:
 
 
 @dataclass(frozen=True, slots=True)
-class Boot:
+class BootRaceAnalysis:
     """The losses of a boot, with its order of events and the host's name servers."""
 
-    result: Assessment
-    timeline: Timeline
-    ordering: Ordering
+    result: RecoveryAssessment
+    timeline: BootTimeline
+    ordering: UnitOrdering
     resolvers: Sequence[str] = ()
 
     def lost_races(self) -> dict[str, LostRace]:
@@ -147,13 +153,13 @@ class Boot:
         races = {loss.problem.key: self._explain(loss) for loss in self.result.losses}
         return {key: race for key, race in races.items() if race}
 
-    def _explain(self, loss: Loss) -> LostRace | None:
+    def _explain(self, loss: RootCauseProblems) -> LostRace | None:
         consumer = owner_of(loss.problem)
         attempt = self._last_attempt(consumer)
         if attempt is None or (loss.problem.part in _PROCESSES and attempt.end is None):
             return None
         started_at = self.timeline.started_at(consumer) or attempt.start
-        races: dict[str, Race] = {}
+        races: dict[str, StartupRace] = {}
         early = ""
         for lead in _leads(loss, self.result):
             provider = self._resolve(lead.suspect.provider)
@@ -163,7 +169,7 @@ class Boot:
             failed_at = lead.failed_at or attempt.end or attempt.start
             if ready_at > max(attempt.start + lead.least_delay_s, failed_at - EXIT_S):
                 delay_s = ready_at - started_at
-                races[provider] = Race(consumer=consumer, provider=provider, delay_s=delay_s)
+                races[provider] = StartupRace(consumer=consumer, provider=provider, delay_s=delay_s)
             elif lead.suspect.missing and self._was_warming_up(provider, failed_at):
                 early = (
                     f"{consumer} does not recover if {provider} is slow to provide "
@@ -176,12 +182,12 @@ class Boot:
             text=f"{race.describe()}, as in this boot", fix=self._fix(consumer, *self._order(race))
         )
 
-    def _last_attempt(self, consumer: str) -> Attempt | None:
+    def _last_attempt(self, consumer: str) -> StartAttempt | None:
         if attempts := self.timeline.attempts.get(consumer):
             return attempts[-1]
         engine = self.timeline.attempts.get("docker.service")
         if engine and consumer.startswith("container "):  # Docker could not even create it
-            return Attempt(engine[-1].start, end=engine[-1].ready)
+            return StartAttempt(engine[-1].start, end=engine[-1].ready)
         return None
 
     def _resolve(self, provider: str) -> str:
@@ -201,7 +207,7 @@ class Boot:
             return any(problem.part in ("addresses", "routes") for problem in problems)
         return any(owner_of(problem) == provider for problem in problems)
 
-    def _has_moved(self, suspect: Suspect) -> bool:
+    def _has_moved(self, suspect: SuspectedProvider) -> bool:
         """Return whether the address that was tried no longer belongs to its container."""
         key = suspect.provider.removeprefix("container ")
         states = self.result.before, self.result.after
@@ -222,7 +228,7 @@ class Boot:
         is_young = failed_at - ready_at < WARM_UP_S
         return has_one_run and is_young and not self._reports_readiness(provider)
 
-    def _order(self, race: Race) -> tuple[str, ...]:
+    def _order(self, race: StartupRace) -> tuple[str, ...]:
         """Return the settings that order the pair, if that helps and creates no cycle."""
         consumer, provider = race.consumer, race.provider
         if consumer not in self.ordering.after or self.ordering.waits_for(provider, consumer):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count
@@ -13,10 +13,10 @@ from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import READ_S
 from blackstart.observe.hoststate.readers import host_readers
 from blackstart.observe.hoststate.startup.dependencies import dependencies_of
-from blackstart.observe.hoststate.startup.ordering import Ordering, read_ordering
+from blackstart.observe.hoststate.startup.ordering import UnitOrdering, read_ordering
 
 
-def survey_states(site: Site) -> tuple[dict[str, HostState], dict[str, str]]:
+def survey_states(site: SiteDrivers) -> tuple[dict[str, HostState], dict[str, str]]:
     """Return the hosts' states, and for each host whose connections are unknown, the reason.
 
     A site is read only once, and no request is sent to its services.
@@ -44,7 +44,7 @@ def survey_states(site: Site) -> tuple[dict[str, HostState], dict[str, str]]:
     return states, errors
 
 
-def survey_orderings(site: Site, states: Mapping[str, HostState]) -> dict[str, Ordering]:
+def survey_orderings(site: SiteDrivers, states: Mapping[str, HostState]) -> dict[str, UnitOrdering]:
     """Return the ordering of each host that has dependencies, if it can be read."""
     reads = {
         host: partial(read_ordering, site.runner, host)
@@ -55,9 +55,9 @@ def survey_orderings(site: Site, states: Mapping[str, HostState]) -> dict[str, O
     return {
         host: result
         for host, result in results.items()
-        if isinstance(result, Ordering) and result.after
+        if isinstance(result, UnitOrdering) and result.after
     }
 
 
-def _timeout_s(site: Site) -> float:
+def _timeout_s(site: SiteDrivers) -> float:
     return READ_S * host_batch_count(site.inventory)

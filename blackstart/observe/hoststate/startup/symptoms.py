@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import ip_address
 
-from blackstart.model.hosts.races import NAMES, NETWORK, Use
+from blackstart.model.hosts.races import NAMES, NETWORK, DependencyKind
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.behaviour.connections import is_remote
@@ -39,7 +39,7 @@ _SOURCE_FILE = re.compile(r"\.(py|js|ts|go|rs|rb|java|php|c|cc|cpp|conf)$")
 
 
 @dataclass(frozen=True, slots=True)
-class Suspect:
+class SuspectedProvider:
     """A provider that fits a symptom.
 
     ``missing`` is what the error proves it had not set up, and ``address`` is where it was sought.
@@ -50,34 +50,34 @@ class Suspect:
     address: str = ""
 
 
-def suspects_of(line: str, consumer: str, state: HostState) -> list[Suspect]:
+def suspects_of(line: str, consumer: str, state: HostState) -> list[SuspectedProvider]:
     """Return the providers whose absence fits an error. ``state`` is from when all was well."""
     if _NO_ADDRESS.search(line):
         return _address_owners(line, consumer, state)
     if _NO_NAME.search(line):
-        return [Suspect(NAMES)]
+        return [SuspectedProvider(NAMES)]
     if _NO_ROUTE.search(line):
-        return [Suspect(NETWORK)]
+        return [SuspectedProvider(NETWORK)]
     if _NO_LISTENER.search(line) and category_of(line) != "access":
         return _servers(line, consumer, state)
     if category_of(line) in ("missing", "access"):
         points = dict.fromkeys(mount_holding(path, state) for path in _PATH.findall(line))
-        mounts = [Suspect(mount_unit(point)) for point in points if point]
+        mounts = [SuspectedProvider(mount_unit(point)) for point in points if point]
         return _socket_owners(line, state) or mounts
     return []
 
 
-def _observed(consumer: str, use: Use, state: HostState) -> list[Suspect]:
+def _observed(consumer: str, use: DependencyKind, state: HostState) -> list[SuspectedProvider]:
     own = (it for it in dependencies_of(state) if (it.consumer, it.use) == (consumer, use))
-    return [Suspect(dependency.provider) for dependency in own]
+    return [SuspectedProvider(dependency.provider) for dependency in own]
 
 
-def _address_owners(line: str, consumer: str, state: HostState) -> list[Suspect]:
+def _address_owners(line: str, consumer: str, state: HostState) -> list[SuspectedProvider]:
     providers = address_providers(state)
     if named := [*_addresses_in(line)]:
         own = filter(providers.__contains__, named)
-        return [Suspect(providers[address], f"address {address}") for address in own]
-    return _observed(consumer, Use.ADDRESS, state)
+        return [SuspectedProvider(providers[address], f"address {address}") for address in own]
+    return _observed(consumer, DependencyKind.ADDRESS, state)
 
 
 def _addresses_in(line: str) -> Iterator[str]:
@@ -86,17 +86,17 @@ def _addresses_in(line: str) -> Iterator[str]:
             yield str(ip_address(text))
 
 
-def _socket_owners(line: str, state: HostState) -> list[Suspect]:
+def _socket_owners(line: str, state: HostState) -> list[SuspectedProvider]:
     paths = {generalise(path).removeprefix("/var") for path in _PATH.findall(line)}
     services = state.behaviour.value.services if state.behaviour.value else {}
     return [
-        Suspect(owner)
+        SuspectedProvider(owner)
         for owner, service in services.items()
         if any(listener.removeprefix("/var") in paths for listener in service.listeners)
     ]
 
 
-def _servers(line: str, consumer: str, state: HostState) -> list[Suspect]:
+def _servers(line: str, consumer: str, state: HostState) -> list[SuspectedProvider]:
     """Return the servers that an error names or, if it names none, all those of its service."""
     endpoints = [pair for pair in _ENDPOINT.findall(line) if not _SOURCE_FILE.search(pair[0])]
     if endpoints or re.search(r"\.sock\b|/run/|://", line):
@@ -107,17 +107,17 @@ def _servers(line: str, consumer: str, state: HostState) -> list[Suspect]:
         return []
     if named := {*_addresses_in(line)}:
         used = (link for link in service.connections.values() if link.address in named)
-        return [Suspect(link.peer, address=link.address) for link in used if link.peer]
-    return _observed(consumer, Use.CONNECTION, state)
+        return [SuspectedProvider(link.peer, address=link.address) for link in used if link.peer]
+    return _observed(consumer, DependencyKind.CONNECTION, state)
 
 
-def _server_at(host: str, port: str, consumer: str, state: HostState) -> Suspect | None:
+def _server_at(host: str, port: str, consumer: str, state: HostState) -> SuspectedProvider | None:
     service = state.behaviour.value.services.get(consumer) if state.behaviour.value else None
     address = "127.0.0.1" if host == "localhost" else host
     for connection in service.connections.values() if service else ():
         names = (connection.address, re.split("[ /]", connection.peer)[-1])
         if connection.peer and str(connection.port) == port and address in names:
-            return Suspect(connection.peer, f"port {port}", address)
+            return SuspectedProvider(connection.peer, f"port {port}", address)
     listener = state.ports.value.listeners.get(f"{port}/tcp") if state.ports.value else None
     owner = port_owners(state).get(f"{port}/tcp")
     loopback = () if consumer.startswith("container ") else ("127.0.0.1", "::1")
@@ -125,4 +125,4 @@ def _server_at(host: str, port: str, consumer: str, state: HostState) -> Suspect
         return None
     wildcards = ("::",) if ":" in address else ("::", "0.0.0.0")  # noqa: S104
     listens = not {address, *wildcards}.isdisjoint(listener.addresses)
-    return Suspect(owner, f"port {port}") if listens else None
+    return SuspectedProvider(owner, f"port {port}") if listens else None

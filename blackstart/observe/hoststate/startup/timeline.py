@@ -33,7 +33,7 @@ _TARGETS = {"network-online.target": NETWORK, "nss-lookup.target": NAMES}
 
 
 @dataclass(slots=True)
-class Attempt:
+class StartAttempt:
     """One run of a unit or container. Times are seconds on the host's monotonic clock."""
 
     start: float
@@ -42,10 +42,10 @@ class Attempt:
 
 
 @dataclass(frozen=True, slots=True)
-class Timeline:
+class BootTimeline:
     """The attempts of each unit, container and provider in one boot, the earliest first."""
 
-    attempts: Mapping[str, list[Attempt]] = field(default_factory=dict)
+    attempts: Mapping[str, list[StartAttempt]] = field(default_factory=dict)
 
     def started_at(self, name: str) -> float | None:
         """Return when something was first started."""
@@ -61,18 +61,18 @@ class Timeline:
         return None if start is None or ready is None else start - ready
 
 
-def read_timeline(runner: CommandRunner, host: str, state: HostState) -> Timeline:
+def read_timeline(runner: CommandRunner, host: str, state: HostState) -> BootTimeline:
     """Read the timeline of the boot in which ``state`` was read. Raises ``DriverError``."""
     timeout_s = sections.max_duration_s([TIMELINE]) + sections.LOGIN_S
     answers = sections.run(runner, host, [TIMELINE], timeout_s=timeout_s)
     return parse_timeline(answers[TIMELINE.name].lines, state)
 
 
-def parse_timeline(lines: Iterable[str], state: HostState) -> Timeline:
+def parse_timeline(lines: Iterable[str], state: HostState) -> BootTimeline:
     """Parse the output of ``TIMELINE``. A container without a scope has only its present run."""
     containers = (state.containers.value or {}).items()
     owners = {container.id[:12]: f"container {key}" for key, container in containers}
-    attempts: dict[str, list[Attempt]] = {}
+    attempts: dict[str, list[StartAttempt]] = {}
     for line in lines:
         with suppress(ValueError, KeyError, TypeError):
             entry = json.loads(line)
@@ -83,18 +83,18 @@ def parse_timeline(lines: Iterable[str], state: HostState) -> Timeline:
     services = state.behaviour.value.services if state.behaviour.value else {}
     for owner, service in services.items() if attempts else ():
         if owner.startswith("container "):
-            attempts.setdefault(owner, [Attempt(service.start, service.start)])
-    return Timeline(attempts)
+            attempts.setdefault(owner, [StartAttempt(service.start, service.start)])
+    return BootTimeline(attempts)
 
 
-def _add_event(attempts: list[Attempt], event: str, at: float) -> None:
+def _add_event(attempts: list[StartAttempt], event: str, at: float) -> None:
     last = attempts[-1] if attempts else None
     if event == "starting":
-        attempts.append(Attempt(at))
+        attempts.append(StartAttempt(at))
     elif event != "started":
         if last is not None and last.end is None:
             last.end = at
     elif last is not None and last.ready is None:
         last.ready = at
     else:  # a simple service is started at once
-        attempts.append(Attempt(at, at))
+        attempts.append(StartAttempt(at, at))

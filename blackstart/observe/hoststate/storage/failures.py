@@ -6,18 +6,20 @@ from collections.abc import Mapping, Sequence
 
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import Comparison, display_name
-from blackstart.observe.hoststate.model import Mount
+from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
+from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.storage.health import READ_ONLY
 from blackstart.observe.hoststate.storage.repair import repair_command
 from blackstart.observe.hoststate.storage.users import users_of
 
 DAMAGED = "damaged"
-"""The ``Problem.kind`` of a file system that the kernel has stopped."""
+"""The ``StateRegression.kind`` of a file system that the kernel has stopped."""
 
 
 def add_failures(
-    comparison: Comparison, old: Mapping[str, Mount], new: Mapping[str, Mount]
+    comparison: StateChangesBuilder,
+    old: Mapping[str, MountedFilesystemState],
+    new: Mapping[str, MountedFilesystemState],
 ) -> set[str]:
     """Record each file system that has failed since the earlier state; return its mount points."""
     failed: set[str] = set()
@@ -43,12 +45,14 @@ def add_failures(
     return failed
 
 
-def _had_failed(mount: Mount) -> bool:
+def _had_failed(mount: MountedFilesystemState) -> bool:
     errors = mount.errors
     return bool(mount.failure or (errors and errors.stop_writes and errors.since_mount))
 
 
-def _failure(comparison: Comparison, was: Mount, now: Mount) -> str:
+def _failure(
+    comparison: StateChangesBuilder, was: MountedFilesystemState, now: MountedFilesystemState
+) -> str:
     """Return why a file system has failed. ext4's counter decides if the kernel log does not."""
     if now.failure and (was.writable or now.failure != READ_ONLY):
         return now.failure
@@ -61,7 +65,11 @@ def _failure(comparison: Comparison, was: Mount, now: Mount) -> str:
 
 
 def _add_failure(
-    comparison: Comparison, points: Sequence[str], was: Mount, now: Mount, reason: str
+    comparison: StateChangesBuilder,
+    points: Sequence[str],
+    was: MountedFilesystemState,
+    now: MountedFilesystemState,
+    reason: str,
 ) -> None:
     first, users = points[0], users_of(points, comparison.before)
     text = f"{first} ({now.type} on {now.backing_file or now.source}) cannot be written: {reason}"
@@ -88,7 +96,7 @@ def _add_failure(
         )
 
 
-def _add_lost_locks(comparison: Comparison, point: str) -> None:
+def _add_lost_locks(comparison: StateChangesBuilder, point: str) -> None:
     """Warn about each service with a lock on a share; the kernel does not name the lost one."""
     old, new = comparison.before.behaviour.value, comparison.after.behaviour.value
     for owner in users_of([point], comparison.before) if old and new else ():

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from blackstart.drivers.sections import ShellFile, shell_section
-from blackstart.linux.mounts import Mount as TableEntry
+from blackstart.linux.mounts import MountInfoEntry
 from blackstart.model.hosts.fstab import DISK
 from blackstart.observe.hoststate.model import Ext4Errors
 from blackstart.observe.hoststate.subject import Lines, lines_with_tag
@@ -50,18 +50,18 @@ SECTION = shell_section(
 )
 
 
-class KernelHealth:
+class KernelStorageHealth:
     """The output of ``SECTION``, with the mount table that it describes."""
 
-    def __init__(self, lines: Lines, table: Sequence[TableEntry]) -> None:
+    def __init__(self, lines: Lines, table: Sequence[MountInfoEntry]) -> None:
         self._lines, self._table = lines, table
         blocks = (line.split(" ", 4) for line in lines_with_tag(lines, "block"))
         self._blocks = {fields[1]: fields for fields in blocks if len(fields) == 5}
         self._logged = _latest_failures(lines_with_tag(lines, "kernel"))
         self._journaled = _latest_failures(lines_with_tag(lines, "journal"))
 
-    def describe(self, mount: TableEntry) -> dict[str, Any]:
-        """Return the fields of ``Mount`` that the kernel's state provides."""
+    def describe(self, mount: MountInfoEntry) -> dict[str, Any]:
+        """Return the fields of ``MountedFilesystemState`` that the kernel's state provides."""
         if mount.type.startswith("nfs"):
             matches = filter(None, map(_LOST_LOCK.match, lines_with_tag(self._lines, "kernel")))
             return {"lost_lock_at": max((float(match[1]) for match in matches), default=0.0)}
@@ -83,7 +83,7 @@ class KernelHealth:
             "errors": self._ext4_errors(name),
         }
 
-    def _failure(self, mount: TableEntry, name: str) -> str:
+    def _failure(self, mount: MountInfoEntry, name: str) -> str:
         if "emergency_ro" in mount.options:
             return READ_ONLY
         if "shutdown" in mount.options or f"unreadable {mount.device}" in self._lines:

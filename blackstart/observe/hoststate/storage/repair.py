@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from blackstart.linux.systemd import quote_units
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.comparison import Comparison
-from blackstart.observe.hoststate.model import Mount
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.storage.users import users_of
 from blackstart.observe.hoststate.subject import as_user
 
@@ -17,7 +17,7 @@ _SYSTEM_MOUNTS = frozenset({"/", "/usr", "/var", "/var/lib", "/var/log", "/etc"}
 """The mount points that cannot be unmounted while the system runs."""
 
 
-def remount_command(comparison: Comparison, point: str, owners: Iterable[str] = ()) -> str:
+def remount_command(comparison: StateChangesBuilder, point: str, owners: Iterable[str] = ()) -> str:
     """Return the command that mounts a share anew, and restarts ``owners`` and its other users."""
     points = _with_nested(comparison, [point], with_images=False)
     users = sorted({*owners, *users_of(points, comparison.before)})
@@ -31,7 +31,9 @@ def remount_command(comparison: Comparison, point: str, owners: Iterable[str] = 
     )
 
 
-def repair_command(comparison: Comparison, points: Sequence[str], mount: Mount) -> str:
+def repair_command(
+    comparison: StateChangesBuilder, points: Sequence[str], mount: MountedFilesystemState
+) -> str:
     """Return the command that unmounts a failed file system, checks it, and mounts it again.
 
     XFS and Btrfs recover when they are mounted. ``e2fsck -p`` makes only safe repairs.
@@ -53,7 +55,9 @@ def repair_command(comparison: Comparison, points: Sequence[str], mount: Mount) 
     return " && ".join((*steps, *_service_commands(comparison, "start", users)))
 
 
-def _with_nested(comparison: Comparison, points: Sequence[str], *, with_images: bool) -> list[str]:
+def _with_nested(
+    comparison: StateChangesBuilder, points: Sequence[str], *, with_images: bool
+) -> list[str]:
     """Return mount points with the mounts below them, in the order in which they are mounted."""
     mounts = comparison.after.mounts.value or comparison.before.mounts.value or {}
     nested = (
@@ -67,7 +71,7 @@ def _with_nested(comparison: Comparison, points: Sequence[str], *, with_images: 
     return [*dict.fromkeys((*points, *nested))]
 
 
-def _mount_command(comparison: Comparison, point: str) -> str:
+def _mount_command(comparison: StateChangesBuilder, point: str) -> str:
     state, path, name = comparison.before, shlex.quote(point), mount_unit(point)
     units = state.units.value.units if state.units.value else {}
     unit, mount = units.get(name), (state.mounts.value or {}).get(point)
@@ -87,7 +91,9 @@ def _mount_command(comparison: Comparison, point: str) -> str:
     )
 
 
-def _service_commands(comparison: Comparison, verb: str, owners: Sequence[str]) -> Iterator[str]:
+def _service_commands(
+    comparison: StateChangesBuilder, verb: str, owners: Sequence[str]
+) -> Iterator[str]:
     containers = [owner for owner in owners if owner.startswith("container ")]
     units = [name for name in owners if name not in containers]
     if system_units := [name for name in units if not comparison.is_user_unit(name)]:

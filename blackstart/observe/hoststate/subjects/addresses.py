@@ -13,9 +13,9 @@ from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.linux.networks import TRANSIENT_INTERFACE as TRANSIENT_INTERFACE  # noqa: PLC0414
 from blackstart.observe.clusters.kinds.bond import INTERFACES
 from blackstart.observe.hoststate.clients.repairs import restore_address, restore_route
-from blackstart.observe.hoststate.comparison import Comparison
-from blackstart.observe.hoststate.model import Interface
-from blackstart.observe.hoststate.subject import Category, Lines, Subject
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.model import AddressInterface
+from blackstart.observe.hoststate.subject import Lines, StateTopic, StateTopicGroup
 
 IPV6_DEFAULT = "default (IPv6)"
 SECONDARY = "secondary"
@@ -27,10 +27,10 @@ _TAILSCALE_TABLE = "52"
 _SH = ShellFile(__file__)
 
 
-def _parse_addresses(lines: Lines) -> dict[str, Interface]:
+def _parse_addresses(lines: Lines) -> dict[str, AddressInterface]:
     """Parse the global addresses, without temporary, tentative and expiring ones."""
     return {
-        f"{entry['local']}/{entry['prefixlen']}": Interface(
+        f"{entry['local']}/{entry['prefixlen']}": AddressInterface(
             name=link["ifname"],
             kind=link.get("linkinfo", {}).get("info_kind", ""),
             dynamic=bool(entry.get("dynamic")),
@@ -44,9 +44,11 @@ def _parse_addresses(lines: Lines) -> dict[str, Interface]:
 
 
 def _compare_addresses(
-    comparison: Comparison, old: Mapping[str, Interface], new: Mapping[str, Interface]
+    comparison: StateChangesBuilder,
+    old: Mapping[str, AddressInterface],
+    new: Mapping[str, AddressInterface],
 ) -> None:
-    def is_lasting(address: str, interface: Interface) -> bool:
+    def is_lasting(address: str, interface: AddressInterface) -> bool:
         floats = address.partition("/")[0] in comparison.rules.floating
         return not (floats or TRANSIENT_INTERFACE.match(interface.name))
 
@@ -103,12 +105,14 @@ def _compare_addresses(
         comparison.add_unless_maintained("addresses", text, subject, fix=fix, after=address)
 
 
-def _is_secondary(address: str, interface: Interface, present: Mapping[str, Interface]) -> bool:
+def _is_secondary(
+    address: str, interface: AddressInterface, present: Mapping[str, AddressInterface]
+) -> bool:
     networks = {ip_interface(other).network for other in present if present[other] == interface}
     return ip_interface(address).network in networks
 
 
-def _ports_bound_to(comparison: Comparison, address: str) -> Iterator[str]:
+def _ports_bound_to(comparison: StateChangesBuilder, address: str) -> Iterator[str]:
     """Yield the keys of the ports that are still open, but cannot be on a missing address."""
     old, new = comparison.before.ports.value, comparison.after.ports.value
     for key in old.listeners.keys() & new.listeners if old and new else ():
@@ -116,7 +120,7 @@ def _ports_bound_to(comparison: Comparison, address: str) -> Iterator[str]:
             yield f"ports/{key}"
 
 
-def _succeeds(old: str, new: str, was: Interface, now: Interface) -> bool:
+def _succeeds(old: str, new: str, was: AddressInterface, now: AddressInterface) -> bool:
     first, second = ip_interface(old), ip_interface(new)
     local = [it.version == 6 and it.packed[0] & 0xFE == 0xFC for it in (first, second)]
     return was == now and was.dynamic and first.version == second.version and local[0] == local[1]
@@ -166,7 +170,9 @@ def _routes(routes: list[dict[str, Any]]) -> Iterator[tuple[str, str]]:
             yield IPV6_DEFAULT, route.get("dev", "")
 
 
-def _compare_routes(comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+def _compare_routes(
+    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+) -> None:
     leased = {it.name for it in (comparison.after.addresses.value or {}).values() if it.dynamic}
     defaults = {name for route, name in new.items() if route.startswith("default via")}
     for route, name in old.items():
@@ -194,7 +200,7 @@ def _compare_routes(comparison: Comparison, old: Mapping[str, str], new: Mapping
             )
 
 
-ADDRESSES = Subject(
+ADDRESSES = StateTopic(
     "addresses",
     "addresses",
     _compare_addresses,
@@ -204,14 +210,14 @@ ADDRESSES = Subject(
         "address",
         lambda found: sum(not TRANSIENT_INTERFACE.match(it.name) for it in found.values()),
     ),
-    category=Category.ADDRESSES,
+    category=StateTopicGroup.ADDRESSES,
 )
-ROUTES = Subject(
+ROUTES = StateTopic(
     "routes",
     "routes",
     _compare_routes,
     lambda output: _parse_routes(output.lines("routes")),
     (shell_section("routes", 30, _SH("routes"), source="ip route, ip rule"),),
     counts=("route", len),
-    category=Category.ADDRESSES,
+    category=StateTopicGroup.ADDRESSES,
 )

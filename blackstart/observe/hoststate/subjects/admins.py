@@ -5,11 +5,13 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 
-from blackstart.observe.hoststate.comparison import Comparison
-from blackstart.observe.hoststate.subject import Category, Subject, Trait
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.subject import StateTopic, StateTopicFlag, StateTopicGroup
 
 
-def _compare_admins(comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+def _compare_admins(
+    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+) -> None:
     for user in sorted(old.keys() - new.keys()):
         text = f"the administrator {user} is no longer in the group {old[user]}"
         fix = shlex.join(["usermod", "-aG", old[user], user])
@@ -19,11 +21,11 @@ def _compare_admins(comparison: Comparison, old: Mapping[str, str], new: Mapping
             comparison.add_missing("admins", text, fix, user, final=True)
 
 
-ADMINS = Subject(
+ADMINS = StateTopic(
     "admins",
     "administrators",
     _compare_admins,
     lambda it: dict(it.agent("admins")),
-    category=Category.SERVICES,
-    traits=Trait.SECONDARY,
+    category=StateTopicGroup.SERVICES,
+    traits=StateTopicFlag.SECONDARY,
 )

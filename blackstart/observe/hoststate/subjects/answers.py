@@ -11,15 +11,20 @@ from typing import Any
 
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
 from blackstart.observe.hoststate.agent.web import SETUP_PATH
-from blackstart.observe.hoststate.comparison import Comparison, display_name
+from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import (
-    Certificate,
-    Exchange,
     HostState,
-    Question,
+    RequestAndReply,
+    ServerCertificate,
     ServiceReply,
+    ServiceRequest,
 )
-from blackstart.observe.hoststate.subject import Category, Output, Subject, Trait
+from blackstart.observe.hoststate.subject import (
+    HostScriptOutput,
+    StateTopic,
+    StateTopicFlag,
+    StateTopicGroup,
+)
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
 FROM_OUTSIDE = " from the network"
@@ -42,7 +47,7 @@ def parse_answer(reply: Mapping[str, Any]) -> ServiceReply:
     return ServiceReply(**fields, certificate=_read_certificate(der) if der else None)
 
 
-def _read_certificate(der: bytes) -> Certificate | None:
+def _read_certificate(der: bytes) -> ServerCertificate | None:
     from cryptography import x509  # noqa: PLC0415 - slow to import, and often not needed
 
     try:
@@ -57,7 +62,7 @@ def _read_certificate(der: bytes) -> Certificate | None:
         return None
     common = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
     names = alternative or [str(it.value) for it in common]
-    return Certificate(
+    return ServerCertificate(
         # Traefik, and images that make a certificate at each start, choose a random name.
         names=tuple(sorted({_RANDOM_NAME.sub("*", it.lower()) for it in names})),
         valid=certificate.not_valid_before_utc
@@ -67,9 +72,11 @@ def _read_certificate(der: bytes) -> Certificate | None:
     )
 
 
-def _parse_exchanges(output: Output) -> dict[str, Exchange]:
+def _parse_exchanges(output: HostScriptOutput) -> dict[str, RequestAndReply]:
     return {
-        key: Exchange(question=Question(**it["question"]), answer=parse_answer(it["answer"]))
+        key: RequestAndReply(
+            question=ServiceRequest(**it["question"]), answer=parse_answer(it["answer"])
+        )
         for key, it in output.agent("answers").items()
     }
 
@@ -90,7 +97,7 @@ def describe_answer(answer: ServiceReply) -> str:
     return text + f" with {answer.page}" * bool(answer.page)
 
 
-def _describe_question(question: Question) -> str:
+def _describe_question(question: ServiceRequest) -> str:
     port = f"port {question.port}"
     port += FROM_OUTSIDE if question.outside else f" of {question.address}" * question.lan
     if question.side_address:
@@ -107,7 +114,9 @@ def _describe_question(question: Question) -> str:
 
 
 def _compare_answers(
-    comparison: Comparison, old: Mapping[str, Exchange], new: Mapping[str, Exchange]
+    comparison: StateChangesBuilder,
+    old: Mapping[str, RequestAndReply],
+    new: Mapping[str, RequestAndReply],
 ) -> None:
     _compare_leased_names(comparison, old, new)
     for key, before in ((key, own) for key, own in old.items() if not own.question.lease_file):
@@ -161,10 +170,12 @@ def _compare_answers(
 
 
 def _compare_leased_names(
-    comparison: Comparison, old: Mapping[str, Exchange], new: Mapping[str, Exchange]
+    comparison: StateChangesBuilder,
+    old: Mapping[str, RequestAndReply],
+    new: Mapping[str, RequestAndReply],
 ) -> None:
     """Report a server that has forgotten all its sampled leases. One client may release its own."""
-    by_owner: dict[str, list[Exchange]] = {}
+    by_owner: dict[str, list[RequestAndReply]] = {}
     for key, before in old.items():
         is_valid = before.question.lease_end > comparison.after.taken_at + LEASE_MARGIN_S
         if is_valid and before.answer.result == "NOERROR" and key in new and new[key].answer.result:
@@ -188,7 +199,9 @@ def _compare_leased_names(
         )
 
 
-def _is_redundant(key: str, old: Mapping[str, Exchange], new: Mapping[str, Exchange]) -> bool:
+def _is_redundant(
+    key: str, old: Mapping[str, RequestAndReply], new: Mapping[str, RequestAndReply]
+) -> bool:
     """Return whether a request from a further network adds nothing to the host's own request."""
     was = old[key].answer
     if key not in new or new[key].answer.skipped or was.refused or not is_comparable(was):
@@ -213,10 +226,10 @@ def _kind_of_loss(now: ServiceReply, aspect: str) -> str:
 
 
 def _is_compared_from_lan(
-    comparison: Comparison,
-    question: Question,
-    old: Mapping[str, Exchange],
-    new: Mapping[str, Exchange],
+    comparison: StateChangesBuilder,
+    question: ServiceRequest,
+    old: Mapping[str, RequestAndReply],
+    new: Mapping[str, RequestAndReply],
 ) -> bool:
     """Return whether to compare the answer of a container with its own address on the LAN.
 
@@ -234,13 +247,15 @@ def _is_compared_from_lan(
     return False
 
 
-def _has_other_address(comparison: Comparison, was: Exchange, now: Exchange) -> bool:
+def _has_other_address(
+    comparison: StateChangesBuilder, was: RequestAndReply, now: RequestAndReply
+) -> bool:
     """Return whether an isolated copy was asked at an address that access lists may not admit."""
     return comparison.rules.isolated and was.question.address != now.question.address
 
 
 def _reason_to_omit(
-    question: Question, was: ServiceReply, now: ServiceReply, *, is_stopped: bool
+    question: ServiceRequest, was: ServiceReply, now: ServiceReply, *, is_stopped: bool
 ) -> str:
     """Return why two answers cannot be compared, or nothing if they can."""
     if not is_comparable(was):
@@ -254,7 +269,9 @@ Difference = tuple[bool, str, str, str]
 """Whether it is a loss, the aspect that differs, and the descriptions of before and after."""
 
 
-def _differences(question: Question, was: ServiceReply, now: ServiceReply) -> Iterator[Difference]:
+def _differences(
+    question: ServiceRequest, was: ServiceReply, now: ServiceReply
+) -> Iterator[Difference]:
     first, second = describe_answer(was), describe_answer(now)
     if now.error:
         yield True, "", first, f"fails: {second}"
@@ -273,7 +290,7 @@ def _differences(question: Question, was: ServiceReply, now: ServiceReply) -> It
 
 
 def _http_differences(
-    question: Question, was: ServiceReply, now: ServiceReply
+    question: ServiceRequest, was: ServiceReply, now: ServiceReply
 ) -> Iterator[Difference]:
     first, second = describe_answer(was), describe_answer(now)
     to_setup = bool(SETUP_PATH.search(now.redirect)) and not SETUP_PATH.search(was.redirect)
@@ -303,8 +320,8 @@ def _http_differences(
 
 
 def _former_source_of_page(
-    was: Exchange, now: ServiceReply, old: Mapping[str, Exchange]
-) -> Question | None:
+    was: RequestAndReply, now: ServiceReply, old: Mapping[str, RequestAndReply]
+) -> ServiceRequest | None:
     """Return the other request that used to get this page.
 
     A missing virtual host shows the page of the default one, and a proxy with a wrong upstream
@@ -318,8 +335,10 @@ def _former_source_of_page(
     )
 
 
-def _certificate_differences(name: str, was: Certificate, now: Certificate) -> Iterator[Difference]:
-    def covers(certificate: Certificate, wanted: str) -> bool:
+def _certificate_differences(
+    name: str, was: ServerCertificate, now: ServerCertificate
+) -> Iterator[Difference]:
+    def covers(certificate: ServerCertificate, wanted: str) -> bool:
         return any(fnmatchcase(wanted, it) for it in certificate.names)
 
     first, second = (
@@ -339,7 +358,7 @@ def _certificate_differences(name: str, was: Certificate, now: Certificate) -> I
         yield is_needed, "#certificate", first, second
 
 
-def _upstreams(state: HostState, question: Question) -> tuple[tuple[str, ...], bool]:
+def _upstreams(state: HostState, question: ServiceRequest) -> tuple[tuple[str, ...], bool]:
     """Return the host's own ports to which a request is passed, and whether it leaves the host."""
     own = {it.partition("/")[0] for it in state.addresses.value or ()}
     own |= {at for it in (state.engines.value or {}).values() for at in (*it.addresses, it.name)}
@@ -353,7 +372,9 @@ def _upstreams(state: HostState, question: Question) -> tuple[tuple[str, ...], b
     return tuple(ports), external
 
 
-def _compare_shares(comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+def _compare_shares(
+    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+) -> None:
     for name, was in old.items():
         now = new.get(name)
         if now is None or (was, now) == ("rw", "ro"):
@@ -370,21 +391,21 @@ def _compare_shares(comparison: Comparison, old: Mapping[str, str], new: Mapping
             )
 
 
-ANSWERS = Subject(
+ANSWERS = StateTopic(
     "answers",
     "answers",
     _compare_answers,
     _parse_exchanges,
     counts=("answer", lambda found: sum(is_comparable(it.answer) for it in found.values())),
-    category=Category.SERVICES,
-    traits=Trait.NEEDS_REQUESTS,
+    category=StateTopicGroup.SERVICES,
+    traits=StateTopicFlag.NEEDS_REQUESTS,
 )
-SHARES = Subject(
+SHARES = StateTopic(
     "shares",
     "shares",
     _compare_shares,
     lambda output: dict(output.agent("shares")),
     counts=("share", len),
-    category=Category.SERVICES,
-    traits=Trait.NEEDS_REQUESTS,
+    category=StateTopicGroup.SERVICES,
+    traits=StateTopicFlag.NEEDS_REQUESTS,
 )

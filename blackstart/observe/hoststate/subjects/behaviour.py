@@ -4,18 +4,20 @@ from __future__ import annotations
 
 from blackstart.observe.hoststate.behaviour.blame import blame, databases_behind
 from blackstart.observe.hoststate.behaviour.judge import PART, judge_services
-from blackstart.observe.hoststate.behaviour.model import Behaviour
+from blackstart.observe.hoststate.behaviour.model import HostBehaviour
 from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
-from blackstart.observe.hoststate.behaviour.signs import ServicePair
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.behaviour.signs import ServiceBeforeAfter
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import Category, Subject, Trait
+from blackstart.observe.hoststate.subject import StateTopic, StateTopicFlag, StateTopicGroup
 from blackstart.observe.hoststate.subjects.answers import SERVER_ERROR
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 from blackstart.observe.hoststate.subjects.ports import lasting_listeners
 
 
-def _compare_behaviour(comparison: Comparison, old: Behaviour, new: Behaviour) -> None:
+def _compare_behaviour(
+    comparison: StateChangesBuilder, old: HostBehaviour, new: HostBehaviour
+) -> None:
     # For an answer that fails behind a proxy, suggest the log of the service at fault.
     for index, problem in enumerate(comparison.lost):
         if chain := blame(problem, comparison.before, comparison.after).chain:
@@ -28,13 +30,15 @@ def _compare_behaviour(comparison: Comparison, old: Behaviour, new: Behaviour) -
     judge_services(comparison, service_pairs(comparison, old, new))
 
 
-def service_pairs(comparison: Comparison, old: Behaviour, new: Behaviour) -> list[ServicePair]:
+def service_pairs(
+    comparison: StateChangesBuilder, old: HostBehaviour, new: HostBehaviour
+) -> list[ServiceBeforeAfter]:
     """Return the services that run in both states. Other subjects report those that do not."""
     peers = {end.peer for service in old.services.values() for end in service.connections.values()}
     lasting = {owner for owner in (*old.services, *peers) if _is_lasting(comparison.before, owner)}
     ports = lasting_listeners(comparison.before)
     return [
-        ServicePair(comparison, owner, old, new, lasting, ports)
+        ServiceBeforeAfter(comparison, owner, old, new, lasting, ports)
         for owner in sorted(lasting & old.services.keys() & new.services.keys())
     ]
 
@@ -50,11 +54,11 @@ def _is_lasting(state: HostState, owner: str) -> bool:
     return owner.startswith("container ") and not may_be_stopped(state, owner)
 
 
-BEHAVIOUR = Subject(
+BEHAVIOUR = StateTopic(
     PART,
     "behaviour of services",
     _compare_behaviour,
     parse_behaviour,
-    category=Category.SERVICES,
-    traits=Trait.SECONDARY,
+    category=StateTopicGroup.SERVICES,
+    traits=StateTopicFlag.SECONDARY,
 )

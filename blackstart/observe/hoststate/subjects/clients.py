@@ -10,20 +10,26 @@ from functools import partial
 
 from blackstart.drivers.sections import shell_section
 from blackstart.linux import resolvers
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.clients.internet import attribute_failed_recursion
-from blackstart.observe.hoststate.clients.model import NAMES, PART, Clients
+from blackstart.observe.hoststate.clients.model import NAMES, PART, NetworkClients
 from blackstart.observe.hoststate.clients.names import compare_names
-from blackstart.observe.hoststate.clients.pair import ClientPair
+from blackstart.observe.hoststate.clients.pair import ClientBeforeAfter
 from blackstart.observe.hoststate.clients.paths import (
     accept_replaced_routes,
     compare_link_mtus,
     compare_paths,
 )
 from blackstart.observe.hoststate.clients.servers import compare_servers, explain_refused_networks
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE
-from blackstart.observe.hoststate.subject import Category, Output, Subject, Trait, Unknown
+from blackstart.observe.hoststate.subject import (
+    HostScriptOutput,
+    StateTopic,
+    StateTopicFlag,
+    StateTopicGroup,
+    Unknown,
+)
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 from blackstart.observe.hoststate.subjects.ports import lasting_listeners
 
@@ -33,19 +39,21 @@ _FIX = (
 )
 
 
-def _parse_clients(output: Output) -> Clients:
+def _parse_clients(output: HostScriptOutput) -> NetworkClients:
     if not (isinstance(output.report, str) or output.report.get(PART)):
         raise Unknown(NOT_READ)
     report = output.agent(PART)
     if "failed" in report:
         raise Unknown(report["failed"])
-    return Clients(**report)
+    return NetworkClients(**report)
 
 
-def _compare_clients(comparison: Comparison, old: Clients, new: Clients) -> None:
+def _compare_clients(
+    comparison: StateChangesBuilder, old: NetworkClients, new: NetworkClients
+) -> None:
     if comparison.rules.isolated:  # a copy has substitutes for its NICs, resolvers and peers
         return
-    host = ClientPair(comparison, old, new)
+    host = ClientBeforeAfter(comparison, old, new)
     compare_link_mtus(host)
     accept_replaced_routes(host)
     compare_servers(host, lasting_listeners(comparison.before))
@@ -59,7 +67,7 @@ def _compare_clients(comparison: Comparison, old: Clients, new: Clients) -> None
         elif pair.new.error:
             text = f"the lookups and paths of {pair.label} could not be tested: {pair.new.error}"
             comparison.unread.append(
-                Problem(
+                StateRegression(
                     part=PART, text=text, subject=f"{key}/{NAMES}", owner=pair.owner, kind=NAMES
                 )
             )
@@ -68,7 +76,7 @@ def _compare_clients(comparison: Comparison, old: Clients, new: Clients) -> None
             compare_names(pair)
 
 
-def _parse_name_servers(output: Output) -> tuple[str, ...]:
+def _parse_name_servers(output: HostScriptOutput) -> tuple[str, ...]:
     """Return the servers in ``resolv.conf``, and those behind a stub.
 
     dnsmasq's own address is kept, because the states of version 0.5.0 have only that one.
@@ -83,7 +91,7 @@ def _parse_name_servers(output: Output) -> tuple[str, ...]:
 
 
 def _compare_name_servers(
-    comparison: Comparison, old: tuple[str, ...], new: tuple[str, ...]
+    comparison: StateChangesBuilder, old: tuple[str, ...], new: tuple[str, ...]
 ) -> None:
     """Warn of a server that is gone. It is not a loss, because its successor may answer too."""
     if comparison.rules.isolated:  # a copy gets its name servers from a substitute
@@ -99,20 +107,20 @@ def _compare_name_servers(
         comparison.add_warning("name_servers", text, "host", fix=_FIX, before=before, after=after)
 
 
-CLIENTS = Subject(
+CLIENTS = StateTopic(
     PART,
     "lookups and paths of clients",
     _compare_clients,
     _parse_clients,
-    category=Category.NETWORK_SETTINGS,
-    traits=Trait.SECONDARY,
+    category=StateTopicGroup.NETWORK_SETTINGS,
+    traits=StateTopicFlag.SECONDARY,
 )
-NAME_SERVERS = Subject(
+NAME_SERVERS = StateTopic(
     "name_servers",
     "name servers",
     _compare_name_servers,
     _parse_name_servers,
     (shell_section("name_servers", 20, resolvers.SCRIPT, source=resolvers.RESOLV_CONF),),
-    category=Category.NETWORK_SETTINGS,
-    traits=Trait.SECONDARY,
+    category=StateTopicGroup.NETWORK_SETTINGS,
+    traits=StateTopicFlag.SECONDARY,
 )

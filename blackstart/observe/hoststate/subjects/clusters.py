@@ -7,29 +7,37 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from blackstart.model.snapshots.cluster import Cluster, Health, View
+from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport, MemberHealth
 from blackstart.observe.clusters.compare import compare_cluster, describe_redundancy
 from blackstart.observe.clusters.kinds import all_kinds
-from blackstart.observe.clusters.rules import Damage
+from blackstart.observe.clusters.rules import ClusterProblem
 from blackstart.observe.clusters.script import cluster_sections, parse_view
 from blackstart.observe.clusters.software import unjudged_software
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import Category, Output, Subject, Trait, Unknown
+from blackstart.observe.hoststate.subject import (
+    HostScriptOutput,
+    StateTopic,
+    StateTopicFlag,
+    StateTopicGroup,
+    Unknown,
+)
 
 PART = "clusters"
 _HERE = "this host"
 
 
-def _parse(output: Output) -> View:
+def _parse(output: HostScriptOutput) -> MachineClusterReport:
     errors = [output.sections[section.name].error for section in CLUSTER_VIEW.sections]
     if all(errors):
         raise Unknown(errors[0])
     return parse_view(output.sections)
 
 
-def _compare_within_host(comparison: Comparison, old: View, new: View) -> None:
+def _compare_within_host(
+    comparison: StateChangesBuilder, old: MachineClusterReport, new: MachineClusterReport
+) -> None:
     """Compare the mirrors and bonds, which need no other machine's view."""
     system = comparison.before.system.value
     if not comparison.rules.isolated:
@@ -50,7 +58,7 @@ def _on_this_host(cluster: Cluster) -> Cluster:
     return cluster.model_copy(update={"members": tuple(members)})
 
 
-def compare_clusters(comparison: Comparison) -> None:
+def compare_clusters(comparison: StateChangesBuilder) -> None:
     """Judge the clusters that span machines, and drop the host's losses that only moved.
 
     Call this after all other subjects have been compared.
@@ -66,20 +74,23 @@ def compare_clusters(comparison: Comparison) -> None:
 
 
 def _compare_shared(
-    comparison: Comparison, cluster: Cluster, present: Sequence[Cluster], machines: Sequence[str]
+    comparison: StateChangesBuilder,
+    cluster: Cluster,
+    present: Sequence[Cluster],
+    machines: Sequence[str],
 ) -> list[str]:
     """Record this host's share of a cluster's problems, and return the items that may move."""
     changes = compare_cluster(cluster, present)
     viewers = [viewer.name for viewer in cluster.viewers]
     reporter = _rebooted_viewer(cluster, present) or next(iter(viewers), "")
 
-    def own(items: Iterable[Damage]) -> list[Damage]:
+    def own(items: Iterable[ClusterProblem]) -> list[ClusterProblem]:
         return [it for it in items if (it.host if it.host in viewers else reporter) in machines]
 
     _record(comparison, cluster, own(changes.damage), own(changes.unread), machines[0])
     if reporter in machines:
         comparison.uncompared += changes.gaps
-        was_seen = any(member.health is not Health.UNKNOWN for member in cluster.members)
+        was_seen = any(member.health is not MemberHealth.UNKNOWN for member in cluster.members)
         comparison.counts["cluster"] += bool(was_seen or changes.damage)
         if was_seen or changes.damage:
             after = next(filter(cluster.is_same_as, present), None)
@@ -101,10 +112,10 @@ def _rebooted_viewer(before: Cluster, present: Iterable[Cluster]) -> str:
 
 
 def _record(
-    comparison: Comparison,
+    comparison: StateChangesBuilder,
     cluster: Cluster,
-    damage: Sequence[Damage],
-    unread: Iterable[Damage],
+    damage: Sequence[ClusterProblem],
+    unread: Iterable[ClusterProblem],
     host: str = _HERE,
 ) -> None:
     """Record a cluster's problems. An impaired member is the cause of the other ones."""
@@ -116,7 +127,7 @@ def _record(
             needs, explains = item.member.units, cluster.consequences
         elif item.member:
             needs = ()
-        problem = Problem(
+        problem = StateRegression(
             part=PART,
             text=item.text,
             fix=item.fix.removeprefix(f"on {host}: "),
@@ -134,22 +145,26 @@ def _record(
         is_pending = item.is_recovering or comparison.booting
         (comparison.pending if is_pending else comparison.lost).append(problem)
     comparison.unread += (
-        Problem(part=PART, text=item.text, subject=f"{cluster.key}/{item.key}", kind=cluster.key)
+        StateRegression(
+            part=PART, text=item.text, subject=f"{cluster.key}/{item.key}", kind=cluster.key
+        )
         for item in unread
     )
 
 
 def known_kinds(baseline: HostState) -> set[str]:
     """Return the kinds of clusters of which a host was a member."""
-    return {cluster.kind for cluster in (baseline.cluster_view.value or View()).clusters}
+    return {
+        cluster.kind for cluster in (baseline.cluster_view.value or MachineClusterReport()).clusters
+    }
 
 
-CLUSTER_VIEW = Subject(
+CLUSTER_VIEW = StateTopic(
     "cluster_view",
     "status of its clusters",
     _compare_within_host,
     _parse,
     cluster_sections(),
-    category=Category.CLUSTERS,
-    traits=Trait.SECONDARY,
+    category=StateTopicGroup.CLUSTERS,
+    traits=StateTopicFlag.SECONDARY,
 )

@@ -5,14 +5,14 @@ from __future__ import annotations
 import shlex
 
 from blackstart.model.results.fixes import COMMENT
-from blackstart.observe.hoststate.model import Container, EngineContainer, HostState
+from blackstart.observe.hoststate.model import ContainerState, EngineContainer, HostState
 from blackstart.observe.hoststate.subject import as_user
 
 PODMAN_RESTART = "podman-restart.service"
 
 
 def restart_policy_fix(
-    key: str, container: Container, before: HostState, policy: str = "unless-stopped"
+    key: str, container: ContainerState, before: HostState, policy: str = "unless-stopped"
 ) -> str:
     """Return the fix for Docker. Recreating the container would discard the files inside it."""
     name = shlex.quote(container.name)

@@ -14,18 +14,18 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.observe.hoststate.agent.containers import RANDOM_NAME, key_by_image
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import (
     DIGEST_DIGITS,
     LOOP,
-    Container,
+    ContainerState,
     EngineContainer,
 )
 from blackstart.observe.hoststate.subject import (
-    Category,
     Lines,
-    Subject,
-    Trait,
+    StateTopic,
+    StateTopicFlag,
+    StateTopicGroup,
     seconds_since,
     status_command,
 )
@@ -34,7 +34,7 @@ from blackstart.observe.hoststate.subjects.container_fixes import (
     restart_policy_fix,
 )
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
-from blackstart.observe.hoststate.subjects.restarts import Restarts, observed_s, uptime_s
+from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, observed_s, uptime_s
 
 LONGEST_CHECK_S = 120
 """The longest interval of a health check whose first run is awaited."""
@@ -62,9 +62,9 @@ _FORMAT = (
 )
 
 
-def _parse_containers(lines: Lines) -> dict[str, Container]:
+def _parse_containers(lines: Lines) -> dict[str, ContainerState]:
     """Parse the containers, keyed by a stable name, as Compose and Swarm rename recreated ones."""
-    containers: dict[str, Container] = {}
+    containers: dict[str, ContainerState] = {}
     for line in filter(None, lines[1:]):
         row: list[Any] = json.loads(line)
         more = row.pop() if isinstance(row[-1], dict) else {}
@@ -82,7 +82,7 @@ def _parse_containers(lines: Lines) -> dict[str, Container]:
         is_checked = any(check >= datetime.fromisoformat(started) for check in checks)
         # Compose attaches the output of every container, even with --detach.
         is_service = bool(project and service) or policy not in ([], [""], ["no"], ["remove"])
-        containers[key] = Container(
+        containers[key] = ContainerState(
             name=name.lstrip("/"),
             image=image,
             image_id=image_id.rpartition(":")[2][:DIGEST_DIGITS],
@@ -111,7 +111,9 @@ def _parse_podman(lines: Lines) -> dict[str, str]:
 
 
 def _compare_containers(
-    comparison: Comparison, old: Mapping[str, Container], new: Mapping[str, Container]
+    comparison: StateChangesBuilder,
+    old: Mapping[str, ContainerState],
+    new: Mapping[str, ContainerState],
 ) -> None:
     images = comparison.fields["images"] = {}
     for key, was in sorted(old.items()):
@@ -124,7 +126,7 @@ def _compare_containers(
             elif comparison.rules.fault is not None:
                 newer = f"another image with the tag {now.image}"
                 _add_image_change(comparison, "containers", key, was.image, newer)
-        looped = Restarts(was.restarts, was.age_s, 0).is_loop
+        looped = ServiceRestartCount(was.restarts, was.age_s, 0).is_loop
         if was.status != "running" or was.temporary or looped:
             continue
         is_stopped = now is None or now.status == "exited"
@@ -138,7 +140,7 @@ def _compare_containers(
     comparison.add_note("new containers", sorted(key for key in started if key not in old))
 
 
-def _add_missing_container(comparison: Comparison, key: str, was: Container) -> None:
+def _add_missing_container(comparison: StateChangesBuilder, key: str, was: ContainerState) -> None:
     units, has_others = comparison.after.units.value, bool(comparison.after.containers.value)
     daemon = units.units.get("docker.service") if units else None
     is_docker_up = has_others or (daemon is not None and daemon.is_up)
@@ -156,16 +158,16 @@ def _add_missing_container(comparison: Comparison, key: str, was: Container) -> 
 
 
 def _check_container_health(
-    comparison: Comparison, key: str, was: Container, now: Container
+    comparison: StateChangesBuilder, key: str, was: ContainerState, now: ContainerState
 ) -> None:
     if now.status not in ("running", "restarting"):
         _add_stopped_container(comparison, key, now)
         return
     fix = f"docker logs --tail 50 {shlex.quote(now.name)}"
     kept = not comparison.rebooted and was.image_id == now.image_id and was.restarts <= now.restarts
-    is_habit = Restarts(was.restarts, was.age_s, uptime_s(comparison.before)).is_habit
+    is_habit = ServiceRestartCount(was.restarts, was.age_s, uptime_s(comparison.before)).is_habit
     span_s = 0.0 if is_habit else observed_s(comparison)
-    restarts = Restarts(now.restarts - (was.restarts if kept else 0), now.age_s, span_s)
+    restarts = ServiceRestartCount(now.restarts - (was.restarts if kept else 0), now.age_s, span_s)
     is_job = is_habit or may_be_stopped(comparison.before, f"container {key}")
     if now.status == "running" and now.age_s is not None and not is_job:
         comparison.ages[f"containers/{key}"] = now.age_s
@@ -181,7 +183,9 @@ def _check_container_health(
         _add_unchecked_container(comparison, key, now)
 
 
-def _add_unchecked_container(comparison: Comparison, key: str, now: Container) -> None:
+def _add_unchecked_container(
+    comparison: StateChangesBuilder, key: str, now: ContainerState
+) -> None:
     """Await a health check, unless its first run, one interval after the start, is far off."""
     if now.first_check_s > LONGEST_CHECK_S:
         comparison.uncompared.append(f"container {key}: its first health check is not due yet")
@@ -190,7 +194,7 @@ def _add_unchecked_container(comparison: Comparison, key: str, now: Container) -
         comparison.add_pending("containers", text, key, due_s=now.first_check_s)
 
 
-def _add_stopped_container(comparison: Comparison, key: str, now: Container) -> None:
+def _add_stopped_container(comparison: StateChangesBuilder, key: str, now: ContainerState) -> None:
     """Record a stopped container. One that has not run in this boot may still be started."""
     name = shlex.quote(now.name)
     text = f"container {key} no longer runs: it is {now.status}"
@@ -220,7 +224,9 @@ def _add_stopped_container(comparison: Comparison, key: str, now: Container) -> 
     )
 
 
-def _compare_podman(comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+def _compare_podman(
+    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+) -> None:
     had, has = (it.engines.value or {} for it in (comparison.before, comparison.after))
     keys = {it.name: key for key, it in had.items() if it.engine == "podman"}
     for name, unit in old.items():
@@ -236,7 +242,9 @@ def _compare_podman(comparison: Comparison, old: Mapping[str, str], new: Mapping
             _check_podman_health(comparison, key, has[key])
 
 
-def _add_stopped_podman_container(comparison: Comparison, key: str, name: str, unit: str) -> None:
+def _add_stopped_podman_container(
+    comparison: StateChangesBuilder, key: str, name: str, unit: str
+) -> None:
     service = "" if unit.startswith(("user@", "ssh", "podman")) else unit
     cause, fix = "" if unit else "no systemd unit starts it", ""
     log_command = f"podman logs --tail 50 {shlex.quote(name)}"
@@ -251,7 +259,7 @@ def _add_stopped_podman_container(comparison: Comparison, key: str, name: str, u
     )
 
 
-def _check_podman_health(comparison: Comparison, key: str, now: EngineContainer) -> None:
+def _check_podman_health(comparison: StateChangesBuilder, key: str, now: EngineContainer) -> None:
     """Report a container that was healthy and is not; by default Podman leaves it running."""
     if now.health == "unhealthy":
         fix = comparison.log_command(f"container {key}")
@@ -262,7 +270,9 @@ def _check_podman_health(comparison: Comparison, key: str, now: EngineContainer)
 
 
 def _compare_peers(
-    comparison: Comparison, old: Mapping[str, EngineContainer], new: Mapping[str, EngineContainer]
+    comparison: StateChangesBuilder,
+    old: Mapping[str, EngineContainer],
+    new: Mapping[str, EngineContainer],
 ) -> None:
     """Report each container that names another one by an address which that one has lost."""
     owners = {address: key for key, it in old.items() for address in it.addresses}
@@ -278,18 +288,20 @@ def _compare_peers(
                 )
 
 
-def _add_ended_job(comparison: Comparison, part: str, key: str) -> None:
+def _add_ended_job(comparison: StateChangesBuilder, part: str, key: str) -> None:
     text = f"container {key} no longer runs; it was a one-off job, or is started on demand"
     comparison.add_change(part, text, key)
 
 
-def _add_image_change(comparison: Comparison, part: str, key: str, old: str, new: str) -> None:
+def _add_image_change(
+    comparison: StateChangesBuilder, part: str, key: str, old: str, new: str
+) -> None:
     text = f"container {key} ran the image {old}, and now runs {new}"
     fix = "pin the version that you want in the container's Compose file or unit"
     comparison.add_unless_maintained(part, text, f"{key}/image", fix=fix, before=old, after=new)
 
 
-CONTAINERS = Subject(
+CONTAINERS = StateTopic(
     "containers",
     "containers",
     _compare_containers,
@@ -300,23 +312,23 @@ CONTAINERS = Subject(
         ),
     ),
     counts=("container", lambda found: sum(it.status == "running" for it in found.values())),
-    category=Category.CONTAINERS,
+    category=StateTopicGroup.CONTAINERS,
 )
-PODMAN = Subject(
+PODMAN = StateTopic(
     "podman",
     "Podman containers",
     _compare_podman,
     lambda output: _parse_podman(output.lines("podman")),
     (only_if_installed(shell_section("podman", 60, _SH("podman"), source="/proc"), "podman", ":"),),
     counts=("container", len),
-    category=Category.CONTAINERS,
-    traits=Trait.SECONDARY,
+    category=StateTopicGroup.CONTAINERS,
+    traits=StateTopicFlag.SECONDARY,
 )
-ENGINES = Subject(
+ENGINES = StateTopic(
     "engines",
     "ports and addresses of containers",
     _compare_peers,
     lambda output: {key: EngineContainer(**it) for key, it in output.agent("containers").items()},
-    category=Category.CONTAINERS,
+    category=StateTopicGroup.CONTAINERS,
 )
 """Other subjects use this to name the container behind a port or an address."""

@@ -6,23 +6,25 @@ import hashlib
 from collections.abc import Mapping
 
 from blackstart.drivers.sections import shell_section
-from blackstart.observe.hoststate.comparison import Comparison
-from blackstart.observe.hoststate.subject import Output, Subject
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.subject import HostScriptOutput, StateTopic
 from blackstart.runtime.redaction import mask
 
 MOST_ITEMS = 1000
 LONGEST_VALUE = 80
 
 
-def custom_subject(name: str, script: str = "") -> Subject:
+def custom_subject(name: str, script: str = "") -> StateTopic:
     """Return the subject for a script. An item that disappears or changes its value is a loss."""
     section = "custom_" + hashlib.sha256(name.encode()).hexdigest()[:8]
 
-    def parse(output: Output) -> dict[str, str]:
+    def parse(output: HostScriptOutput) -> dict[str, str]:
         rows = (line.split(None, 1) for line in output.lines(section)[:MOST_ITEMS])
         return {row[0]: _shorten(mask("".join(row[1:]).strip())) for row in rows if row}
 
-    def compare(comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+    def compare(
+        comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+    ) -> None:
         for key, was in old.items():
             now = new.get(key)
             if now != was:
@@ -33,7 +35,7 @@ def custom_subject(name: str, script: str = "") -> Subject:
                 )
 
     sections = (shell_section(section, 30, script, source=f"compare.subjects.{name}"),)
-    return Subject("custom", f"subject {name}", compare, parse, sections, ("custom item", len))
+    return StateTopic("custom", f"subject {name}", compare, parse, sections, ("custom item", len))
 
 
 def _shorten(value: str) -> str:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.observe.hoststate.comparison import Comparison
-from blackstart.observe.hoststate.model import DaemonItem
-from blackstart.observe.hoststate.subject import Category, Subject, Trait
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.model import DaemonResource
+from blackstart.observe.hoststate.subject import StateTopic, StateTopicFlag, StateTopicGroup
 
 
 def _compare_daemons(
-    comparison: Comparison, old: Mapping[str, DaemonItem], new: Mapping[str, DaemonItem]
+    comparison: StateChangesBuilder,
+    old: Mapping[str, DaemonResource],
+    new: Mapping[str, DaemonResource],
 ) -> None:
     for item, was in old.items():
         if item not in new:
@@ -24,7 +26,7 @@ def _compare_daemons(
 
 
 def _compare_programs(
-    comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]
+    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
 ) -> None:
     """Warn of each program that is gone; it may have been a job that was meant to end."""
     for name, place in old.items():
@@ -34,19 +36,19 @@ def _compare_programs(
             comparison.add_warning("programs", text, name, before="running", fix=fix)
 
 
-DAEMONS = Subject(
+DAEMONS = StateTopic(
     "daemons",
     "running configurations",
     _compare_daemons,
-    lambda output: {name: DaemonItem(**it) for name, it in output.agent("daemons").items()},
-    category=Category.SERVICES,
-    traits=Trait.SECONDARY,
+    lambda output: {name: DaemonResource(**it) for name, it in output.agent("daemons").items()},
+    category=StateTopicGroup.SERVICES,
+    traits=StateTopicFlag.SECONDARY,
 )
-PROGRAMS = Subject(
+PROGRAMS = StateTopic(
     "programs",
     "programs without a unit",
     _compare_programs,
     lambda output: dict(output.agent("programs")),
-    category=Category.UNITS,
-    traits=Trait.SECONDARY,
+    category=StateTopicGroup.UNITS,
+    traits=StateTopicFlag.SECONDARY,
 )

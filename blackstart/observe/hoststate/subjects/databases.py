@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.comparison import Comparison, display_name
-from blackstart.observe.hoststate.model import Database, DatabaseServer
-from blackstart.observe.hoststate.subject import Category, Subject
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
+from blackstart.observe.hoststate.model import DatabaseContents, DatabaseServer
+from blackstart.observe.hoststate.subject import StateTopic, StateTopicGroup
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
 LEAST_KEYS = 5
@@ -24,7 +24,7 @@ def describe_bytes(size: int) -> str:
     return f"{size} bytes"
 
 
-def _describe(database: Database) -> str:
+def _describe(database: DatabaseContents) -> str:
     if not database.tables:
         return f"{database.keys} keys that never expire" if database.keys else "no data"
     size = describe_bytes(database.size)
@@ -33,11 +33,11 @@ def _describe(database: Database) -> str:
     return f"data in {database.filled} of {database.tables} tables ({size})"
 
 
-def _has_data(database: Database) -> bool:
+def _has_data(database: DatabaseContents) -> bool:
     return database.tables > 0 or database.keys >= LEAST_KEYS
 
 
-def _has_lost_data(was: Database, now: Database, *, older: bool) -> bool:
+def _has_lost_data(was: DatabaseContents, now: DatabaseContents, *, older: bool) -> bool:
     if not was.tables:
         return was.keys >= LEAST_KEYS and now.keys < (1 if older or was.keys < 50 else was.keys / 2)
     if not now.tables or (was.filled and not now.filled):
@@ -48,7 +48,7 @@ def _has_lost_data(was: Database, now: Database, *, older: bool) -> bool:
     return shrunk or 2 * now.tables <= was.tables or 2 * now.filled <= was.filled > 0
 
 
-def _is_smaller(now: Database | None, was: Database) -> bool:
+def _is_smaller(now: DatabaseContents | None, was: DatabaseContents) -> bool:
     """Return whether a database in another data directory is an outdated copy."""
     if now is None or (was.rows and now.rows is not None and 2 * now.rows < was.rows):
         return True
@@ -62,7 +62,9 @@ def _reason_to_omit(server: DatabaseServer) -> str:
 
 
 def _compare_servers(
-    comparison: Comparison, old: Mapping[str, DatabaseServer], new: Mapping[str, DatabaseServer]
+    comparison: StateChangesBuilder,
+    old: Mapping[str, DatabaseServer],
+    new: Mapping[str, DatabaseServer],
 ) -> None:
     for key, was in old.items():
         now, title = new.get(key), f"{was.engine} of {display_name(was.owner)}"
@@ -89,13 +91,15 @@ def _compare_servers(
         elif now.skipped or (now.engine == "PostgreSQL" and now.refused != was.refused):
             reason = now.skipped or "its login rules have changed"
             text = f"the data of {title} was not compared: {reason}"
-            comparison.unread.append(Problem(part="databases", text=text, subject=key, final=True))
+            comparison.unread.append(
+                StateRegression(part="databases", text=text, subject=key, final=True)
+            )
         else:
             _compare_server(comparison, key, was, now)
 
 
 def _compare_server(
-    comparison: Comparison, key: str, was: DatabaseServer, now: DatabaseServer
+    comparison: StateChangesBuilder, key: str, was: DatabaseServer, now: DatabaseServer
 ) -> None:
     older = comparison.rules.older
     moved = f": its data directory was {was.path}, and is now {now.path}" * (was.path != now.path)
@@ -128,7 +132,7 @@ def _compare_server(
         text = f"{start} had {_describe(had)}, and "
         text += f"now has {_describe(has)}{moved}" if has else f"is now missing{moved}"
         is_newer = has is None and older and any(it.filled for it in now.databases.values())
-        is_lost = _has_data(had) and _has_lost_data(had, has or Database(), older=older)
+        is_lost = _has_data(had) and _has_lost_data(had, has or DatabaseContents(), older=older)
         if (is_lost and not is_newer) or (moved and not older and _is_smaller(has, had)):
             fix = "stop the services that write to it, then restore its data directory or a backup"
             comparison.add_missing("databases", text, fix, subject, **about)
@@ -141,11 +145,11 @@ def _count(servers: Mapping[str, DatabaseServer]) -> int:
     return sum(len(it.databases) for it in servers.values() if not it.cache)
 
 
-DATABASES = Subject(
+DATABASES = StateTopic(
     "databases",
     "databases",
     _compare_servers,
     lambda output: {key: DatabaseServer(**it) for key, it in output.agent("databases").items()},
     counts=("database", _count),
-    category=Category.DATABASES,
+    category=StateTopicGroup.DATABASES,
 )

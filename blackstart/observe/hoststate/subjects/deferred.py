@@ -7,21 +7,21 @@ from collections.abc import Iterator, Mapping
 
 from blackstart.linux.mounts import is_remote
 from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.comparison import Comparison
-from blackstart.observe.hoststate.model import DeferredJob
-from blackstart.observe.hoststate.subject import Category, Subject, Trait
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.model import ScheduledJobFiles
+from blackstart.observe.hoststate.subject import StateTopic, StateTopicFlag, StateTopicGroup
 
-Jobs = Mapping[str, DeferredJob]
+Jobs = Mapping[str, ScheduledJobFiles]
 
 
-def _lost_files(was: DeferredJob, now: DeferredJob) -> set[str]:
+def _lost_files(was: ScheduledJobFiles, now: ScheduledJobFiles) -> set[str]:
     lost = {*now.missing} - {*was.missing, *was.unread}
     if was.digest == now.digest:
         lost |= {*was.present} - {*now.present, *now.unread}
     return lost
 
 
-def _may_have_been_broken(was: DeferredJob, path: str) -> bool:
+def _may_have_been_broken(was: ScheduledJobFiles, path: str) -> bool:
     """Return whether a job had an obstacle, or an earlier version did not record this path."""
     return path not in was.present if was.obstacles is None else bool(was.obstacles)
 
@@ -43,9 +43,9 @@ def _with_earlier_names(old: Jobs, new: Jobs) -> Iterator[tuple[str, str]]:
             yield name, gone.get(job.digest, "")
 
 
-def _compare_obstacles(comparison: Comparison, old: Jobs, new: Jobs) -> None:
+def _compare_obstacles(comparison: StateChangesBuilder, old: Jobs, new: Jobs) -> None:
     for name, earlier in _with_earlier_names(old, new):
-        was = old[earlier] if earlier else DeferredJob(obstacles={})
+        was = old[earlier] if earlier else ScheduledJobFiles(obstacles={})
         if was.obstacles is None:
             continue
         for reason, fix in (new[name].obstacles or {}).items():
@@ -60,7 +60,7 @@ def _compare_obstacles(comparison: Comparison, old: Jobs, new: Jobs) -> None:
             break
 
 
-def _compare_jobs(comparison: Comparison, old: Jobs, new: Jobs) -> None:
+def _compare_jobs(comparison: StateChangesBuilder, old: Jobs, new: Jobs) -> None:
     mounts = (comparison.before.mounts.value or {}).items()
     remote = [path for path, mount in mounts if is_remote(mount.type)]
     _compare_obstacles(comparison, old, new)
@@ -86,11 +86,11 @@ def _compare_jobs(comparison: Comparison, old: Jobs, new: Jobs) -> None:
                 )
 
 
-JOBS = Subject(
+JOBS = StateTopic(
     "jobs",
     "programs of timers and cron",
     _compare_jobs,
-    lambda output: {name: DeferredJob(**it) for name, it in output.agent("jobs").items()},
-    category=Category.UNITS,
-    traits=Trait.SECONDARY,
+    lambda output: {name: ScheduledJobFiles(**it) for name, it in output.agent("jobs").items()},
+    category=StateTopicGroup.UNITS,
+    traits=StateTopicFlag.SECONDARY,
 )

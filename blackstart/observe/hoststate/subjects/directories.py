@@ -13,11 +13,11 @@ from blackstart.model.hosts.units import mount_unit
 from blackstart.model.results.fixes import add_drop_in_command, chain
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.agent.walk import MOST_DATABASES
-from blackstart.observe.hoststate.comparison import Comparison, display_name
+from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
-from blackstart.observe.hoststate.model import Directory
+from blackstart.observe.hoststate.model import ServiceDirectory
 from blackstart.observe.hoststate.storage.repair import remount_command
-from blackstart.observe.hoststate.subject import Category, Output, Subject
+from blackstart.observe.hoststate.subject import HostScriptOutput, StateTopic, StateTopicGroup
 from blackstart.observe.hoststate.subjects.databases import describe_bytes
 
 LEAST_FILES = 3
@@ -31,7 +31,7 @@ _RESTORE = "restore the files from a backup"
 
 
 @dataclass(frozen=True, slots=True)
-class _Loss:
+class _DirectoryRegression:
     before: str
     after: str
     reason: str = ""
@@ -39,23 +39,23 @@ class _Loss:
     kind: str = ""
 
 
-def _parse_directories(output: Output) -> dict[str, Directory]:
-    found = {key: Directory(**it) for key, it in output.agent("directories").items()}
+def _parse_directories(output: HostScriptOutput) -> dict[str, ServiceDirectory]:
+    found = {key: ServiceDirectory(**it) for key, it in output.agent("directories").items()}
     return {key: it for key, it in found.items() if it.kind != "device"}
 
 
-def _is_compared(directory: Directory) -> bool:
+def _is_compared(directory: ServiceDirectory) -> bool:
     exists = directory.kind in ("directory", "socket") or (
         directory.kind == "file" and _is_volume(directory)
     )
     return (exists or bool(directory.sqlite)) and not (directory.unused or directory.error)
 
 
-def _is_volume(directory: Directory) -> bool:
+def _is_volume(directory: ServiceDirectory) -> bool:
     return directory.role.startswith("volume ")
 
 
-def _describe(directory: Directory) -> str:
+def _describe(directory: ServiceDirectory) -> str:
     if directory.kind != "directory" or directory.uncounted:
         return directory.error or (
             "nothing" if directory.kind == "missing" else f"a {directory.kind}"
@@ -67,7 +67,9 @@ def _describe(directory: Directory) -> str:
 
 
 def _compare_directories(
-    comparison: Comparison, old: Mapping[str, Directory], new: Mapping[str, Directory]
+    comparison: StateChangesBuilder,
+    old: Mapping[str, ServiceDirectory],
+    new: Mapping[str, ServiceDirectory],
 ) -> None:
     reported, lost = set(), {it.subject for it in comparison.lost}
     for key, was in old.items():
@@ -82,8 +84,11 @@ def _compare_directories(
 
 
 def _replacement(
-    was: Directory, now: Directory, old: Mapping[str, Directory], new: Mapping[str, Directory]
-) -> Directory:
+    was: ServiceDirectory,
+    now: ServiceDirectory,
+    old: Mapping[str, ServiceDirectory],
+    new: Mapping[str, ServiceDirectory],
+) -> ServiceDirectory:
     """Return the directory that an owner uses in place of one that it has left, or else ``now``."""
     is_argument = was.role.startswith("option /")
     known = {it.path for it in old.values() if it.owner == was.owner}
@@ -96,7 +101,9 @@ def _replacement(
     return now
 
 
-def _compare_directory(comparison: Comparison, was: Directory, now: Directory) -> None:
+def _compare_directory(
+    comparison: StateChangesBuilder, was: ServiceDirectory, now: ServiceDirectory
+) -> None:
     subject = f"{was.owner}{was.path}"
     where = (
         f"{was.path} (the host's {was.source})" if was.source not in ("", was.path) else was.path
@@ -136,7 +143,9 @@ def _compare_directory(comparison: Comparison, was: Directory, now: Directory) -
         comparison.add_warning("directories", text, f"{subject}#empty", fix=fix, owner=was.owner)
 
 
-def _lost_view(comparison: Comparison, was: Directory, now: Directory) -> _Loss | None:
+def _lost_view(
+    comparison: StateChangesBuilder, was: ServiceDirectory, now: ServiceDirectory
+) -> _DirectoryRegression | None:
     """Return a loss if the owner cannot use the path, or sees something else than the host does."""
     on_host, restart = was.source or was.path, _restart_command(comparison, was.owner)
     if now.error or (now.uncounted == "denied" and not was.uncounted):
@@ -149,25 +158,29 @@ def _lost_view(comparison: Comparison, was: Directory, now: Directory) -> _Loss 
     # The service now sees the host's mount, which it had missed. Its file count shows any loss.
     is_repaired = was.detached and not (now.detached or was.uncounted or now.uncounted)
     if _is_other_file_system(was, now) and not (moved or is_repaired or comparison.rules.older):
-        return _Loss(before, after, *_explain_other_file_system(comparison, was, now))
+        return _DirectoryRegression(
+            before, after, *_explain_other_file_system(comparison, was, now)
+        )
     if detached and was.kind == "directory":
         reason = f"the host has replaced {on_host}, or mounted something there, since it started"
-        return _Loss(before, "has an outdated view", reason, restart)
+        return _DirectoryRegression(before, "has an outdated view", reason, restart)
     return _lost_permission(comparison, was, now)
 
 
-def _lost_permission(comparison: Comparison, was: Directory, now: Directory) -> _Loss | None:
+def _lost_permission(
+    comparison: StateChangesBuilder, was: ServiceDirectory, now: ServiceDirectory
+) -> _DirectoryRegression | None:
     """Return a loss if the owner may not write to the path any more, or read its files."""
     on_host = shlex.quote(now.source or now.path)
     if was.writable and not now.writable:
-        return _Loss("write access", "it is read-only", fix=f"findmnt -T {on_host}")
+        return _DirectoryRegression("write access", "it is read-only", fix=f"findmnt -T {on_host}")
     if _has_become_unreadable(was, now) and not comparison.rules.older:
         after = f"the service may not read {now.unreadable} of {now.files}"
-        return _Loss(_describe(was), after, fix=f"ls -la {on_host}")
+        return _DirectoryRegression(_describe(was), after, fix=f"ls -la {on_host}")
     return None
 
 
-def _has_become_unreadable(was: Directory, now: Directory) -> bool:
+def _has_become_unreadable(was: ServiceDirectory, now: ServiceDirectory) -> bool:
     """Return whether permissions deny an owner most of the files that it could read."""
     if was.unreadable is None or now.unreadable is None or now.unused:
         return False
@@ -177,23 +190,29 @@ def _has_become_unreadable(was: Directory, now: Directory) -> bool:
     )
 
 
-def _is_other_file_system(was: Directory, now: Directory) -> bool:
+def _is_other_file_system(was: ServiceDirectory, now: ServiceDirectory) -> bool:
     """Compare the types of two file systems, and their UUIDs or sources if both are known."""
     old, new = (it.file_system.split(" ", 1) for it in (was, now))
     return bool(now.file_system) and any(a != b for a, b in zip(old, new, strict=False))
 
 
-def _lost_socket(was: Directory, now: Directory, restart: str) -> _Loss:
+def _lost_socket(
+    was: ServiceDirectory, now: ServiceDirectory, restart: str
+) -> _DirectoryRegression:
     if now.kind == "socket":
         reason = "the host has replaced the socket; mount its directory instead"
-        return _Loss("a working socket", "has one that nothing listens on", reason, restart)
+        return _DirectoryRegression(
+            "a working socket", "has one that nothing listens on", reason, restart
+        )
     # Docker creates a directory in place of a source that does not exist yet.
     reason = "it started before the socket existed" * (now.kind == "directory")
     inspect = f"ls -ld {shlex.quote(was.source or was.path)}"
-    return _Loss("a working socket", "has none", reason, inspect)
+    return _DirectoryRegression("a working socket", "has none", reason, inspect)
 
 
-def _lost_access(comparison: Comparison, was: Directory, now: Directory) -> _Loss:
+def _lost_access(
+    comparison: StateChangesBuilder, was: ServiceDirectory, now: ServiceDirectory
+) -> _DirectoryRegression:
     """Describe a path that gives an error. A restart helps only if the host can read it."""
     error, restart = now.error or "permission denied", _restart_command(comparison, was.owner)
     is_stale, point = "stale" in error, _mount_point(comparison, was)
@@ -201,18 +220,18 @@ def _lost_access(comparison: Comparison, was: Directory, now: Directory) -> _Los
     on_host = (comparison.after.network_mounts.value or {}).get(point)
     is_host_healthy = on_host is not None and not on_host.error and not was.source
     if now.detached or (is_stale and (is_host_healthy or not point)):
-        return _Loss(
+        return _DirectoryRegression(
             _describe(was), after, "it still uses the mount from before the outage", restart
         )
     if is_stale:
         fix = remount_command(comparison, point, [was.owner])
-        return _Loss(_describe(was), after, "the host cannot read it either", fix)
+        return _DirectoryRegression(_describe(was), after, "the host cannot read it either", fix)
     reason = f"check the server and its share ({was.file_system})" * was.is_remote
-    return _Loss(_describe(was), after, reason, "dmesg | tail -n 20")
+    return _DirectoryRegression(_describe(was), after, reason, "dmesg | tail -n 20")
 
 
 def _explain_other_file_system(
-    comparison: Comparison, was: Directory, now: Directory
+    comparison: StateChangesBuilder, was: ServiceDirectory, now: ServiceDirectory
 ) -> tuple[str, str]:
     """Return the reason why an owner sees another file system at a path, and the fix."""
     point, restart = _mount_point(comparison, was), _restart_command(comparison, was.owner)
@@ -234,7 +253,7 @@ def _explain_other_file_system(
     return reason, mount if old and not new else inspect
 
 
-def _order_after_mount(comparison: Comparison, owner: str, point: str) -> str:
+def _order_after_mount(comparison: StateChangesBuilder, owner: str, point: str) -> str:
     """Return the command that makes a unit or Docker wait for a mount that systemd manages."""
     units = comparison.after.units.value.units if comparison.after.units.value else {}
     if owner.removeprefix("container ") in (comparison.before.containers.value or {}):
@@ -245,18 +264,18 @@ def _order_after_mount(comparison: Comparison, owner: str, point: str) -> str:
     return add_drop_in_command(owner, "mounts", "[Unit]", f"RequiresMountsFor={shlex.quote(point)}")
 
 
-def _restart_command(comparison: Comparison, owner: str) -> str:
+def _restart_command(comparison: StateChangesBuilder, owner: str) -> str:
     if owner.startswith("container "):
         return comparison.container_command(owner, "restart")
     return f"systemctl restart {quote_units(owner)}"
 
 
-def _mount_command(comparison: Comparison, point: str) -> str:
+def _mount_command(comparison: StateChangesBuilder, point: str) -> str:
     path = shlex.quote(point)
     return f"systemctl start {path}" if comparison.before.runs_systemd else f"mount {path}"
 
 
-def _mount_point(comparison: Comparison, directory: Directory) -> str:
+def _mount_point(comparison: StateChangesBuilder, directory: ServiceDirectory) -> str:
     """Return the host's mount that held a directory; nothing for the root or a Docker volume's."""
     holding = (
         path
@@ -267,7 +286,9 @@ def _mount_point(comparison: Comparison, directory: Directory) -> str:
     return max(holding, key=len, default="")
 
 
-def _lost_files(comparison: Comparison, was: Directory, now: Directory) -> _Loss | None:
+def _lost_files(
+    comparison: StateChangesBuilder, was: ServiceDirectory, now: ServiceDirectory
+) -> _DirectoryRegression | None:
     """Return a loss if most files or bytes are gone, or many files have become empty."""
     older, reason, fix = comparison.rules.older, "", _RESTORE
     moved = was.path != now.path or was.source != now.source
@@ -284,20 +305,20 @@ def _lost_files(comparison: Comparison, was: Directory, now: Directory) -> _Loss
         reason = "it is on no volume, so each start of the container discards it"
         fix = f"mount a volume at {was.path}, and {_RESTORE}"
     if found := _lost_sqlite(was, now, older=older, moved=moved):
-        return _Loss(*found, reason, fix, kind="database")
+        return _DirectoryRegression(*found, reason, fix, kind="database")
     is_minor = is_discarded and was.files < LEAST_FILES and was.bytes < LEAST_BYTES
     if not (is_minor or _is_database_directory(comparison, was)):
         found = _lost_contents(was, now, older=older)
-    return _Loss(*found, reason, fix) if found else None
+    return _DirectoryRegression(*found, reason, fix) if found else None
 
 
-def _is_in_pod_layer(comparison: Comparison, directory: Directory) -> bool:
+def _is_in_pod_layer(comparison: StateChangesBuilder, directory: ServiceDirectory) -> bool:
     container = (comparison.before.engines.value or {}).get(directory.owner.partition(" ")[2])
     return container is not None and container.engine == ENGINE and not _is_volume(directory)
 
 
 def _lost_sqlite(
-    was: Directory, now: Directory, *, older: bool, moved: bool
+    was: ServiceDirectory, now: ServiceDirectory, *, older: bool, moved: bool
 ) -> tuple[str, str] | None:
     """Describe, before and after, an SQLite database that has lost most of its pages."""
     for name, size in was.sqlite.items():
@@ -323,7 +344,9 @@ def _lost_sqlite(
     return None
 
 
-def _lost_contents(was: Directory, now: Directory, *, older: bool) -> tuple[str, str] | None:
+def _lost_contents(
+    was: ServiceDirectory, now: ServiceDirectory, *, older: bool
+) -> tuple[str, str] | None:
     """Describe, before and after, a path whose files are mostly gone or have become empty."""
     if was.kind == "file" and (now.kind != "file" or now.empty > was.empty):
         return "a file", "it is empty" if now.kind == "file" else f"has {_describe(now)}"
@@ -343,7 +366,7 @@ def _lost_contents(was: Directory, now: Directory, *, older: bool) -> tuple[str,
     return None
 
 
-def _is_database_directory(comparison: Comparison, directory: Directory) -> bool:
+def _is_database_directory(comparison: StateChangesBuilder, directory: ServiceDirectory) -> bool:
     """Return whether a directory's files belong to a database server that is compared itself."""
     return any(
         server.owner == directory.owner
@@ -354,15 +377,15 @@ def _is_database_directory(comparison: Comparison, directory: Directory) -> bool
     )
 
 
-def _count(directories: Mapping[str, Directory]) -> int:
+def _count(directories: Mapping[str, ServiceDirectory]) -> int:
     return len({(it.owner, it.path) for it in directories.values() if _is_compared(it)})
 
 
-DIRECTORIES = Subject(
+DIRECTORIES = StateTopic(
     "directories",
     "directories",
     _compare_directories,
     _parse_directories,
     counts=("directory", _count),
-    category=Category.DIRECTORIES,
+    category=StateTopicGroup.DIRECTORIES,
 )

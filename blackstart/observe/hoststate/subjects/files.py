@@ -10,14 +10,14 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.observe.hoststate.changes import OFFERED, SET_ASIDE
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import (
     DIGEST_DIGITS,
 )
 from blackstart.observe.hoststate.subject import (
-    Category,
     Lines,
-    Subject,
+    StateTopic,
+    StateTopicGroup,
     Unknown,
 )
 
@@ -39,7 +39,9 @@ def _parse_file_digests(lines: Lines) -> dict[str, str]:
     return digests
 
 
-def _compare_files(comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+def _compare_files(
+    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+) -> None:
     differing = sorted(path for path in {*old, *new} if old.get(path) != new.get(path))
     left_over = {path for path in differing if path.endswith((*OFFERED, *SET_ASIDE))}
     comparison.fields["questions"] = tuple(sorted(left_over & new.keys()))
@@ -50,7 +52,7 @@ def _compare_files(comparison: Comparison, old: Mapping[str, str], new: Mapping[
     }
 
 
-FILES = Subject(
+FILES = StateTopic(
     "files",
     "configuration files",
     _compare_files,
@@ -60,5 +62,5 @@ FILES = Subject(
             "files", 90, _SH("files"), statuses=(0, 1), source="sha256sum of the files in /etc"
         ),
     ),
-    category=Category.FILES,
+    category=StateTopicGroup.FILES,
 )

@@ -14,16 +14,16 @@ from blackstart.model.firewall.connections import (
     ANY_ADDRESS,
     INTERNET,
     MOST_SOURCES,
-    Network,
-    Server,
+    InterfaceAddresses,
+    ServerSocket,
     named_addresses,
 )
 from blackstart.model.firewall.listing import SINGLE_BAN, filters_input, read_ruleset
 from blackstart.model.firewall.rules import ACCEPT, DROP, Packet, ruleset_verdicts
 from blackstart.model.results.fixes import until_next_boot
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import Firewall, HostState
-from blackstart.observe.hoststate.subject import Category, Subject
+from blackstart.observe.hoststate.subject import StateTopic, StateTopicGroup
 from blackstart.observe.hoststate.subjects.addresses import TRANSIENT_INTERFACE
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable
 from blackstart.observe.hoststate.subjects.firewall_engines import (
@@ -79,7 +79,7 @@ def _rules(state: HostState, firewall: Firewall) -> list[Rule]:
     ]
 
 
-def _compare_nat_of_programs(comparison: Comparison, old: Firewall, new: Firewall) -> None:
+def _compare_nat_of_programs(comparison: StateChangesBuilder, old: Firewall, new: Firewall) -> None:
     """Report each program, such as Docker, that needs its NAT rules and has lost them."""
     for program in sorted({*old.nat_of} - {*new.nat_of}):
         if program == "Podman" and not needs_podman_network(comparison.after):
@@ -107,7 +107,7 @@ def _compare_nat_of_programs(comparison: Comparison, old: Firewall, new: Firewal
         )
 
 
-def _has_replaced_docker_nat(comparison: Comparison) -> bool:
+def _has_replaced_docker_nat(comparison: StateChangesBuilder) -> bool:
     """Return whether Docker is set to leave NAT to the owner, and its containers still get out."""
     old, new = comparison.before.clients.value, comparison.after.clients.value
     if old is None or new is None or not new.docker_nat_disabled_by:
@@ -128,7 +128,7 @@ def _answers_of_published_ports(state: HostState) -> tuple[str, ...]:
     )
 
 
-def _compare_ipsets(comparison: Comparison, old: Firewall, new: Firewall) -> None:
+def _compare_ipsets(comparison: StateChangesBuilder, old: Firewall, new: Firewall) -> None:
     """Explain an unreachable port by an emptied allow list. Sets may also vary by themselves."""
     for rule in (rule for rules in new.chains.values() for rule in rules):
         match = _ALLOW_LIST.search(rule)
@@ -144,7 +144,7 @@ def _compare_ipsets(comparison: Comparison, old: Firewall, new: Firewall) -> Non
                 comparison.add_missing("firewall", text, fix, key, port=key, **about)
 
 
-def _compare_firewalls(comparison: Comparison, old: Firewall, new: Firewall) -> None:
+def _compare_firewalls(comparison: StateChangesBuilder, old: Firewall, new: Firewall) -> None:
     _compare_nat_of_programs(comparison, old, new)
     _compare_forwards_to_containers(comparison, old, new)
     _compare_ipsets(comparison, old, new)
@@ -204,7 +204,9 @@ def _compare_firewalls(comparison: Comparison, old: Firewall, new: Firewall) -> 
             comparison.add_warning("firewall", text, f"{chain}/{rule}", fix=fix, after=rule)
 
 
-def _compare_forwards_to_containers(comparison: Comparison, old: Firewall, new: Firewall) -> None:
+def _compare_forwards_to_containers(
+    comparison: StateChangesBuilder, old: Firewall, new: Firewall
+) -> None:
     """Report each saved port forward whose container has got another address."""
     had, has = (it.engines.value or {} for it in (comparison.before, comparison.after))
     moved = {
@@ -238,7 +240,11 @@ def _only_filters_input(firewall: Firewall, chain: str, rule: str) -> bool:
 
 
 def _compare_effects(
-    comparison: Comparison, old: Firewall, new: Firewall, missing: list[Rule], added: list[Rule]
+    comparison: StateChangesBuilder,
+    old: Firewall,
+    new: Firewall,
+    missing: list[Rule],
+    added: list[Rule],
 ) -> set[Rule]:
     """Report each port whose reachability has changed, and return the rules that explain it."""
     rulesets = [read_ruleset(it.nft, it.iptables) for it in (old, new)]
@@ -288,7 +294,7 @@ def _opening_rules(rules: list[Rule], packet: Packet) -> list[Rule]:
     ]
 
 
-def _unreachable_ports(comparison: Comparison) -> set[str]:
+def _unreachable_ports(comparison: StateChangesBuilder) -> set[str]:
     """Return the ports that still answer the host itself, but no longer the network."""
     old, new = comparison.before.answers.value or {}, comparison.after.answers.value or {}
     return {
@@ -299,7 +305,7 @@ def _unreachable_ports(comparison: Comparison) -> set[str]:
     }
 
 
-def _network(state: HostState) -> Network:
+def _network(state: HostState) -> InterfaceAddresses:
     """Return the host's addresses and servers."""
     addresses = [
         (it.name, ip_interface(text))
@@ -307,20 +313,22 @@ def _network(state: HostState) -> Network:
         if it.name != "lo"
     ]
     servers = [
-        Server(protocol, int(port), ANY_ADDRESS if address == "::" else address, listener.program)
+        ServerSocket(
+            protocol, int(port), ANY_ADDRESS if address == "::" else address, listener.program
+        )
         for key, listener in lasting_listeners(state).items()
         if not is_forwarded(listener) or _ROOTLESS_FORWARDERS.fullmatch(listener.program)
         for port, protocol in [key.split("/")]
         for address in listener.addresses
     ]
     uplinks = {name for name, own in addresses if str(own.ip) in state.uplink_addresses}
-    return Network(addresses, uplinks, servers)
+    return InterfaceAddresses(addresses, uplinks, servers)
 
 
 def _stops_blocking_by_default(state: HostState, old: Firewall, new: Firewall) -> bool:
     """Return whether the uplink dropped connections to an unused port, and now accepts them."""
     was, now = (read_ruleset(it.nft, it.iptables) for it in (old, new))
-    network = replace(_network(state), servers=[Server("tcp", _UNUSED_PORT, ANY_ADDRESS)])
+    network = replace(_network(state), servers=[ServerSocket("tcp", _UNUSED_PORT, ANY_ADDRESS)])
     verdicts = {
         (ruleset_verdicts(was, packet), ruleset_verdicts(now, packet))
         for _, packet in network.inbound([INTERNET])
@@ -374,12 +382,12 @@ def _may_be_masqueraded(packet: Packet, firewall: Firewall) -> bool:
     return False
 
 
-FIREWALL = Subject(
+FIREWALL = StateTopic(
     "firewall",
     "firewall rules",
     _compare_firewalls,
     lambda output: parse_firewall(output.lines("firewall")),
     (shell_section("firewall", 60, ShellFile(__file__)("firewall"), source="nft, iptables-save"),),
     counts=("firewall rule", lambda firewall: sum(map(len, firewall.chains.values()))),
-    category=Category.NETWORK_SETTINGS,
+    category=StateTopicGroup.NETWORK_SETTINGS,
 )

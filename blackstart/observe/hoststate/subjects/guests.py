@@ -6,7 +6,7 @@ import re
 
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.observe.hoststate.guests.model import VIRTUAL_MACHINE
-from blackstart.observe.hoststate.subject import Category, Lines, Subject
+from blackstart.observe.hoststate.subject import Lines, StateTopic, StateTopicGroup
 
 _SH = ShellFile(__file__)
 
@@ -23,11 +23,11 @@ def _parse_guests(lines: Lines) -> tuple[str, ...]:
     return tuple(sorted(found))
 
 
-GUESTS = Subject(
+GUESTS = StateTopic(
     "guests",
     "guests",
     lambda *_: None,  # ``observe.hoststate.guests`` compares them
     lambda output: _parse_guests(output.lines("guests")),
     (shell_section("guests", 30, _SH("guests"), source="/proc"),),
-    category=Category.GUESTS,
+    category=StateTopicGroup.GUESTS,
 )

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from blackstart.drivers.sections import only_if_installed, program_section
-from blackstart.observe.hoststate.comparison import Comparison
-from blackstart.observe.hoststate.subject import Category, Output, Subject
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.subject import HostScriptOutput, StateTopic, StateTopicGroup
 
 _NOT_RUNNING = 255
 _STATUS = program_section(
@@ -12,12 +12,14 @@ _STATUS = program_section(
 )
 
 
-def _parse_jails(output: Output) -> tuple[str, ...]:
+def _parse_jails(output: HostScriptOutput) -> tuple[str, ...]:
     listed = " ".join(output.lines("jails")).partition("Jail list:")[2]
     return tuple(sorted(listed.replace(",", " ").split()))
 
 
-def _compare_jails(comparison: Comparison, old: tuple[str, ...], new: tuple[str, ...]) -> None:
+def _compare_jails(
+    comparison: StateChangesBuilder, old: tuple[str, ...], new: tuple[str, ...]
+) -> None:
     for jail in (it for it in old if it not in new):
         text, unit = f"the fail2ban jail {jail} no longer runs", "fail2ban.service"
         comparison.add_missing(
@@ -25,12 +27,12 @@ def _compare_jails(comparison: Comparison, old: tuple[str, ...], new: tuple[str,
         )
 
 
-JAILS = Subject(
+JAILS = StateTopic(
     "jails",
     "jails of fail2ban",
     _compare_jails,
     _parse_jails,
     (only_if_installed(_STATUS, "fail2ban-client", ":"),),
     counts=("jail", len),
-    category=Category.NETWORK_SETTINGS,
+    category=StateTopicGroup.NETWORK_SETTINGS,
 )

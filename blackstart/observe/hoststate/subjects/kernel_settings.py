@@ -6,9 +6,9 @@ import shlex
 from collections.abc import Mapping
 
 from blackstart.drivers.sections import ShellFile, only_if_installed, shell_section
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import RANDOM_PORTS
-from blackstart.observe.hoststate.subject import Category, Lines, Subject, Trait
+from blackstart.observe.hoststate.subject import Lines, StateTopic, StateTopicFlag, StateTopicGroup
 from blackstart.observe.hoststate.subjects.addresses import TRANSIENT_INTERFACE
 from blackstart.observe.hoststate.subjects.firewall_engines import forwarded_only_for_podman
 
@@ -60,7 +60,7 @@ def set_sysctl_command(path: str, value: str) -> str:
 
 
 def _compare_sysctls(
-    comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]
+    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
 ) -> None:
     for path, was in old.items():
         name, now = path.replace("/", "."), new.get(path, was)
@@ -109,7 +109,7 @@ def _parse_wireguard(lines: Lines) -> dict[str, str]:
 
 
 def _compare_wireguard(
-    comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]
+    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
 ) -> None:
     for key, was in old.items():
         interface, _, peer = key.partition("/")
@@ -137,7 +137,7 @@ def _compare_wireguard(
         )
 
 
-SYSCTLS = Subject(
+SYSCTLS = StateTopic(
     "sysctls",
     "sysctls",
     _compare_sysctls,
@@ -151,10 +151,10 @@ SYSCTLS = Subject(
             source="/proc/sys",
         ),
     ),
-    category=Category.NETWORK_SETTINGS,
-    traits=Trait.PREVENTIVE_FIXES,
+    category=StateTopicGroup.NETWORK_SETTINGS,
+    traits=StateTopicFlag.PREVENTIVE_FIXES,
 )
-WIREGUARD = Subject(
+WIREGUARD = StateTopic(
     "wireguard",
     "WireGuard peers",
     _compare_wireguard,
@@ -168,6 +168,6 @@ WIREGUARD = Subject(
         "WireGuard peer",
         lambda found: sum(not it.endswith(("/port", "/key", _PRESHARED)) for it in found),
     ),
-    category=Category.NETWORK_SETTINGS,
-    traits=Trait.PREVENTIVE_FIXES,
+    category=StateTopicGroup.NETWORK_SETTINGS,
+    traits=StateTopicFlag.PREVENTIVE_FIXES,
 )

@@ -11,17 +11,17 @@ from blackstart.drivers.sections import (
 )
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.values.versions import version_series
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import (
     HostState,
-    Module,
-    Modules,
+    KernelModule,
+    KernelModules,
     module_name,
 )
 from blackstart.observe.hoststate.subject import (
-    Category,
     Lines,
-    Subject,
+    StateTopic,
+    StateTopicGroup,
     lines_with_tag,
 )
 
@@ -33,13 +33,13 @@ _LENT = ("vfio-pci", "pci-stub", "usbfs")
 """Drivers that hold a device while a guest or a program uses it."""
 
 
-def _parse_modules(lines: Lines) -> Modules:
+def _parse_modules(lines: Lines) -> KernelModules:
     paths = {module_name(line): line for line in lines if " " not in line}
     loaded = {}
     for line in lines_with_tag(lines, "loaded"):
         name, _, _, users, *rest = line.split()
         taints = rest[-1] if rest and rest[-1].startswith("(") else ""
-        loaded[name] = Module(
+        loaded[name] = KernelModule(
             foreign="O" in taints,
             helper=users.strip("-,") not in ("", "[permanent]")
             or paths.get(name, "").startswith(_HELPERS),
@@ -48,7 +48,7 @@ def _parse_modules(lines: Lines) -> Modules:
     for line in lines_with_tag(lines, "device"):
         alias, _, driver = line.partition(" ")
         devices[alias] = devices.get(alias) or driver
-    return Modules(
+    return KernelModules(
         loaded=loaded,
         wanted=tuple(sorted({*map(module_name, lines_with_tag(lines, "wanted"))})),
         built_in=tuple(sorted({*map(module_name, lines_with_tag(lines, "builtin"))})),
@@ -66,7 +66,9 @@ def _kernel_series(state: HostState) -> tuple[int, ...]:
     return version_series(release, 4 if ".el" in release else 2)
 
 
-def _compare_modules(comparison: Comparison, old: Modules, new: Modules) -> None:
+def _compare_modules(
+    comparison: StateChangesBuilder, old: KernelModules, new: KernelModules
+) -> None:
     same_series = _kernel_series(comparison.before) == _kernel_series(comparison.after)
     dropped = []
     for name, module in sorted(old.loaded.items()):
@@ -99,7 +101,7 @@ def _compare_modules(comparison: Comparison, old: Modules, new: Modules) -> None
             comparison.add_missing("modules", text, "journalctl -k -b -p warning")
 
 
-MODULES = Subject(
+MODULES = StateTopic(
     "modules",
     "kernel modules",
     _compare_modules,
@@ -112,5 +114,5 @@ MODULES = Subject(
             source="/proc/modules, /sys/bus, modules.dep",
         ),
     ),
-    category=Category.MODULES,
+    category=StateTopicGroup.MODULES,
 )

@@ -11,11 +11,11 @@ from blackstart.linux.mounts import is_remote, parse_mountinfo
 from blackstart.model.hosts.fstab import DISK
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.comparison import Comparison
-from blackstart.observe.hoststate.model import Mount
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.storage import health
 from blackstart.observe.hoststate.storage.failures import add_failures
-from blackstart.observe.hoststate.subject import Category, Output, Subject
+from blackstart.observe.hoststate.subject import HostScriptOutput, StateTopic, StateTopicGroup
 
 _OTHER_TYPES = re.compile(
     r"zfs|iso9660|udf|tmpfs|autofs|fuse(\.(?!lxcfs|gvfs|portal|snapfuse|fuse-overlayfs).*)?"
@@ -38,11 +38,11 @@ def is_lasting_mount(path: str, kind: str) -> bool:
     return bool(is_real) and not _MANAGED.fullmatch(path)
 
 
-def _parse_mounts(output: Output) -> dict[str, Mount]:
+def _parse_mounts(output: HostScriptOutput) -> dict[str, MountedFilesystemState]:
     lines = output.lines("mounts")
     table = parse_mountinfo(line for line in lines if " - " in line)
     kernel = output.sections.get(health.SECTION.name, SectionOutput())
-    kernel_health = health.KernelHealth(kernel.lines, table)
+    kernel_health = health.KernelStorageHealth(kernel.lines, table)
     links = (re.search(r"(\S+) -> \.\./\.\./(\S+)$", line) for line in lines)
     uuids = {f"/dev/{link[2]}": f"UUID={link[1]}" for link in links if link}
     found = {}
@@ -52,7 +52,7 @@ def _parse_mounts(output: Output) -> dict[str, Mount]:
             identity = uuids.get(mount.source, named)
             identity += f"[{mount.root}]" * (mount.root != "/" and mount.path != "/")
             servers = (option[5:] for option in mount.options if option.startswith("addr="))
-            found[mount.path] = Mount(
+            found[mount.path] = MountedFilesystemState(
                 source=mount.source,
                 type=mount.type,
                 writable=mount.writable,
@@ -68,7 +68,9 @@ def _parse_mounts(output: Output) -> dict[str, Mount]:
 
 
 def _compare_mounts(
-    comparison: Comparison, old: Mapping[str, Mount], new: Mapping[str, Mount]
+    comparison: StateChangesBuilder,
+    old: Mapping[str, MountedFilesystemState],
+    new: Mapping[str, MountedFilesystemState],
 ) -> None:
     old = _follow_boot_environment(comparison, old, new)
     automatic = [path for path, it in new.items() if it.type == "autofs"]
@@ -105,8 +107,10 @@ def _compare_mounts(
 
 
 def _follow_boot_environment(
-    comparison: Comparison, old: Mapping[str, Mount], new: Mapping[str, Mount]
-) -> Mapping[str, Mount]:
+    comparison: StateChangesBuilder,
+    old: Mapping[str, MountedFilesystemState],
+    new: Mapping[str, MountedFilesystemState],
+) -> Mapping[str, MountedFilesystemState]:
     """Warn if another boot environment has booted, and return the mounts to expect in it."""
     first, second = (
         _BOOT_ENVIRONMENT.fullmatch(root.source) if root and root.type == "zfs" else None
@@ -128,7 +132,9 @@ def _follow_boot_environment(
     return expected
 
 
-def _is_another(was: Mount, now: Mount, comparison: Comparison) -> bool:
+def _is_another(
+    was: MountedFilesystemState, now: MountedFilesystemState, comparison: StateChangesBuilder
+) -> bool:
     """Return whether two mounts differ in type, device or directory.
 
     A device has no name while udev has not made its link, as after a timeout on a busy host.
@@ -143,11 +149,11 @@ def _is_another(was: Mount, now: Mount, comparison: Comparison) -> bool:
     return old_root != new_root or bool(old and new and old != new)
 
 
-def _describe(mount: Mount) -> str:
+def _describe(mount: MountedFilesystemState) -> str:
     return f"{mount.type} of {mount.identity or mount.source}"
 
 
-MOUNTS = Subject(
+MOUNTS = StateTopic(
     "mounts",
     "mounts",
     _compare_mounts,
@@ -157,5 +163,5 @@ MOUNTS = Subject(
         health.SECTION,
     ),
     counts=("mount", len),
-    category=Category.MOUNTS,
+    category=StateTopicGroup.MOUNTS,
 )

@@ -8,19 +8,26 @@ from collections.abc import Mapping
 
 from blackstart.model.results.coverage import count_items
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import Comparison, display_name
+from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import NetworkMount
 from blackstart.observe.hoststate.storage.repair import remount_command
 from blackstart.observe.hoststate.storage.users import users_of
-from blackstart.observe.hoststate.subject import Category, Output, Subject, Trait
+from blackstart.observe.hoststate.subject import (
+    HostScriptOutput,
+    StateTopic,
+    StateTopicFlag,
+    StateTopicGroup,
+)
 
 
-def _parse_network_mounts(output: Output) -> dict[str, NetworkMount]:
+def _parse_network_mounts(output: HostScriptOutput) -> dict[str, NetworkMount]:
     return {point: NetworkMount(**fields) for point, fields in output.agent(_NAME).items()}
 
 
 def _compare_network_mounts(
-    comparison: Comparison, old: Mapping[str, NetworkMount], new: Mapping[str, NetworkMount]
+    comparison: StateChangesBuilder,
+    old: Mapping[str, NetworkMount],
+    new: Mapping[str, NetworkMount],
 ) -> None:
     if comparison.rules.isolated or "mounts" in comparison.rules.omit:
         return
@@ -46,7 +53,7 @@ def _compare_network_mounts(
             _add_hidden_files(comparison, point, text + used_by)
 
 
-def _add_hidden_files(comparison: Comparison, point: str, text: str) -> None:
+def _add_hidden_files(comparison: StateChangesBuilder, point: str, text: str) -> None:
     subject = f"{point}#hidden"
     parent, name = map(shlex.quote, posixpath.split(point))
     listing = f"mount --bind {parent} /tmp && cd /tmp && find ./{name} -type f -ls"
@@ -58,11 +65,11 @@ def _add_hidden_files(comparison: Comparison, point: str, text: str) -> None:
 
 
 _NAME = "network_mounts"
-NETWORK_MOUNTS = Subject(
+NETWORK_MOUNTS = StateTopic(
     _NAME,
     "network mounts",
     _compare_network_mounts,
     _parse_network_mounts,
-    category=Category.MOUNTS,
-    traits=Trait.SECONDARY,
+    category=StateTopicGroup.MOUNTS,
+    traits=StateTopicFlag.SECONDARY,
 )

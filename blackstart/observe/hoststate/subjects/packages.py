@@ -8,14 +8,14 @@ from blackstart.drivers.sections import (
 )
 from blackstart.model.values.versions import version_sort_key
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import (
     Packages,
 )
 from blackstart.observe.hoststate.subject import (
-    Category,
     Lines,
-    Subject,
+    StateTopic,
+    StateTopicGroup,
     Unknown,
 )
 
@@ -46,7 +46,7 @@ def _parse_packages(lines: Lines) -> Packages:
     )
 
 
-def _compare_packages(comparison: Comparison, old: Packages, new: Packages) -> None:
+def _compare_packages(comparison: StateChangesBuilder, old: Packages, new: Packages) -> None:
     had, has = old.versions, new.versions
     comparison.fields["added"] = {name: has[name] for name in sorted(has.keys() - had)}
     comparison.fields["removed"] = {name: had[name] for name in sorted(had.keys() - has)}
@@ -61,11 +61,11 @@ def _compare_packages(comparison: Comparison, old: Packages, new: Packages) -> N
             comparison.add_loss("packages", f"{name} has been removed", f"apt install {name}")
 
 
-PACKAGES = Subject(
+PACKAGES = StateTopic(
     "packages",
     "packages",
     _compare_packages,
     lambda output: _parse_packages(output.lines("packages")),
     (shell_section("packages", 60, _SH("packages"), source="dpkg-query -W, rpm -qa"),),
-    category=Category.PACKAGES,
+    category=StateTopicGroup.PACKAGES,
 )

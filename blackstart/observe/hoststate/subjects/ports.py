@@ -14,18 +14,18 @@ from blackstart.drivers.sections import (
 from blackstart.model.values.ip_addresses import parse_proc_net_address
 from blackstart.model.values.versions import version_sort_key
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import (
     RANDOM_PORTS,
     HostState,
     Listener,
-    Ports,
-    Units,
+    ListeningPorts,
+    SystemdState,
 )
 from blackstart.observe.hoststate.subject import (
-    Category,
     Lines,
-    Subject,
+    StateTopic,
+    StateTopicGroup,
     lines_with_tag,
     status_command,
 )
@@ -48,7 +48,7 @@ _SESSIONS = ("session-", "user@", "tmux-spawn-")
 EVERY_ADDRESS = {"0.0.0.0", "::"}  # noqa: S104
 
 
-def _parse_ports(lines: Lines) -> Ports:
+def _parse_ports(lines: Lines) -> ListeningPorts:
     owners: dict[str, tuple[str, str]] = {}
     addresses: dict[str, set[str]] = {}
     for line in lines:
@@ -72,12 +72,12 @@ def _parse_ports(lines: Lines) -> Ports:
             unit=unit,
             addresses=tuple(sorted(own)),
         )
-    return Ports(
+    return ListeningPorts(
         listeners=listeners, random_from=int([*lines_with_tag(lines, "range"), "32768"][0])
     )
 
 
-def _is_stable_port(key: str, ports: Ports) -> bool:
+def _is_stable_port(key: str, ports: ListeningPorts) -> bool:
     """Return whether a port is expected to listen again after a reboot."""
     number, _, protocol = key.partition("/")
     port, listener = int(number), ports.listeners[key]
@@ -95,7 +95,7 @@ def _is_stable_port(key: str, ports: Ports) -> bool:
     return chosen and port < ports.random_from and port not in _DHCP_CLIENTS
 
 
-def _is_transient_listener(listener: Listener, units: Units | None) -> bool:
+def _is_transient_listener(listener: Listener, units: SystemdState | None) -> bool:
     """Return whether a port is open only while a unit runs on demand, as those of CUPS."""
     if units is None or listener.unit not in units.units:
         return False
@@ -159,7 +159,9 @@ def _is_of_idle_container(state: HostState, key: str, listener: Listener) -> boo
     return container is not None and container.on_demand
 
 
-def _compare_ports(comparison: Comparison, old: Ports, new: Ports) -> None:
+def _compare_ports(
+    comparison: StateChangesBuilder, old: ListeningPorts, new: ListeningPorts
+) -> None:
     closed, lasting = [], lasting_listeners(comparison.before)
     triggers = comparison.after.units.value.triggers if comparison.after.units.value else {}
     for key, was in sorted(old.listeners.items(), key=lambda item: version_sort_key(item[0])):
@@ -184,7 +186,7 @@ def _compare_ports(comparison: Comparison, old: Ports, new: Ports) -> None:
 
 
 def _compare_listener(
-    comparison: Comparison, key: str, was: Listener, now: Listener | None
+    comparison: StateChangesBuilder, key: str, was: Listener, now: Listener | None
 ) -> None:
     port = f"port {_format_port(key, was)}"
     fix = status_command(was.unit) if was.unit.endswith(".service") else "ss -lntup"
@@ -237,12 +239,12 @@ def _dropped_addresses(state: HostState, was: Listener, now: Listener) -> list[s
     )
 
 
-PORTS = Subject(
+PORTS = StateTopic(
     "ports",
     "listening ports",
     _compare_ports,
     lambda output: _parse_ports(output.lines("ports")),
     (shell_section("ports", 30, _SH("ports"), source="/proc/net, ss"),),
     counts=("port", lambda ports: sum(_is_stable_port(key, ports) for key in ports.listeners)),
-    category=Category.PORTS,
+    category=StateTopicGroup.PORTS,
 )

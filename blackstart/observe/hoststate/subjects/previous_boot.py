@@ -6,11 +6,17 @@ import re
 import shlex
 from collections.abc import Collection
 
-from blackstart.drivers.sections import Section, ShellFile, builtin_section, shell_section
+from blackstart.drivers.sections import ScriptSection, ShellFile, builtin_section, shell_section
 from blackstart.linux.systemd import quote_units
 from blackstart.model.values.durations import format_duration
-from blackstart.observe.hoststate.comparison import Comparison, display_name
-from blackstart.observe.hoststate.subject import Category, Lines, Output, Subject, Trait
+from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
+from blackstart.observe.hoststate.subject import (
+    HostScriptOutput,
+    Lines,
+    StateTopic,
+    StateTopicFlag,
+    StateTopicGroup,
+)
 
 _KILLED = re.compile(
     r"(?m)^(\S+\.service): State '(?:stop|final)(?:-sigterm)?' timed out.*(?:\nwaited (\d+))?"
@@ -18,7 +24,7 @@ _KILLED = re.compile(
 _SH = ShellFile(__file__)
 
 
-def killed_section(since: int) -> Section:
+def killed_section(since: int) -> ScriptSection:
     """Return the section that lists what the previous boot's shutdown killed after a Unix time."""
     return shell_section("killed", 60, _SH("killed", SINCE=since), source="journalctl -b -1")
 
@@ -27,12 +33,14 @@ def _parse_killed(lines: Lines) -> dict[str, int]:
     return {unit: int(seconds or 0) for unit, seconds in sorted(_KILLED.findall("\n".join(lines)))}
 
 
-def _parse_edits(output: Output) -> dict[str, float]:
+def _parse_edits(output: HostScriptOutput) -> dict[str, float]:
     fields = (line.partition(" ") for line in output.lines("edited"))
     return {path: float(time) for time, _, path in fields if path.startswith("/")}
 
 
-def _compare_killed(comparison: Comparison, _old: Collection[str], new: Collection[str]) -> None:
+def _compare_killed(
+    comparison: StateChangesBuilder, _old: Collection[str], new: Collection[str]
+) -> None:
     """Report a killed service as a loss if it was writing its files, and otherwise as a warning."""
     had, has = (it.directories.value or {} for it in (comparison.before, comparison.after))
     has_database = {it.owner for it in (comparison.before.databases.value or {}).values()}
@@ -58,29 +66,29 @@ def _compare_killed(comparison: Comparison, _old: Collection[str], new: Collecti
             comparison.add_warning("killed", text, unit, fix=fix, **about)
 
 
-KILLED = Subject(
+KILLED = StateTopic(
     "killed",
     "log of the previous shutdown",
     _compare_killed,
     lambda output: _parse_killed(output.lines("killed")),
     (builtin_section("killed", ":", source="journalctl -b -1"),),
-    category=Category.DIRECTORIES,
-    traits=Trait.SECONDARY | Trait.PREVENTIVE_FIXES,
+    category=StateTopicGroup.DIRECTORIES,
+    traits=StateTopicFlag.SECONDARY | StateTopicFlag.PREVENTIVE_FIXES,
 )
-EDITED = Subject(
+EDITED = StateTopic(
     "edited",
     "names of edited files",
     lambda *_: None,
     lambda output: tuple(sorted(_parse_edits(output))),
     (shell_section("edited", 30, _SH("edited"), source="find /etc"),),
-    traits=Trait.SECONDARY,
+    traits=StateTopicFlag.SECONDARY,
 )
 """Not compared itself: a file that changed during a boot may explain a loss at the next one."""
-EDIT_TIMES = Subject(
+EDIT_TIMES = StateTopic(
     "edit_times",
     "times of edits",
     lambda *_: None,
     _parse_edits,
     EDITED.sections,
-    traits=Trait.SECONDARY,
+    traits=StateTopicFlag.SECONDARY,
 )

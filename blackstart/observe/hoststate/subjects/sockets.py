@@ -6,13 +6,13 @@ import shlex
 from collections.abc import Mapping
 
 from blackstart.observe.hoststate.agent.sockets import EVERYONE
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import UnixSocket
-from blackstart.observe.hoststate.subject import Category, Subject, Trait
+from blackstart.observe.hoststate.subject import StateTopic, StateTopicFlag, StateTopicGroup
 
 
 def _compare_sockets(
-    comparison: Comparison, old: Mapping[str, UnixSocket], new: Mapping[str, UnixSocket]
+    comparison: StateChangesBuilder, old: Mapping[str, UnixSocket], new: Mapping[str, UnixSocket]
 ) -> None:
     packages = comparison.before.packages.value, comparison.after.packages.value
     # A new version of a program may restrict its socket on purpose.
@@ -33,11 +33,11 @@ def _compare_sockets(
             comparison.add_missing("sockets", text, fix, path, after=after, **about)
 
 
-SOCKETS = Subject(
+SOCKETS = StateTopic(
     "sockets",
     "permissions of Unix sockets",
     _compare_sockets,
     lambda output: {path: UnixSocket(**it) for path, it in output.agent("sockets").items()},
-    category=Category.SERVICES,
-    traits=Trait.SECONDARY,
+    category=StateTopicGroup.SERVICES,
+    traits=StateTopicFlag.SECONDARY,
 )

@@ -8,23 +8,23 @@ from blackstart.drivers.sections import (
 )
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.values.versions import kernel_key
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import (
-    System,
+    OsVersion,
 )
 from blackstart.observe.hoststate.subject import (
-    Category,
     Lines,
-    Subject,
-    Trait,
+    StateTopic,
+    StateTopicFlag,
+    StateTopicGroup,
     lines_with_tag,
 )
 
 _SH = ShellFile(__file__)
 
 
-def _parse_system(lines: Lines) -> System:
-    return System(
+def _parse_system(lines: Lines) -> OsVersion:
+    return OsVersion(
         kernel=lines_with_tag(lines, "kernel")[0],
         boot_id=lines_with_tag(lines, "boot")[0],
         release="".join(lines_with_tag(lines, "release")[:1]).strip("\"'"),
@@ -35,7 +35,7 @@ def _parse_system(lines: Lines) -> System:
     )
 
 
-def _compare_systems(comparison: Comparison, old: System, new: System) -> None:
+def _compare_systems(comparison: StateChangesBuilder, old: OsVersion, new: OsVersion) -> None:
     if old.release != new.release:
         comparison.notes.append(f"release: {old.release} → {new.release}")
     # A copy is renamed, or lacks the DHCP server that names the original.
@@ -56,7 +56,7 @@ def _compare_systems(comparison: Comparison, old: System, new: System) -> None:
     comparison.fields["wants_reboot"] = new.wants_reboot
 
 
-SYSTEM = Subject(
+SYSTEM = StateTopic(
     "system",
     "kernel",
     _compare_systems,
@@ -68,6 +68,6 @@ SYSTEM = Subject(
             source="/proc/sys/kernel, /etc/os-release, /boot",
         ),
     ),
-    category=Category.SYSTEM,
-    traits=Trait.SECONDARY,
+    category=StateTopicGroup.SYSTEM,
+    traits=StateTopicFlag.SECONDARY,
 )

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from blackstart.drivers.sections import (
-    Section,
+    ScriptSection,
     ShellFile,
     only_if_path_exists,
     shell_section,
@@ -19,30 +19,30 @@ from blackstart.model.results.fixes import (
     append_lines_command,
     chain,
 )
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
 from blackstart.observe.hoststate.model import (
     LONGEST_BOOT_S,
     LOOP,
     NO_SYSTEMD,
-    Unit,
-    Units,
+    SystemdState,
+    SystemdUnit,
 )
 from blackstart.observe.hoststate.storage.automounts import (
     add_failed_automount,
     is_retried_on_access,
 )
 from blackstart.observe.hoststate.subject import (
-    Category,
     Lines,
-    Subject,
-    Trait,
+    StateTopic,
+    StateTopicFlag,
+    StateTopicGroup,
     Unknown,
     as_user,
     seconds_since,
     status_command,
 )
-from blackstart.observe.hoststate.subjects.restarts import Restarts, observed_s, uptime_s
+from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, observed_s, uptime_s
 from blackstart.observe.hoststate.timer_jobs import add_failed_job
 
 _SH = ShellFile(__file__)
@@ -70,7 +70,7 @@ _SPANS_S |= {"s": 1}
 
 
 @dataclass(frozen=True, slots=True)
-class _Clock:
+class _HostTime:
     """A host's Unix time, and its monotonic time if that is known."""
 
     now: int
@@ -97,7 +97,7 @@ def _monotonic_s(shown: Mapping[str, str], event: str) -> float:
     return int(shown.get(f"{event}TimestampMonotonic") or 0) / 1e6
 
 
-def _read_clock(manager: Mapping[str, str], units: Sequence[Mapping[str, str]]) -> _Clock:
+def _read_clock(manager: Mapping[str, str], units: Sequence[Mapping[str, str]]) -> _HostTime:
     """Estimate the monotonic time from the uptime, and from both timestamps of the latest start.
 
     The first is too high after a suspend, and the second if the clock was set since that start.
@@ -108,14 +108,14 @@ def _read_clock(manager: Mapping[str, str], units: Sequence[Mapping[str, str]]) 
     age_s = seconds_since(now, latest.get("ActiveEnterTimestamp", ""))
     if (started := _monotonic_s(latest, "ActiveEnter")) and age_s is not None and age_s >= 0:
         estimates.append(started + age_s)
-    return _Clock(now, min(estimates, default=None))
+    return _HostTime(now, min(estimates, default=None))
 
 
-def _parse_unit(shown: Mapping[str, str], clock: _Clock) -> Unit:
+def _parse_unit(shown: Mapping[str, str], clock: _HostTime) -> SystemdUnit:
     checked = shown.get("ConditionTimestampMonotonic", "0") != "0"
     restarts, has_failed = shown.get("NRestarts", ""), shown["ActiveState"] == "failed"
     source = shown.get("SourcePath", "")
-    return Unit(
+    return SystemdUnit(
         active=shown["ActiveState"],
         sub=shown["SubState"],
         file="transient" if shown.get("Transient") == "yes" else shown.get("UnitFileState", ""),
@@ -152,7 +152,7 @@ def _parse_packages(text: str) -> dict[str, str]:
     return {unit: package for package, unit in files}
 
 
-def _parse_units(lines: Lines) -> Units:
+def _parse_units(lines: Lines) -> SystemdState:
     manager, *shown = parse_blocks(lines)
     if not shown:
         raise Unknown("systemd lists no units")
@@ -160,7 +160,7 @@ def _parse_units(lines: Lines) -> Units:
     # systemd calls itself starting for as long as any job is queued, as in a restart loop.
     targets = [it["ActiveState"] for it in shown if it["Id"].endswith(".target")]
     shown = [it for it in shown if not it["Id"].endswith(".target")]
-    return Units(
+    return SystemdState(
         state="running" if (state, targets) == ("starting", ["active"]) else state,
         started=manager.get("UserspaceTimestampMonotonic", ""),
         age_s=clock.age_s(manager, "Userspace") or 0,
@@ -176,7 +176,7 @@ def _parse_units(lines: Lines) -> Units:
     )
 
 
-def _parse_user_units(lines: Lines) -> dict[str, Units]:
+def _parse_user_units(lines: Lines) -> dict[str, SystemdState]:
     _, *parts = re.split(r"(?m)^User=(.*)\n", "\n".join(lines))
     return {
         user: _parse_units(tuple(text.splitlines()))
@@ -184,10 +184,10 @@ def _parse_user_units(lines: Lines) -> dict[str, Units]:
     }
 
 
-def _compare_boots(comparison: Comparison, old: Units, new: Units) -> None:
+def _compare_boots(comparison: StateChangesBuilder, old: SystemdState, new: SystemdState) -> None:
     if old.booting and old.age_s < LONGEST_BOOT_S:
         text = "the earlier state was read while the system was still booting"
-        comparison.unread.append(Problem(part="units", text=text))
+        comparison.unread.append(StateRegression(part="units", text=text))
     if comparison.booting:
         comparison.add_pending("units", "the system is still booting")
     elif new.state == "stopping":
@@ -201,20 +201,20 @@ def _compare_boots(comparison: Comparison, old: Units, new: Units) -> None:
         )
 
 
-def _is_looping(unit: Unit, earlier: int = 0, span_s: float = 0.0) -> bool:
+def _is_looping(unit: SystemdUnit, earlier: int = 0, span_s: float = 0.0) -> bool:
     restarts = unit.restarts - earlier
     if unit.sub.startswith("auto-restart"):
         return restarts > 1
     if unit.active == "activating":
         return restarts >= LOOP
-    return Restarts(restarts, unit.age_s, span_s).is_loop
+    return ServiceRestartCount(restarts, unit.age_s, span_s).is_loop
 
 
-def _restarts_by_habit(comparison: Comparison, was: Unit) -> bool:
-    return Restarts(was.restarts, was.age_s, uptime_s(comparison.before)).is_habit
+def _restarts_by_habit(comparison: StateChangesBuilder, was: SystemdUnit) -> bool:
+    return ServiceRestartCount(was.restarts, was.age_s, uptime_s(comparison.before)).is_habit
 
 
-def should_stay_active(name: str, units: Mapping[str, Unit]) -> bool:
+def should_stay_active(name: str, units: Mapping[str, SystemdUnit]) -> bool:
     """Return whether an active unit is meant to stay active, rather than started on demand."""
     unit = units[name]
     if unit.file == "transient" or unit.type == "idle":
@@ -234,7 +234,7 @@ def should_stay_active(name: str, units: Mapping[str, Unit]) -> bool:
     return unit.type != "dbus" and (is_standalone or (unit.file == "disabled" and "@" not in name))
 
 
-def starts_only_masked_units(trigger: Unit, units: Mapping[str, Unit]) -> bool:
+def starts_only_masked_units(trigger: SystemdUnit, units: Mapping[str, SystemdUnit]) -> bool:
     """Return whether a socket, timer or path is left over from a masked and stopped service."""
     started = [units.get(name) for name in trigger.triggers]
     return bool(started) and all(
@@ -242,7 +242,9 @@ def starts_only_masked_units(trigger: Unit, units: Mapping[str, Unit]) -> bool:
     )
 
 
-def _find_renamed_unit(name: str, old: Mapping[str, Unit], new: Mapping[str, Unit]) -> Unit | None:
+def _find_renamed_unit(
+    name: str, old: Mapping[str, SystemdUnit], new: Mapping[str, SystemdUnit]
+) -> SystemdUnit | None:
     """Find an old unit in the new state: by name, by alias, or with another version in its name."""
     if name in new:
         return new[name]
@@ -261,13 +263,15 @@ def _find_renamed_unit(name: str, old: Mapping[str, Unit], new: Mapping[str, Uni
     )
 
 
-def _has_lost_packages(comparison: Comparison) -> bool:
+def _has_lost_packages(comparison: StateChangesBuilder) -> bool:
     """Return whether a package was removed, which may have taken its units with it."""
     old, new = comparison.before.packages.value, comparison.after.packages.value
     return bool(old and new and old.versions.keys() - new.versions.keys())
 
 
-def _compare_units(comparison: Comparison, old: Mapping[str, Unit], after: Units) -> None:
+def _compare_units(
+    comparison: StateChangesBuilder, old: Mapping[str, SystemdUnit], after: SystemdState
+) -> None:
     new, triggers = after.units, after.triggers
     for name, unit in sorted(new.items()):
         was = next((old[it] for it in (name, *unit.aliases) if it in old), None)
@@ -303,17 +307,19 @@ def _compare_units(comparison: Comparison, old: Mapping[str, Unit], after: Units
     comparison.add_note("units that were retired or are now skipped", ended)
 
 
-def _starts_in_every_boot(unit: Unit) -> bool:
+def _starts_in_every_boot(unit: SystemdUnit) -> bool:
     return unit.file == "enabled" and not _BOOT_TARGETS.isdisjoint(unit.wanted_by)
 
 
-def _is_unrequested(was: Unit, now: Unit | None) -> bool:
+def _is_unrequested(was: SystemdUnit, now: SystemdUnit | None) -> bool:
     """Return whether a package's boot job was left out only because no service waits for it."""
     is_enabled = (now or was).file in _ENABLED
     return is_enabled and not was.local and bool(was.wanted_by) and {*was.wanted_by} <= _ON_REQUEST
 
 
-def _disabled_starter(was: Unit, old: Mapping[str, Unit], new: Mapping[str, Unit]) -> str:
+def _disabled_starter(
+    was: SystemdUnit, old: Mapping[str, SystemdUnit], new: Mapping[str, SystemdUnit]
+) -> str:
     """Return a unit that pulls this one in, if all that do are disabled and have not started."""
 
     def is_off(name: str) -> bool:
@@ -325,7 +331,11 @@ def _disabled_starter(was: Unit, old: Mapping[str, Unit], new: Mapping[str, Unit
 
 
 def _add_inactive_unit(
-    comparison: Comparison, name: str, was: Unit, now: Unit | None, starter: str
+    comparison: StateChangesBuilder,
+    name: str,
+    was: SystemdUnit,
+    now: SystemdUnit | None,
+    starter: str,
 ) -> None:
     """Record a unit that should be active. One that has not run in this boot may still start."""
     file, quoted = (now or was).file, shlex.quote(name)
@@ -359,7 +369,9 @@ def _add_inactive_unit(
     )
 
 
-def _add_ages(comparison: Comparison, old: Mapping[str, Unit], after: Units) -> None:
+def _add_ages(
+    comparison: StateChangesBuilder, old: Mapping[str, SystemdUnit], after: SystemdState
+) -> None:
     """Record the age of each service that ran before, and is meant to keep running."""
     scheduled = {name for name, by in after.triggers.items() if not by.endswith(".socket")}
     for name, was in old.items():
@@ -375,14 +387,18 @@ def _add_ages(comparison: Comparison, old: Mapping[str, Unit], after: Units) -> 
             comparison.ages[f"units/{name}"] = max(now.age_s, 0)
 
 
-def _is_users_transient_timer(name: str, unit: Unit) -> bool:
+def _is_users_transient_timer(name: str, unit: SystemdUnit) -> bool:
     """Return whether a person has named a transient timer. Programs generate their names."""
     is_generated = re.search(r"^(blackstart|run-)|[0-9a-f]{12}", name)
     return name.endswith(".timer") and unit.file == "transient" and not is_generated
 
 
 def _check_unit_health(
-    comparison: Comparison, name: str, was: Unit | None, unit: Unit, trigger: str
+    comparison: StateChangesBuilder,
+    name: str,
+    was: SystemdUnit | None,
+    unit: SystemdUnit,
+    trigger: str,
 ) -> None:
     """Record a unit that has failed, is in a restart loop or is starting, unless it was before."""
     if was and (was.active in ("failed", "activating") or _is_looping(was)):
@@ -392,7 +408,7 @@ def _check_unit_health(
     )
     ran = was is not None and was.is_up
     span_s = observed_s(comparison) if was and not _restarts_by_habit(comparison, was) else 0.0
-    restarts = Restarts(unit.restarts - earlier, unit.age_s, span_s)
+    restarts = ServiceRestartCount(unit.restarts - earlier, unit.age_s, span_s)
     if trigger.endswith(".timer") and not ran:
         if unit.active == "failed":
             add_failed_job(comparison, name, unit)
@@ -431,13 +447,17 @@ def _check_unit_health(
         comparison.add_pending("units", text, name, fix=fix, due_s=restarts.doubtful_s)
 
 
-def _compare_system_units(comparison: Comparison, old: Units, new: Units) -> None:
+def _compare_system_units(
+    comparison: StateChangesBuilder, old: SystemdState, new: SystemdState
+) -> None:
     _compare_boots(comparison, old, new)
     _compare_units(comparison, old.units, new)
 
 
 def _compare_user_units(
-    comparison: Comparison, old: Mapping[str, Units], new: Mapping[str, Units]
+    comparison: StateChangesBuilder,
+    old: Mapping[str, SystemdState],
+    new: Mapping[str, SystemdState],
 ) -> None:
     for user, was in old.items():
         name = shlex.quote(user)
@@ -446,7 +466,7 @@ def _compare_user_units(
             fix = f"loginctl enable-linger {name}"
             comparison.add_missing("user_units", text, fix, user, fix_is_preventive=True)
             continue
-        own = Comparison(comparison.before, comparison.after, comparison.rules)
+        own = StateChangesBuilder(comparison.before, comparison.after, comparison.rules)
         _compare_units(own, was.units, new[user])
         for key, age_s in own.ages.items():
             comparison.ages[f"user_units/{user}/{key.removeprefix('units/')}"] = age_s
@@ -467,21 +487,21 @@ def _compare_user_units(
                 kept.append(problem.model_copy(update=update))
 
 
-def _count_lasting(units: Units) -> int:
+def _count_lasting(units: SystemdState) -> int:
     return sum(
         unit.is_up and should_stay_active(name, units.units) and not SESSIONS.fullmatch(name)
         for name, unit in units.units.items()
     )
 
 
-def _units_section(selection: str = "") -> Section:
+def _units_section(selection: str = "") -> ScriptSection:
     script = _SH("units", NO_SYSTEMD=NO_SYSTEMD) + selection + _SH("show", PROPERTIES=_PROPERTIES)
     if not selection:
         script = _SH("packages") + script
     return shell_section("units", 60, script, source="systemctl show")
 
 
-def section_without_idle_units(earlier: Units | None) -> Section:
+def section_without_idle_units(earlier: SystemdState | None) -> ScriptSection:
     """Return a section that prints only the name and the state of most inactive units.
 
     It keeps the details that a comparison with ``earlier`` uses: those of the units that were not
@@ -496,16 +516,16 @@ def section_without_idle_units(earlier: Units | None) -> Section:
     return _units_section(_SH("omit_idle", WANTED=shlex.quote(f" {' '.join(sorted(wanted))} ")))
 
 
-UNITS = Subject(
+UNITS = StateTopic(
     "units",
     "units",
     _compare_system_units,
     lambda output: _parse_units(output.lines("units")),
     (_units_section(),),
     counts=("unit", _count_lasting),
-    category=Category.UNITS,
+    category=StateTopicGroup.UNITS,
 )
-USER_UNITS = Subject(
+USER_UNITS = StateTopic(
     "user_units",
     "units of users",
     _compare_user_units,
@@ -522,6 +542,6 @@ USER_UNITS = Subject(
         ),
     ),
     counts=("unit", lambda users: sum(map(_count_lasting, users.values()))),
-    category=Category.UNITS,
-    traits=Trait.SECONDARY,
+    category=StateTopicGroup.UNITS,
+    traits=StateTopicFlag.SECONDARY,
 )

@@ -9,18 +9,23 @@ from typing import Any
 from blackstart.drivers.kubectl import find_kubectl
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.model.values.printable import printable
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.comparison import Comparison
-from blackstart.observe.hoststate.kubernetes.model import Kubernetes, Node, Pod, Workload
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.kubernetes.model import (
+    KubernetesNodeState,
+    KubernetesState,
+    Pod,
+    Workload,
+)
 from blackstart.observe.hoststate.subject import (
-    Category,
+    HostScriptOutput,
     Lines,
-    Output,
-    Subject,
-    Trait,
+    StateTopic,
+    StateTopicFlag,
+    StateTopicGroup,
     status_command,
 )
-from blackstart.observe.hoststate.subjects.restarts import Restarts, observed_s, uptime_s
+from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, observed_s, uptime_s
 from blackstart.runtime.redaction import mask_log_line
 
 PART = "workloads"
@@ -36,11 +41,11 @@ _SH = ShellFile(__file__)
 _SCRIPT = "\n".join(
     (_SH("detection", NODE=_IS_NODE), find_kubectl() + _SH("workloads", COLUMNS=_COLUMNS))
 )
-_NO_DETAILS = Kubernetes(node="")
+_NO_DETAILS = KubernetesState(node="")
 Counts = Mapping[str, tuple[int, int]]
 
 
-def needs_probe(output: Output) -> bool:
+def needs_probe(output: HostScriptOutput) -> bool:
     """Return whether a host's script has left its cluster to ``observe.hoststate.kubernetes``."""
     return PART in output.sections and output.sections[PART].lines == (_IS_NODE,)
 
@@ -54,13 +59,13 @@ def _parse_workloads(lines: Lines) -> dict[str, tuple[int, int]]:
     return found
 
 
-def may_be_deliberate(comparison: Comparison) -> bool:
+def may_be_deliberate(comparison: StateChangesBuilder) -> bool:
     """Return whether the owner may have deleted what is gone: the cluster has kept its data."""
     old, new = comparison.before.kubernetes.value, comparison.after.kubernetes.value
     return bool(comparison.rules.allows_stops and old and new and old.id == new.id)
 
 
-def is_retired(comparison: Comparison, key: str) -> bool:
+def is_retired(comparison: StateChangesBuilder, key: str) -> bool:
     """Return whether a workload was deleted or scaled to zero, by its owner or an autoscaler."""
     old, new = comparison.before.kubernetes.value, comparison.after.kubernetes.value
     if old is None or new is None or not new.is_server:
@@ -74,14 +79,14 @@ def is_retired(comparison: Comparison, key: str) -> bool:
     return may_be_deliberate(comparison) and not (was.is_packaged or is_evicted)
 
 
-def _compare_workloads(comparison: Comparison, old: Counts, new: Counts) -> None:
+def _compare_workloads(comparison: StateChangesBuilder, old: Counts, new: Counts) -> None:
     before, after = comparison.before.kubernetes.value, comparison.after.kubernetes.value
     if before is not None and (after is None or before.is_server > after.is_server):
         text = f"the Kubernetes workloads could not be read {comparison.rules.labels[1]}"
         reason = "the administrator's kubeconfig does not work" if after else "no kubelet runs"
-        comparison.unread.append(Problem(part=PART, text=f"{text}: {reason}"))
+        comparison.unread.append(StateRegression(part=PART, text=f"{text}: {reason}"))
         return
-    clusters = _Clusters(comparison, before or _NO_DETAILS, after or _NO_DETAILS)
+    clusters = _KubernetesDetails(comparison, before or _NO_DETAILS, after or _NO_DETAILS)
     for name, node in clusters.old.nodes.items():
         clusters.compare_node(name, node)
     for key, (was, _) in old.items():
@@ -95,14 +100,14 @@ def _compare_workloads(comparison: Comparison, old: Counts, new: Counts) -> None
 
 
 @dataclass
-class _Clusters:
+class _KubernetesDetails:
     """The details behind the counts. A state that has none is ``_NO_DETAILS``."""
 
-    comparison: Comparison
-    old: Kubernetes
-    new: Kubernetes
+    comparison: StateChangesBuilder
+    old: KubernetesState
+    new: KubernetesState
 
-    def compare_node(self, name: str, was: Node) -> None:
+    def compare_node(self, name: str, was: KubernetesNodeState) -> None:
         """Record that a node has been renamed, is not ready, or is cordoned."""
         now, start = self.new.nodes.get(name), f"the Kubernetes node {name}"
         fields: dict[str, Any] = {"kind": NODE, "external": name != self.old.node}
@@ -125,7 +130,7 @@ class _Clusters:
             return
         self.comparison.add_missing(PART, text, fix, f"node/{name}", before="Ready", **fields)
 
-    def _successor(self, name: str, was: Node) -> str:
+    def _successor(self, name: str, was: KubernetesNodeState) -> str:
         """Return the new name under which a node's machine has registered, if it has one."""
         if name == self.old.node:
             return self.new.node if self.new.node != name else ""
@@ -220,7 +225,10 @@ class _Clusters:
         comparison = self.comparison
         earlier = {pod.uid: pod for pod in self.old.workloads.get(key, Workload()).pods}
         uptime = uptime_s(comparison.before)
-        if any(Restarts(pod.restarts, pod.age_s, uptime).is_habit for pod in earlier.values()):
+        if any(
+            ServiceRestartCount(pod.restarts, pod.age_s, uptime).is_habit
+            for pod in earlier.values()
+        ):
             return
         ages = [pod.age_s for pod in now.ready_pods if pod.age_s is not None]
         if ages:
@@ -228,7 +236,7 @@ class _Clusters:
         for pod in now.ready_pods if earlier else ():
             # A boot of the pod's node counts as one restart.
             known = earlier[pod.uid].restarts + 1 if pod.uid in earlier else 0
-            restarts = Restarts(pod.restarts - known, pod.age_s, observed_s(comparison))
+            restarts = ServiceRestartCount(pod.restarts - known, pod.age_s, observed_s(comparison))
             start = f"{_title(key)}: the pod {pod.name} on {pod.node}"
             reason = _quote(pod.detail or pod.log)
             fix = self.new.command(f"describe -n {key.partition('/')[0]} pod/{pod.name}")
@@ -275,13 +283,13 @@ def _quote(text: str) -> str:
     return f": {line}" if line else ""
 
 
-WORKLOADS = Subject(
+WORKLOADS = StateTopic(
     PART,
     "Kubernetes workloads",
     _compare_workloads,
     lambda output: _parse_workloads(output.lines(PART)),
     (shell_section(PART, 60, _SCRIPT, source="kubectl get"),),
     counts=("workload", lambda found: sum(ready > 0 for ready, _ in found.values())),
-    category=Category.CONTAINERS,
-    traits=Trait.SECONDARY,
+    category=StateTopicGroup.CONTAINERS,
+    traits=StateTopicFlag.SECONDARY,
 )

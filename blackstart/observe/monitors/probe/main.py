@@ -22,7 +22,11 @@ from blackstart.observe.hoststate.agent.jobs import (
     read_text,
     run_jobs,
 )
-from blackstart.observe.hoststate.agent.processes import Process, list_processes, listening_sockets
+from blackstart.observe.hoststate.agent.processes import (
+    HostProcess,
+    list_processes,
+    listening_sockets,
+)
 from blackstart.observe.hoststate.agent.web import open_response
 
 MAX_BYTES = 16 << 20
@@ -65,14 +69,14 @@ def read(request: Json) -> Json:
     return run_jobs({"": send}, request["timeout_s"])[""]
 
 
-def _shares_network(process: Process) -> bool:
+def _shares_network(process: HostProcess) -> bool:
     space = process.link("ns/net")  # only root may read that of another user
     return space == os.readlink("/proc/self/ns/net") if space else not process.container
 
 
-def _find_servers() -> dict[str, list[Process]]:
+def _find_servers() -> dict[str, list[HostProcess]]:
     """Return the servers of each kind, in an order that a reboot does not change."""
-    servers: dict[str, list[Process]] = {}
+    servers: dict[str, list[HostProcess]] = {}
     for process in list_processes():
         kind, directory = PROGRAMS.get(process.name), f"/proc/{process.pid}"
         if process.name == "node" and "server/server.js" in " ".join(process.arguments):
@@ -89,7 +93,7 @@ def _find_servers() -> dict[str, list[Process]]:
     return servers
 
 
-def _url_of(process: Process, kind: str) -> str:
+def _url_of(process: HostProcess, kind: str) -> str:
     """Return a server's base URL. Only a port that its own process listens on gets a request."""
     port = int(process.option("--web.listen-address").rpartition(":")[2] or _PORTS[kind])
     held = set(filter(None, process.descriptors))
@@ -161,7 +165,7 @@ def lookup(name: str, start_at: float) -> list[str]:
     return []
 
 
-def _resolve(name: str, server: Process | None, start_at: float, deadline: float) -> Json:
+def _resolve(name: str, server: HostProcess | None, start_at: float, deadline: float) -> Json:
     """Return a name's addresses, with ``LOCAL`` for those of this machine and its containers."""
     if max(time.monotonic(), start_at) > deadline:
         return {}

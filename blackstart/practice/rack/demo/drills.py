@@ -17,7 +17,7 @@ DRILLS = (REBOOT, NAS, MEMORY, MAAS)
 
 
 @dataclass(frozen=True, slots=True)
-class Defect:
+class LatentMisconfiguration:
     """A misconfiguration that has no effect until a fault exposes it.
 
     Attributes:
@@ -59,7 +59,7 @@ def _fragile_service(name: str, condition: str) -> str:
 
 
 DEFECTS = {
-    "autostart": Defect(
+    "autostart": LatentMisconfiguration(
         description="docker1 is running, but is no longer set to start at boot",
         host="pve1",
         command="qm set 110 --onboot 0",
@@ -67,7 +67,7 @@ DEFECTS = {
         invariant="guests-boot",
         culprit="docker1",
     ),
-    "nas-client": Defect(
+    "nas-client": LatentMisconfiguration(
         description="media.service exits when the NAS is down, and nothing restarts it",
         host="pve1",
         command=_fragile_service("media", "timeout -v -s KILL 15 stat -f /mnt/nas/vms >/dev/null"),
@@ -75,7 +75,7 @@ DEFECTS = {
         invariant="came-back",
         culprit="media.service",
     ),
-    "low-memory": Defect(
+    "low-memory": LatentMisconfiguration(
         description="indexer.service exits when memory is short, and nothing restarts it",
         host="pve1",
         command=_fragile_service(
@@ -85,7 +85,7 @@ DEFECTS = {
         invariant="came-back",
         culprit="indexer.service",
     ),
-    "reservation": Defect(
+    "reservation": LatentMisconfiguration(
         description="docker1's address is reserved in the running DHCP server, but not in MAAS",
         host="maas",
         command="maas-reservation dynamic bc:24:11:77:00:3c",

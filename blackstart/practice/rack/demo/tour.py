@@ -9,7 +9,7 @@ from pathlib import Path
 
 from blackstart.errors import Refusal
 from blackstart.practice.rack import host, ssh, status
-from blackstart.practice.rack.demo.drills import DRILLS, INVENTORY, Defect
+from blackstart.practice.rack.demo.drills import DRILLS, INVENTORY, LatentMisconfiguration
 from blackstart.practice.rack.demo.prefetch import installing_allure
 from blackstart.practice.rack.directories import cache
 from blackstart.practice.rack.errors import HostError, MachineError
@@ -19,7 +19,7 @@ from blackstart.reports.drill.summary import stored_summary
 from blackstart.runtime.invocation import DEFAULTS, module_command, program_command
 from blackstart.runtime.shipped import shipped_argument
 from blackstart.runtime.signals import run_forwarding_signals
-from blackstart.ui.console import Console
+from blackstart.ui.console import EscapingConsole
 from blackstart.ui.terminal import print_line
 
 PLANT_S = 120.0
@@ -31,7 +31,7 @@ INTRODUCTION = {
 }
 
 
-def run(defect: Defect | None, *, keep: bool) -> int:
+def run(defect: LatentMisconfiguration | None, *, keep: bool) -> int:
     """Run the four drills, or the one that detects ``defect``, and return the exit code."""
     if obstacle := _find_obstacle():
         return _simulate(obstacle)
@@ -83,7 +83,7 @@ def _drill(tests: Sequence[str], *options: str) -> int:
     return run_forwarding_signals([python, *arguments, *map(shipped_argument, tests)])
 
 
-def _drill_defect(defect: Defect) -> int:
+def _drill_defect(defect: LatentMisconfiguration) -> int:
     """Plant a defect and run its drill. Raises ``MachineError`` unless the drill detects it."""
     _print("defect", defect.description)
     _print("", f"on {defect.host}: {defect.command}")
@@ -101,7 +101,7 @@ def _drill_defect(defect: Defect) -> int:
     return 0
 
 
-def _plant(defect: Defect) -> None:
+def _plant(defect: LatentMisconfiguration) -> None:
     rack, machine, guest = status.running_host(defect.host)
     (script,) = ssh.guest_command(guest, [defect.command]) if guest else [defect.command]
     try:
@@ -113,4 +113,4 @@ def _plant(defect: Defect) -> None:
 
 
 def _print(label: str, text: str) -> None:
-    print_line(Console(highlight=False), label, text, "bold")
+    print_line(EscapingConsole(highlight=False), label, text, "bold")

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from blackstart.practice.rack.seed import base, corosync, files, hypervisor, libvirt, nas, nut
-from blackstart.practice.rack.topology import Machine, Role, Topology
+from blackstart.practice.rack.topology import RackMachine, RackTopology, Role
 
 # Not needed by a server without screen, TPM, encrypted disks or user sessions;
 # under emulation each costs up to seconds of every boot.
@@ -51,14 +51,14 @@ GENERATORS = (
     "systemd-sysv-generator",
     "systemd-tpm2-generator",
 )
-ROLES: dict[Role, Callable[[Topology, Machine, Path, Path], None]] = {
+ROLES: dict[Role, Callable[[RackTopology, RackMachine, Path, Path], None]] = {
     "hypervisor": hypervisor.write_hypervisor_files,
     "libvirt": libvirt.write_libvirt_host_files,
     "nas": nas.write_nas_files,
 }
 
 
-def compose(topology: Topology, machine: Machine, secrets: Path, dest: Path) -> None:
+def compose(topology: RackTopology, machine: RackMachine, secrets: Path, dest: Path) -> None:
     """Write the files that make one rack machine differ from the shared base image.
 
     ``dest/root/`` is later copied over the machine's ``/``, and ``dest/data/`` becomes its data

@@ -15,14 +15,16 @@ from pathlib import Path
 
 from blackstart.practice.rack.seed import corosync, datacenter, files, guests
 from blackstart.practice.rack.standins.pve import shipping
-from blackstart.practice.rack.standins.pve.replication.tree import Tree
-from blackstart.practice.rack.topology import Guest, Topology
+from blackstart.practice.rack.standins.pve.replication.tree import ReplicaDirectory
+from blackstart.practice.rack.topology import RackGuest, RackTopology
 
 TOOL_LIMIT_S = 120.0
 PRIVATE = 0o077
 
 
-def write_initial_backups(topology: Topology, secrets: Path, store: Path, now: datetime) -> None:
+def write_initial_backups(
+    topology: RackTopology, secrets: Path, store: Path, now: datetime
+) -> None:
     """Fill the rack's backup storage with a backup of every guest and of each node's /etc/pve.
 
     They go to ``dump/`` and ``etc-pve/NODE/DATE/``. Raises ``subprocess.SubprocessError`` if tar or
@@ -37,7 +39,7 @@ def write_initial_backups(topology: Topology, secrets: Path, store: Path, now: d
             files.write_shipped_file(shipped, config)
         nodes = tuple(node.name for node in corosync.nodes(topology))
         for node in nodes:
-            Tree(config, node, nodes).prepare()
+            ReplicaDirectory(config, node, nodes).prepare()
             _archive_etc_pve(config, store / "etc-pve" / node / f"{now:%Y-%m-%d}")
     for path in (store / "dump", store / "etc-pve"):
         for made in (path, *path.rglob("*")):
@@ -45,7 +47,7 @@ def write_initial_backups(topology: Topology, secrets: Path, store: Path, now: d
 
 
 def write_guest_backup(
-    topology: Topology, guest: Guest, secrets: Path, dump: Path, now: datetime
+    topology: RackTopology, guest: RackGuest, secrets: Path, dump: Path, now: datetime
 ) -> None:
     """Write a backup archive with a guest's disk and its configuration, ``GUEST.conf``."""
     file = dump / f"vzdump-{guest.kind}-{guest.vmid}-{now:%Y_%m_%d-%H_%M_%S}.tar.zst"

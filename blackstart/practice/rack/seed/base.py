@@ -6,7 +6,7 @@ import shutil
 import uuid
 from pathlib import Path
 
-from blackstart.practice.rack.topology import Machine, Topology
+from blackstart.practice.rack.topology import RackMachine, RackTopology
 
 NIC = "enp0s18"  # PCI slot 0x12 on QEMU's root bus, where Proxmox VE puts a guest's first card
 DATA_MOUNT = {"hypervisor": "/srv/local", "libvirt": "/var/lib/libvirt/images", "nas": "/export"}
@@ -20,12 +20,12 @@ BRIDGES: dict[str, tuple[str, tuple[str, ...]]] = {
 NAME_SERVERS = ("maas", "dns1", "dns2")
 
 
-def data_uuid(topology: Topology, machine: Machine) -> str:
+def data_uuid(topology: RackTopology, machine: RackMachine) -> str:
     """Return the file system UUID of a machine's data disk."""
     return str(uuid.uuid5(uuid.NAMESPACE_DNS, f"data.{machine.name}.{topology.site}"))
 
 
-def machine_id(topology: Topology, name: str) -> str:
+def machine_id(topology: RackTopology, name: str) -> str:
     """Return the machine-id(5) of a machine or guest, which is the same after every rebuild."""
     return uuid.uuid5(uuid.NAMESPACE_DNS, f"id.{name}.{topology.site}").hex
 
@@ -46,14 +46,16 @@ def enable_unit(root: Path, unit: str, target: str = "multi-user.target") -> Non
     (wants / unit).symlink_to(f"{where}/{unit}")
 
 
-def render_etc_hosts(topology: Topology) -> str:
+def render_etc_hosts(topology: RackTopology) -> str:
     """Return /etc/hosts with every node's LAN address; a node on 127.* would hang pmxcfs."""
     lines = ["127.0.0.1 localhost", "::1 localhost ip6-localhost ip6-loopback"]
     lines += [f"{m.address} {m.name}.{topology.domain} {m.name}" for m in topology.machines]
     return "\n".join(lines) + "\n"
 
 
-def write_common_files(topology: Topology, machine: Machine, secrets: Path, root: Path) -> None:
+def write_common_files(
+    topology: RackTopology, machine: RackMachine, secrets: Path, root: Path
+) -> None:
     """Write the files that every machine needs below ``root``: host name, network,
     fstab and ssh.
     """
@@ -90,14 +92,14 @@ def raise_systemd_timeouts(root: Path) -> None:
     write(root / "etc/systemd/system.conf.d/rack.conf", settings)
 
 
-def render_resolv_conf(topology: Topology) -> str:
+def render_resolv_conf(topology: RackTopology) -> str:
     """Return a resolv.conf(5) that names the site's own name servers."""
     servers = [g.address for g in topology.guests if g.role in NAME_SERVERS]
     lines = [f"search {topology.domain}", *(f"nameserver {address}" for address in servers)]
     return "\n".join([*lines, "options timeout:1 attempts:1"]) + "\n"
 
 
-def _interfaces_file(topology: Topology, machine: Machine) -> str:
+def _interfaces_file(topology: RackTopology, machine: RackMachine) -> str:
     address = f"{machine.address}/{topology.network.prefixlen}"
     lines = ["auto lo", "iface lo inet loopback", ""]
     if machine.role in BRIDGES:
@@ -126,7 +128,7 @@ def _interfaces_file(topology: Topology, machine: Machine) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _fstab_file(topology: Topology, machine: Machine) -> str:
+def _fstab_file(topology: RackTopology, machine: RackMachine) -> str:
     disk = f"UUID={data_uuid(topology, machine)}"
     lines = [f"{disk} {DATA_MOUNT[machine.role]} ext4 defaults 0 2"]
     if machine.role in BRIDGES:

@@ -6,33 +6,33 @@ import shutil
 from pathlib import Path
 
 from blackstart.practice.rack.seed import base
-from blackstart.practice.rack.topology import Machine, Topology
+from blackstart.practice.rack.topology import RackMachine, RackTopology
 
 # A real cluster has 1 s, but an emulated machine may pause for seconds.
 TOKEN_MS = 5000
 
 
-def nodes(topology: Topology) -> tuple[Machine, ...]:
+def nodes(topology: RackTopology) -> tuple[RackMachine, ...]:
     """Return the hypervisors, which are the cluster's nodes."""
     return tuple(machine for machine in topology.machines if machine.role == "hypervisor")
 
 
-def quorum_device_host(topology: Topology) -> Machine:
+def quorum_device_host(topology: RackTopology) -> RackMachine:
     """Return the machine that runs the quorum device's daemon."""
     return next(machine for machine in topology.machines if machine.role == "nas")
 
 
-def has_quorum_device(topology: Topology) -> bool:
+def has_quorum_device(topology: RackTopology) -> bool:
     """Return whether the cluster needs a tie-breaker, which a single node does not."""
     return len(nodes(topology)) > 1
 
 
-def total_votes(topology: Topology) -> int:
+def total_votes(topology: RackTopology) -> int:
     """Return the cluster's total votes: one for each node and one for the quorum device."""
     return len(nodes(topology)) + 1 if has_quorum_device(topology) else 1
 
 
-def render_corosync_conf(topology: Topology) -> str:
+def render_corosync_conf(topology: RackTopology) -> str:
     """Return corosync.conf(5), laid out as Proxmox VE writes it."""
     members = "".join(
         f"  node {{\n    name: {node.name}\n    nodeid: {number}\n"
@@ -57,7 +57,7 @@ def render_corosync_conf(topology: Topology) -> str:
     )
 
 
-def write_cluster_node_files(topology: Topology, secrets: Path, root: Path) -> None:
+def write_cluster_node_files(topology: RackTopology, secrets: Path, root: Path) -> None:
     """Make a hypervisor a node of the cluster."""
     base.write(root / "etc/corosync/corosync.conf", render_corosync_conf(topology))
     key = root / "etc/corosync/authkey"

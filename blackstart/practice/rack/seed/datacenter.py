@@ -6,7 +6,7 @@ import uuid
 from pathlib import Path
 
 from blackstart.practice.rack.seed import base, corosync, volumes
-from blackstart.practice.rack.topology import Guest, Topology
+from blackstart.practice.rack.topology import RackGuest, RackTopology
 
 CONFIG = "var/lib/pve-cluster/config"
 CREATED = 1764547200  # 2025-12-01T00:00Z, the same in every rack
@@ -44,13 +44,13 @@ vzdump: backup-nightly
 """
 
 
-def guest_configuration(topology: Topology, guest: Guest) -> str:
+def guest_configuration(topology: RackTopology, guest: RackGuest) -> str:
     """Return a guest's configuration file, with its keys in Proxmox VE's order."""
     keys = _qemu_options(topology, guest) if guest.kind == "qemu" else _lxc_options(guest)
     return "".join(f"{key}: {value}\n" for key, value in sorted(keys.items()))
 
 
-def _startup_options(guest: Guest) -> dict[str, str]:
+def _startup_options(guest: RackGuest) -> dict[str, str]:
     delay = f",up={guest.up_delay_s}" if guest.up_delay_s else ""
     return {
         "onboot": "1",
@@ -60,7 +60,7 @@ def _startup_options(guest: Guest) -> dict[str, str]:
     }
 
 
-def _qemu_options(topology: Topology, guest: Guest) -> dict[str, str]:
+def _qemu_options(topology: RackTopology, guest: RackGuest) -> dict[str, str]:
     address = "dhcp"
     if guest.static:
         address = f"{guest.address}/{topology.network.prefixlen},gw={topology.controller}"
@@ -83,7 +83,7 @@ def _qemu_options(topology: Topology, guest: Guest) -> dict[str, str]:
     }
 
 
-def _lxc_options(guest: Guest) -> dict[str, str]:
+def _lxc_options(guest: RackGuest) -> dict[str, str]:
     return _startup_options(guest) | {
         "arch": "amd64",
         "features": "nesting=1",
@@ -95,11 +95,11 @@ def _lxc_options(guest: Guest) -> dict[str, str]:
     }
 
 
-def _uuid(topology: Topology, guest: Guest, purpose: str) -> str:
+def _uuid(topology: RackTopology, guest: RackGuest, purpose: str) -> str:
     return str(uuid.uuid5(uuid.NAMESPACE_DNS, f"{purpose}.{guest.name}.{topology.site}"))
 
 
-def write_cluster_configuration(topology: Topology, root: Path) -> None:
+def write_cluster_configuration(topology: RackTopology, root: Path) -> None:
     """Write the cluster's configuration, of all nodes, to the directory that pmxcfs imports."""
     config = root / CONFIG
     files = {

@@ -6,7 +6,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from blackstart.practice.rack.seed import base
-from blackstart.practice.rack.topology import Guest, Topology
+from blackstart.practice.rack.topology import RackGuest, RackTopology
 
 SERIAL = 2026010101
 TTL_S = 300
@@ -29,13 +29,13 @@ options {{
 """
 
 
-def reverse_zone_name(topology: Topology) -> str:
+def reverse_zone_name(topology: RackTopology) -> str:
     """Return the name of the reverse DNS zone of the rack's /24 network."""
     octets = str(topology.network.network_address).split(".")[:3]
     return ".".join(reversed(octets)) + ".in-addr.arpa"
 
 
-def addresses(topology: Topology) -> dict[str, IPv4Address]:
+def addresses(topology: RackTopology) -> dict[str, IPv4Address]:
     """Return the address of every machine, BMC and guest by its DNS name."""
     names = {machine.name: machine.address for machine in topology.machines}
     names |= {"gateway": topology.shared} if topology.shared is not None else {}
@@ -43,21 +43,21 @@ def addresses(topology: Topology) -> dict[str, IPv4Address]:
     return names | {guest.name: guest.address for guest in topology.guests}
 
 
-def aliases(topology: Topology) -> dict[str, str]:
+def aliases(topology: RackTopology) -> dict[str, str]:
     """Return the site's DNS aliases with the guest name that each points to."""
     found = {guest.role: guest.name for guest in reversed(topology.guests)}
     return {alias: found[role] for alias, role in SERVICES.items() if role in found}
 
 
-def _guest_with_role(topology: Topology, *roles: str) -> Guest:
+def _guest_with_role(topology: RackTopology, *roles: str) -> RackGuest:
     return next(guest for guest in topology.guests if guest.role in roles)
 
 
-def _secondaries(topology: Topology) -> list[Guest]:
+def _secondaries(topology: RackTopology) -> list[RackGuest]:
     return [guest for guest in topology.guests if guest.role == "dns2"]
 
 
-def _zone_header(topology: Topology) -> list[str]:
+def _zone_header(topology: RackTopology) -> list[str]:
     primary = _guest_with_role(topology, *PRIMARIES)
     domain = topology.domain
     return [
@@ -67,7 +67,7 @@ def _zone_header(topology: Topology) -> list[str]:
     ]
 
 
-def render_forward_zone(topology: Topology) -> str:
+def render_forward_zone(topology: RackTopology) -> str:
     """Return the zone file of the site's domain, with every machine, BMC and guest."""
     lines = _zone_header(topology)
     lines += [f"{name} IN A {address}" for name, address in addresses(topology).items()]
@@ -75,7 +75,7 @@ def render_forward_zone(topology: Topology) -> str:
     return "\n".join(lines) + "\n"
 
 
-def render_reverse_zone(topology: Topology) -> str:
+def render_reverse_zone(topology: RackTopology) -> str:
     """Return the zone file with the PTR records of the site's network."""
     lines = _zone_header(topology)
     lines += [
@@ -90,7 +90,7 @@ def _zone_statement(name: str, lines: list[str]) -> str:
     return f'\nzone "{name}" {{\n{body}}};\n'
 
 
-def configure_primary_server(topology: Topology, root: Path) -> None:
+def configure_primary_server(topology: RackTopology, root: Path) -> None:
     """Configure a guest as the primary name server, which notifies any secondary."""
     secondaries = "; ".join(str(guest.address) for guest in _secondaries(topology))
     notify = [f"also-notify {{ {secondaries}; }}"] if secondaries else []
@@ -105,7 +105,7 @@ def configure_primary_server(topology: Topology, root: Path) -> None:
     _install_bind(root, text)
 
 
-def configure_secondary_server(topology: Topology, root: Path) -> None:
+def configure_secondary_server(topology: RackTopology, root: Path) -> None:
     """Configure a guest as the secondary name server, which keeps the zones on its own disk."""
     primary = _guest_with_role(topology, *PRIMARIES).address
     text = _OPTIONS.format(notify="no", transfer="none")

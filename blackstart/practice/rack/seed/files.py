@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Iterable
 from pathlib import Path
 
-from blackstart.practice.rack.standins.pve.shipping import Shipped
+from blackstart.practice.rack.standins.pve.shipping import FileToInstall
 
 TREES = Path(__file__).resolve().parents[1] / "files"
 
@@ -39,8 +39,8 @@ def copy(source: Path, target: Path) -> None:
         target.chmod(0o755 if content.read(2) == b"#!" else 0o644)
 
 
-def write_shipped_file(shipped: Shipped, root: Path) -> None:
-    """Write a ``Shipped`` file below ``root``, creating its parent directories."""
+def write_shipped_file(shipped: FileToInstall, root: Path) -> None:
+    """Write a ``FileToInstall`` file below ``root``, creating its parent directories."""
     target = root / str(shipped.path).lstrip("/")
     target.parent.mkdir(parents=True, exist_ok=True)
     target.write_bytes(shipped.content)

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from blackstart.practice.rack.seed import base, dns, files, maas, volumes
-from blackstart.practice.rack.topology import Guest, Topology
+from blackstart.practice.rack.topology import RackGuest, RackTopology
 
 PROGRAMS = "usr/lib/blackstart-rack"
 STANDINS = Path(__file__).resolve().parents[1] / "standins"
@@ -54,7 +54,9 @@ vrrp_instance lan {{
 HIDDEN = ("etc/systemd/system", "usr/lib/systemd/system-generators", "etc/init.d")
 
 
-def create_guest_disks(topology: Topology, guest: Guest, secrets: Path, images: Path) -> None:
+def create_guest_disks(
+    topology: RackTopology, guest: RackGuest, secrets: Path, images: Path
+) -> None:
     """Create a guest's disk images, with its initial files, below ``images``."""
     with tempfile.TemporaryDirectory(dir=images) as scratch:
         disk = Path(scratch)
@@ -65,7 +67,7 @@ def create_guest_disks(topology: Topology, guest: Guest, secrets: Path, images: 
         )
 
 
-def write_guest_files(topology: Topology, guest: Guest, secrets: Path, disk: Path) -> None:
+def write_guest_files(topology: RackTopology, guest: RackGuest, secrets: Path, disk: Path) -> None:
     """Write a new guest's files below ``disk``, as the upper layer of its overlayfs root."""
     (disk / "work").mkdir()
     _write_root_files(topology, guest, secrets, disk / "upper")
@@ -80,7 +82,7 @@ def _keep_outside_overlay(disk: Path, *paths: str) -> None:
     base.write(disk / "binds", "".join(f"{path}\n" for path in paths))
 
 
-def _write_root_files(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
+def _write_root_files(topology: RackTopology, guest: RackGuest, secrets: Path, root: Path) -> None:
     root.mkdir(mode=0o755)
     for path in HIDDEN:
         files.make_overlay_directory_opaque(root, path)
@@ -100,7 +102,7 @@ def _write_root_files(topology: Topology, guest: Guest, secrets: Path, root: Pat
     _ROLES[guest.role](topology, guest, secrets, root)
 
 
-def _write_identity(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
+def _write_identity(topology: RackTopology, guest: RackGuest, secrets: Path, root: Path) -> None:
     base.write(root / "etc/hostname", guest.name + "\n")
     base.write(root / "etc/machine-id", base.machine_id(topology, guest.name) + "\n", mode=0o444)
     own = f"{guest.address} {guest.name}.{topology.domain} {guest.name}\n" if guest.static else ""
@@ -116,20 +118,26 @@ def _write_identity(topology: Topology, guest: Guest, secrets: Path, root: Path)
     base.raise_systemd_timeouts(root)
 
 
-def _write_maas_files(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
+def _write_maas_files(topology: RackTopology, guest: RackGuest, secrets: Path, root: Path) -> None:
     maas.write_maas_files(topology, guest, secrets, root)
     dns.configure_primary_server(topology, root)
 
 
-def _compose_secondary_dns(topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
+def _compose_secondary_dns(
+    topology: RackTopology, _guest: RackGuest, _secrets: Path, root: Path
+) -> None:
     dns.configure_secondary_server(topology, root)
 
 
-def _compose_primary_dns(topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
+def _compose_primary_dns(
+    topology: RackTopology, _guest: RackGuest, _secrets: Path, root: Path
+) -> None:
     dns.configure_primary_server(topology, root)
 
 
-def _write_router_files(topology: Topology, guest: Guest, _secrets: Path, root: Path) -> None:
+def _write_router_files(
+    topology: RackTopology, guest: RackGuest, _secrets: Path, root: Path
+) -> None:
     routers = [it.name for it in topology.guests if it.role == "router"]
     text = _VRRP.format(
         name=guest.name,
@@ -141,14 +149,16 @@ def _write_router_files(topology: Topology, guest: Guest, _secrets: Path, root: 
         base.enable_unit(root, unit)
 
 
-def _write_docker_files(_topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
+def _write_docker_files(
+    _topology: RackTopology, _guest: RackGuest, _secrets: Path, root: Path
+) -> None:
     files.copy_packaged_tree("docker", root)
     base.enable_unit(root, "docker.socket", target="sockets.target")
     for unit in ("containerd.service", "docker.service", "web-redeploy.service"):
         base.enable_unit(root, unit)
 
 
-def _write_k3s_files(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
+def _write_k3s_files(topology: RackTopology, guest: RackGuest, secrets: Path, root: Path) -> None:
     files.copy_packaged_tree("k3s", root)
     tls = root / K3S / "tls"
     tls.mkdir(parents=True)
@@ -179,12 +189,14 @@ def _write_k3s_files(topology: Topology, guest: Guest, secrets: Path, root: Path
     base.enable_unit(root, "k3s.service")
 
 
-def _write_app_files(_topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
+def _write_app_files(
+    _topology: RackTopology, _guest: RackGuest, _secrets: Path, root: Path
+) -> None:
     files.copy_packaged_tree("app", root)
     base.enable_unit(root, "app.service")
 
 
-_ROLES: dict[str, Callable[[Topology, Guest, Path, Path], None]] = {
+_ROLES: dict[str, Callable[[RackTopology, RackGuest, Path, Path], None]] = {
     "maas": _write_maas_files,
     "dns1": _compose_primary_dns,
     "dns2": _compose_secondary_dns,

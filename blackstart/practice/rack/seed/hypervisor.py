@@ -8,7 +8,7 @@ from pathlib import Path
 
 from blackstart.practice.rack.seed import base, corosync, datacenter, files, guests
 from blackstart.practice.rack.standins.pve import shipping
-from blackstart.practice.rack.topology import Machine, Topology
+from blackstart.practice.rack.topology import RackMachine, RackTopology
 
 STORES = ("vms", "backups")
 # By address: a name would need a resolver, which is a guest of this node.
@@ -33,7 +33,9 @@ refuse, or delay the end of a boot.
 """
 
 
-def write_hypervisor_files(topology: Topology, machine: Machine, secrets: Path, dest: Path) -> None:
+def write_hypervisor_files(
+    topology: RackTopology, machine: RackMachine, secrets: Path, dest: Path
+) -> None:
     """Add the hypervisor's files to a machine's seed, and its guests to its data disk."""
     root = dest / "root"
     files.copy_packaged_tree("hosting", root)
@@ -67,7 +69,7 @@ def write_hypervisor_files(topology: Topology, machine: Machine, secrets: Path, 
         guests.create_guest_disks(topology, guest, secrets, images)
 
 
-def add_nas_fstab_entries(topology: Topology, root: Path) -> None:
+def add_nas_fstab_entries(topology: RackTopology, root: Path) -> None:
     """Add fstab entries that mount every export of the NAS below ``/mnt/nas``."""
     server = corosync.quorum_device_host(topology).address
     with (root / "etc/fstab").open("a", encoding="utf-8") as fstab:

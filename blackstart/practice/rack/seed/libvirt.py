@@ -6,7 +6,7 @@ import uuid
 from pathlib import Path
 
 from blackstart.practice.rack.seed import base, files, guests, hypervisor, volumes
-from blackstart.practice.rack.topology import Guest, Machine, Topology
+from blackstart.practice.rack.topology import RackGuest, RackMachine, RackTopology
 
 DEFINITIONS = "etc/libvirt/lxc"
 ON_NAS = "/mnt/nas/vms/images"
@@ -44,7 +44,7 @@ _DOMAIN = """\
 
 
 def write_libvirt_host_files(
-    topology: Topology, machine: Machine, secrets: Path, dest: Path
+    topology: RackTopology, machine: RackMachine, secrets: Path, dest: Path
 ) -> None:
     """Add a libvirt host's files to a machine's seed, and its local guests to its data disk."""
     root = dest / "root"
@@ -67,7 +67,7 @@ def write_libvirt_host_files(
     base.enable_unit(root, "guests-on-nas.service", target="mnt-nas-vms.mount")
 
 
-def render_domain_xml(topology: Topology, guest: Guest) -> str:
+def render_domain_xml(topology: RackTopology, guest: RackGuest) -> str:
     """Return a guest's domain XML, as libvirt stores it."""
     images = {"local": Path(base.DATA_MOUNT["libvirt"]), "nas": Path(ON_NAS)}[guest.store]
     return _DOMAIN.format(

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from blackstart.practice.rack.seed import base, dns, files
 from blackstart.practice.rack.standins.maas import shipping
-from blackstart.practice.rack.standins.maas.first_state import Settings, first_state
-from blackstart.practice.rack.topology import Guest, Topology
+from blackstart.practice.rack.standins.maas.first_state import InitialMaasSettings, first_state
+from blackstart.practice.rack.topology import RackGuest, RackTopology
 
 # --- The site's DHCP range.
 
@@ -18,13 +18,13 @@ POOL = (200, 220)  # hosts of the network
 # --- MAAS in a guest: the stand-in for its API and image sync, with a real ISC dhcpd.
 
 
-def initial_settings(topology: Topology, secrets: Path) -> Settings:
+def initial_settings(topology: RackTopology, secrets: Path) -> InitialMaasSettings:
     """Return the initial settings of the MAAS stand-in: DHCP range, names and keys."""
 
     def read_secret(name: str) -> str:
         return (secrets / name).read_text("utf-8").strip()
 
-    return Settings(
+    return InitialMaasSettings(
         pool=POOL,
         lease_s=topology.lease_s,
         names=dns.addresses(topology),
@@ -35,7 +35,7 @@ def initial_settings(topology: Topology, secrets: Path) -> Settings:
     )
 
 
-def write_maas_files(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
+def write_maas_files(topology: RackTopology, guest: RackGuest, secrets: Path, root: Path) -> None:
     """Add MAAS to a guest: programs, state, dhcpd's configuration and an empty lease file."""
     state = first_state(topology, initial_settings(topology, secrets))
     first = shipping.initial_snap_files(state, secrets, guest.name)

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from blackstart.practice.rack.seed import backups, base, corosync, files, guests, hypervisor
-from blackstart.practice.rack.topology import Machine, Topology
+from blackstart.practice.rack.topology import RackMachine, RackTopology
 
 # Clients wait for the server's grace period after its restart; the default is 90 s.
 GRACE_S = 15
@@ -23,7 +23,9 @@ UNUSED = (  # NFS before version 4, and Kerberos
 )
 
 
-def write_nas_files(topology: Topology, _machine: Machine, secrets: Path, dest: Path) -> None:
+def write_nas_files(
+    topology: RackTopology, _machine: RackMachine, secrets: Path, dest: Path
+) -> None:
     """Add the NAS's files to a machine's seed, with the disks of the guests that it stores."""
     root = dest / "root"
     options = "rw,sync,no_root_squash,no_subtree_check"

@@ -6,7 +6,7 @@ import hashlib
 from pathlib import Path
 
 from blackstart.practice.rack.seed import base, files
-from blackstart.practice.rack.topology import UPS, Machine, Topology
+from blackstart.practice.rack.topology import UPS, RackMachine, RackTopology
 
 FINAL_DELAY_S = {"primary": 40, "secondary": 5}
 """NUT's FINALDELAY for each role; the NAS waits until its clients have unmounted its shares."""
@@ -14,7 +14,7 @@ FINAL_DELAY_S = {"primary": 40, "secondary": 5}
 SERVER = "LISTEN 0.0.0.0 3493\nMAXAGE 1000000\n"
 
 
-def configure_nut(topology: Topology, machine: Machine, secrets: Path, root: Path) -> None:
+def configure_nut(topology: RackTopology, machine: RackMachine, secrets: Path, root: Path) -> None:
     """Configure NUT on a machine, if the topology has a UPS."""
     if topology.ups is None:
         return
@@ -41,7 +41,7 @@ def configure_nut(topology: Topology, machine: Machine, secrets: Path, root: Pat
         _configure_primary(topology, secrets, root)
 
 
-def _configure_primary(topology: Topology, secrets: Path, root: Path) -> None:
+def _configure_primary(topology: RackTopology, secrets: Path, root: Path) -> None:
     etc = root / "etc/nut"
     files.copy_packaged_tree("nut-primary", root)
     base.write(

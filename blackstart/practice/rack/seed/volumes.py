@@ -6,7 +6,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from blackstart.practice.rack.topology import Guest
+from blackstart.practice.rack.topology import RackGuest
 
 STORE = "local"
 EFI_BYTES = 540672  # the size that the vendor's tool uses for efitype=4m
@@ -23,7 +23,7 @@ DISK_MIB = {
 TOOL_LIMIT_S = 120.0
 
 
-def disk_volume(guest: Guest) -> str:
+def disk_volume(guest: RackGuest) -> str:
     """Return the volume id of a guest's root disk; a libvirt guest's is named after the guest."""
     if guest.kind == "domain":
         return f"{STORE}:{guest.name}.raw"
@@ -31,12 +31,12 @@ def disk_volume(guest: Guest) -> str:
     return f"{STORE}:{guest.vmid}/vm-{guest.vmid}-disk-{number}.raw"
 
 
-def firmware_volume(guest: Guest) -> str:
+def firmware_volume(guest: RackGuest) -> str:
     """Return the volume id of a guest's EFI variables."""
     return f"{STORE}:{guest.vmid}/vm-{guest.vmid}-disk-0.raw"
 
 
-def cloudinit_volume(guest: Guest) -> str:
+def cloudinit_volume(guest: RackGuest) -> str:
     """Return the volume id of a guest's cloud-init drive."""
     return f"{STORE}:{guest.vmid}/vm-{guest.vmid}-cloudinit.qcow2"
 
@@ -46,7 +46,7 @@ def volume_path(images: Path, volume: str) -> Path:
     return images / volume.partition(":")[2]
 
 
-def create_guest_volumes(guest: Guest, content: Path, uuid: str, images: Path) -> None:
+def create_guest_volumes(guest: RackGuest, content: Path, uuid: str, images: Path) -> None:
     """Write all volumes of a guest; ``content`` becomes its disk's file tree.
 
     All files are sparse. Raises ``subprocess.SubprocessError`` when a tool fails or takes over 120

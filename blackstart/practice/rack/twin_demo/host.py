@@ -14,7 +14,7 @@ from pathlib import Path
 
 from tenacity import Retrying, retry_if_exception_type, wait_fixed
 
-from blackstart.copies.twin.emulator import Emulator
+from blackstart.copies.twin.emulator import QemuBuild
 from blackstart.copies.twin.hardware import EMULATED_CPU
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
@@ -76,7 +76,7 @@ class DemoHost:
 
 
 @contextmanager
-def running_demo_host(image: DemoImage, emulator: Emulator) -> Iterator[DemoHost]:
+def running_demo_host(image: DemoImage, emulator: QemuBuild) -> Iterator[DemoHost]:
     """Start the host without waiting for it. Its writes are discarded when it ends."""
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]

@@ -16,7 +16,7 @@ from blackstart.reports.findings.tracked_finding import OWNER, UNDECLARED, VERIF
 
 
 @dataclass
-class Comparison:
+class FindingChanges:
     """The differences between the findings that were reported before and those of this run.
 
     Attributes:
@@ -50,7 +50,7 @@ def compare_findings(
     accept: Sequence[Acceptance],
     today: date,
     closed_by: Mapping[tuple[str, str], str] = MappingProxyType({}),
-) -> Comparison:
+) -> FindingChanges:
     """Classify each finding as new, fixed or unchanged, compared with those already ``reported``.
 
     A failure that this run could not check stays on record. It is not reported as fixed now, nor as
@@ -60,7 +60,7 @@ def compare_findings(
     before, now = set(map(_signature, reported)), set(map(_signature, current))
     appeared = [it for it in current if _signature(it) not in before]
     newly_failing = {it.key for it in appeared if it.verdict is Verdict.FAIL}
-    result, replaced = Comparison(problems=current), set()
+    result, replaced = FindingChanges(problems=current), set()
     for old in (it for it in reported if _signature(it) not in now):
         same_key = [it for it in findings if it.key == old.key]
         if old.accepted_by(accept, today):

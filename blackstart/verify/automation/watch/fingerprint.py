@@ -29,7 +29,7 @@ _NOT_INSTALLED = {"not-installed", "config-files"}
 Entries = dict[str, str]
 
 
-class Fingerprint(Record):
+class HostFingerprint(Record):
     """The kernel, packages and /etc of one host. A part that could not be read is ``None``.
 
     Attributes:
@@ -53,7 +53,7 @@ class Fingerprint(Record):
         """A hash that changes when any part changes."""
         return _short_hash(json.dumps([self.kernel, self.packages, self.files], sort_keys=True))
 
-    def filled_from(self, earlier: Fingerprint | None) -> Fingerprint:
+    def filled_from(self, earlier: HostFingerprint | None) -> HostFingerprint:
         """Return a copy in which the unreadable parts keep their earlier values."""
         if earlier is None:
             return self
@@ -61,25 +61,25 @@ class Fingerprint(Record):
         return self.model_copy(update={part: getattr(earlier, part) for part in missing})
 
 
-def read_fingerprints(runner: CommandRunner, hosts: Collection[str]) -> dict[str, Fingerprint]:
+def read_fingerprints(runner: CommandRunner, hosts: Collection[str]) -> dict[str, HostFingerprint]:
     """Read the fingerprints of hosts in parallel, omitting hosts that do not respond."""
     script = [
         sections.shell_section(name, limit, _SCRIPTS(name)) for name, limit in _TIMEOUTS_S.items()
     ]
     timeout_s = sections.max_duration_s(script) + sections.LOGIN_S
 
-    def read_host(host: str) -> Fingerprint:
+    def read_host(host: str) -> HostFingerprint:
         results = sections.run(runner, host, script, timeout_s=timeout_s)
         parsers = {"kernel": _parse_kernel, "packages": _parse_packages, "files": _parse_files}
         parts = {name: parsers[name](it.lines) for name, it in results.items() if it.error is None}
-        return Fingerprint(at=datetime.now(UTC), **parts)
+        return HostFingerprint(at=datetime.now(UTC), **parts)
 
     results = gather(
         {host: partial(read_host, host) for host in hosts},
         workers=AT_ONCE,
         timeout_s=timeout_s * (1 + len(hosts) // AT_ONCE),
     )
-    return {host: it for host, it in results.items() if isinstance(it, Fingerprint)}
+    return {host: it for host, it in results.items() if isinstance(it, HostFingerprint)}
 
 
 def _parse_kernel(lines: Iterable[str]) -> Entries:
@@ -111,7 +111,7 @@ def _short_hash(text: str) -> str:
     return hashlib.sha256(text.encode(errors="backslashreplace")).hexdigest()[:12]
 
 
-def describe_changes(before: Fingerprint, after: Fingerprint) -> dict[str, list[str]]:
+def describe_changes(before: HostFingerprint, after: HostFingerprint) -> dict[str, list[str]]:
     """Describe each difference between two fingerprints, grouped by "kernel", "files", "packages".
 
     Parts that are missing from either fingerprint are not compared.

@@ -14,8 +14,8 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import Rejected, UsageError
 from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
 from blackstart.model.site.inventory import Inventory
-from blackstart.verify.verification.previous_boot import Boot, read_boot
-from blackstart.verify.verification.stored_states import HostMemory, memory_file, read_memory
+from blackstart.verify.verification.previous_boot import CurrentBoot, read_boot
+from blackstart.verify.verification.stored_states import StoredHostRecord, memory_file, read_memory
 
 INTERVAL_S = 60.0
 MOST_RUNS = 5
@@ -38,7 +38,7 @@ class RebootDetector:
 
     def needs_run(self, inventory: Inventory, runner: CommandRunner) -> bool:
         """Return whether a host is in a boot that a run has yet to judge or to confirm."""
-        memories: dict[str, HostMemory] = {}
+        memories: dict[str, StoredHostRecord] = {}
         for host in hosts_with_login(inventory):
             if self._rejections[host] >= MOST_REJECTIONS:
                 continue
@@ -46,7 +46,7 @@ class RebootDetector:
                 memories[host] = read_memory(memory_file(inventory, host))
         reads = {k: partial(read_boot, runner, k) for k, it in memories.items() if it.at}
         results = gather(reads, workers=AT_ONCE, timeout_s=INTERVAL_S)
-        boots = {host: it for host, it in results.items() if isinstance(it, Boot)}
+        boots = {host: it for host, it in results.items() if isinstance(it, CurrentBoot)}
         for host, result in results.items():
             if isinstance(result, Rejected | KeyRefused):
                 self._rejections[host] += 1
@@ -67,6 +67,6 @@ class RebootDetector:
         return any(self._runs[key] <= MOST_RUNS for key in (*(boot.id for boot in new), *due))
 
 
-def _is_unjudged(memory: HostMemory, boot: Boot) -> bool:
+def _is_unjudged(memory: StoredHostRecord, boot: CurrentBoot) -> bool:
     is_known = memory.latest is not None and memory.latest.boot_id == boot.id
     return not is_known or any(it.missing is None for it in memory.good)

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from blackstart.model.hosts.races import RACES
 from blackstart.model.outages.impact import scope_of
-from blackstart.model.outages.operation import REBOOT, Act
+from blackstart.model.outages.operation import REBOOT, PlannedOperation
 from blackstart.model.results.finding import Finding, Severity, is_critical_failure
 from blackstart.model.results.fixes import (
     labelled,
@@ -19,9 +19,9 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.measurements import mask_measurements
 from blackstart.model.values.printable import printable
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.verify.automation.message import LINE, TITLE, Message, shorten
-from blackstart.verify.automation.watch.compare import Comparison
-from blackstart.verify.automation.watch.fingerprint import Fingerprint, describe_changes
+from blackstart.verify.automation.message import LINE, TITLE, Notification, shorten
+from blackstart.verify.automation.watch.compare import FindingChanges
+from blackstart.verify.automation.watch.fingerprint import HostFingerprint, describe_changes
 from blackstart.verify.automation.watch.state import DECISION_WORDS, WatchState
 from blackstart.verify.automation.watch.timing import format_time
 
@@ -31,7 +31,7 @@ _BLOCKER_LABELS = ("New: ", "Changed: ", "Still open: ")
 
 
 @dataclass
-class News:
+class WatchRunEvents:
     """What one run found out, apart from the new state.
 
     Attributes:
@@ -41,7 +41,7 @@ class News:
         host_changes: Lines that say what changed on the affected hosts.
     """
 
-    findings: Comparison = field(default_factory=Comparison)
+    findings: FindingChanges = field(default_factory=FindingChanges)
     reboots: list[ObservedBoot] = field(default_factory=list)
     overdue: list[str] = field(default_factory=list)
     schedules: list[str] = field(default_factory=list)
@@ -49,7 +49,9 @@ class News:
     host_changes: list[str] = field(default_factory=list)
 
 
-def compose_notification(before: WatchState, after: WatchState, news: News) -> Message | None:
+def compose_notification(
+    before: WatchState, after: WatchState, news: WatchRunEvents
+) -> Notification | None:
     """Return the notification about a run, or ``None`` if nothing changed."""
     verdict, previous = after.verdict or Verdict.UNPROVEN, before.verdict or Verdict.PASS
     new_error = mask_measurements(after.error) != mask_measurements(before.error)
@@ -95,7 +97,7 @@ def compose_notification(before: WatchState, after: WatchState, news: News) -> M
         if any(finding.check == RACES for finding in compared.problems):
             command += " --races"
         body.append(f"Details: {command}")
-    return Message(verdict, shorten(printable(title), TITLE), "\n".join(body))
+    return Notification(verdict, shorten(printable(title), TITLE), "\n".join(body))
 
 
 def _fit(line: str) -> str:
@@ -105,7 +107,7 @@ def _fit(line: str) -> str:
     return shorten(line, None if line.startswith(_BLOCKER_LABELS) else LINE)
 
 
-def _without_repeated_causes(line: str, compared: Comparison) -> str:
+def _without_repeated_causes(line: str, compared: FindingChanges) -> str:
     for finding in (*compared.new[:MAX_ITEMS], *compared.changed[:MAX_ITEMS]):
         if cause := split_fix(finding.problem)[0]:
             line = line.replace(cause, "see above")
@@ -142,12 +144,15 @@ def _truncate_list(items: Sequence[str]) -> list[str]:
 def affects_host(finding: Finding, host: str, inventory: Inventory) -> bool:
     """Return whether a finding is about a host or about something that its reboot takes down."""
     if host in inventory.nodes:
-        return finding.is_touched_by(scope_of(Act(kind=REBOOT, node=host), inventory))
+        return finding.is_touched_by(scope_of(PlannedOperation(kind=REBOOT, node=host), inventory))
     return finding.is_touched_by(frozenset({host}))
 
 
 def describe_host_changes(
-    inventory: Inventory, before: WatchState, now: Mapping[str, Fingerprint], compared: Comparison
+    inventory: Inventory,
+    before: WatchState,
+    now: Mapping[str, HostFingerprint],
+    compared: FindingChanges,
 ) -> list[str]:
     """Describe the configuration changes on each host that has a new or a fixed finding.
 
@@ -178,7 +183,7 @@ def describe_host_changes(
 
 
 def _describe_host(
-    host: str, good: Fingerprint | None, previous: Fingerprint, now: Fingerprint
+    host: str, good: HostFingerprint | None, previous: HostFingerprint, now: HostFingerprint
 ) -> Iterator[str]:
     """Yield the changes on one host, with those since the previous run first."""
     baseline = good or previous

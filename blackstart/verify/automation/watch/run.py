@@ -16,18 +16,18 @@ from blackstart.loader.stored import DamagedFile
 from blackstart.model.results.finding import Finding, decide, is_critical_failure
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.store import Book, load_current_findings
+from blackstart.reports.findings.store import FindingStore, load_current_findings
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
 from blackstart.runtime.directories import site_path
 from blackstart.runtime.redaction import mask
 from blackstart.verify.automation import publish
-from blackstart.verify.automation.message import Message
+from blackstart.verify.automation.message import Notification
 from blackstart.verify.automation.notify import DRILLS, send_heartbeat, send_message
 from blackstart.verify.automation.watch import verifying
 from blackstart.verify.automation.watch.compare import compare_findings
-from blackstart.verify.automation.watch.fingerprint import Fingerprint
+from blackstart.verify.automation.watch.fingerprint import HostFingerprint
 from blackstart.verify.automation.watch.report import (
-    News,
+    WatchRunEvents,
     affects_host,
     compose_notification,
     describe_host_changes,
@@ -48,11 +48,11 @@ from blackstart.verify.automation.watch.twins import (
     hosts_due_for_twin,
 )
 
-FingerprintReader = Callable[[Inventory], Mapping[str, Fingerprint]]
+FingerprintReader = Callable[[Inventory], Mapping[str, HostFingerprint]]
 
 
 @dataclass(frozen=True, slots=True)
-class RunOptions:
+class WatchOptions:
     """The options of one run.
 
     Attributes:
@@ -71,24 +71,24 @@ class RunOptions:
 
 
 @dataclass(frozen=True, slots=True)
-class RunResult:
+class WatchResult:
     """The state after a run, and the notification about it, if there was anything to report."""
 
     state: WatchState
-    notification: Message | None
+    notification: Notification | None
 
 
 @dataclass(frozen=True, slots=True)
-class _Observation:
+class _SiteObservation:
     """The site as one run saw it, with the findings of earlier twins included."""
 
     verdict: Verdict
     findings: tuple[Finding, ...]
     twins: dict[str, TwinResult]
-    fingerprints: Mapping[str, Fingerprint]
+    fingerprints: Mapping[str, HostFingerprint]
 
 
-def run_watch(options: RunOptions, read_fingerprints: FingerprintReader) -> RunResult:
+def run_watch(options: WatchOptions, read_fingerprints: FingerprintReader) -> WatchResult:
     """Verify a site once, notify about what changed, and publish the results.
 
     If the inventory does not load, the destinations of the previous run are notified. Raises
@@ -104,7 +104,7 @@ def run_watch(options: RunOptions, read_fingerprints: FingerprintReader) -> RunR
             raise
     assert site is not None
     with lock_state(site):
-        news = News()
+        news = WatchRunEvents()
         before = _read_or_reset_state(site, news)
         if missed := before.describe_missed_run(started):
             news.notices.append(f"{missed}; this is the first run since then")
@@ -123,10 +123,10 @@ def run_watch(options: RunOptions, read_fingerprints: FingerprintReader) -> RunR
         # A withheld heartbeat makes the monitor raise the alarm that the watch could not send.
         if after.notify is not None and not after.outbox and not after.error:
             send_heartbeat(after.notify.alive)
-    return RunResult(after, notification)
+    return WatchResult(after, notification)
 
 
-def _read_or_reset_state(site: str, news: News) -> WatchState:
+def _read_or_reset_state(site: str, news: WatchRunEvents) -> WatchState:
     """Read the site's state. Move a damaged file aside, so that the watch keeps running."""
     try:
         return read_state(site) or WatchState(site=site)
@@ -141,10 +141,10 @@ def _read_or_reset_state(site: str, news: News) -> WatchState:
 
 def _verify_and_compare(
     inventory: Inventory,
-    options: RunOptions,
+    options: WatchOptions,
     read_fingerprints: FingerprintReader,
     before: WatchState,
-    news: News,
+    news: WatchRunEvents,
 ) -> WatchState:
     """Return the state after verifying the site, and add the differences to ``news``."""
     state = before.model_copy(update={"notify": inventory.notify})
@@ -195,10 +195,10 @@ def _verify_and_compare(
 
 def _observe_site(
     inventory: Inventory,
-    options: RunOptions,
-    fingerprints: Mapping[str, Fingerprint],
+    options: WatchOptions,
+    fingerprints: Mapping[str, HostFingerprint],
     before: WatchState,
-) -> _Observation:
+) -> _SiteObservation:
     """Run the checks, and the twins that are due. Raises ``Unproven`` if the checks cannot run."""
     now = datetime.now(UTC)
     twins = {host: it for host, it in before.twins.items() if host in inventory.nodes}
@@ -232,10 +232,10 @@ def _observe_site(
     others = (it for twin in twins.values() for it in twin.findings if it not in checks.findings)
     findings = (*checks.findings, *others)
     verdict = worst((checks.verdict, decide(findings, None, inventory, now.date()).verdict))
-    return _Observation(verdict, findings, twins, fingerprints)
+    return _SiteObservation(verdict, findings, twins, fingerprints)
 
 
-def _read_record(inventory: Inventory) -> Book | None:
+def _read_record(inventory: Inventory) -> FindingStore | None:
     try:
         return load_current_findings(site_path(DRILLS), inventory.site, inventory)
     except (BlackstartError, OSError) as error:
@@ -244,7 +244,7 @@ def _read_record(inventory: Inventory) -> Book | None:
 
 
 def _track_overdue(
-    book: Book, inventory: Inventory, reported: Sequence[str], news: News
+    book: FindingStore, inventory: Inventory, reported: Sequence[str], news: WatchRunEvents
 ) -> tuple[str, ...]:
     """Add newly overdue findings to ``news``, and return the keys of all overdue findings."""
     findings = overdue_findings(book, inventory, datetime.now(UTC).date())
@@ -255,7 +255,7 @@ def _track_overdue(
     return tuple(by_key)
 
 
-def _with_next_run(state: WatchState, options: RunOptions, started: datetime) -> WatchState:
+def _with_next_run(state: WatchState, options: WatchOptions, started: datetime) -> WatchState:
     """Record this run and when the next one is due. A run by hand keeps the stored schedule."""
     calendar = options.calendar or state.calendar
     due, deadline = None, None
@@ -268,7 +268,7 @@ def _with_next_run(state: WatchState, options: RunOptions, started: datetime) ->
     return state.model_copy(update={"inventory": str(options.inventory_file), **timing})
 
 
-def _save_and_deliver(state: WatchState, notification: Message | None) -> WatchState:
+def _save_and_deliver(state: WatchState, notification: Notification | None) -> WatchState:
     """Queue the notification on disk, then deliver the queue, oldest first.
 
     A crash or a full disk can repeat a notification, but cannot lose one.
@@ -301,7 +301,7 @@ def _deliver_queue(
         if queued is not fresh:
             body = f"Delayed: this notification is from {format_time(queued.at)}.\n{body}"
         pending = [it for it in destinations if it not in (*queued.delivered, *failed)]
-        results = send_message(pending, Message(queued.verdict, queued.title, body))
+        results = send_message(pending, Notification(queued.verdict, queued.title, body))
         failed |= {reference for reference, it in results.items() if it.error}
         delivered = (*queued.delivered, *(it for it in pending if it not in failed))
         if not set(destinations) <= set(delivered):

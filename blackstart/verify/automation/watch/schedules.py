@@ -9,11 +9,11 @@ from pathlib import Path
 import click
 
 from blackstart.errors import Unproven, UsageError
-from blackstart.model.results.schedule_outlook import Obstacle
+from blackstart.model.results.schedule_outlook import RunRefusalReason
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.outlook import next_drill_time, read_outlook
 from blackstart.verify.automation.schedule import (
-    Schedule,
+    DrillSchedule,
     list_timer_files,
     read_schedule,
     unit_name,
@@ -45,7 +45,7 @@ def track_schedules(
     return tuple(keys), lines
 
 
-def _schedules_of(inventory_file: Path) -> Iterator[Schedule]:
+def _schedules_of(inventory_file: Path) -> Iterator[DrillSchedule]:
     for timer in list_timer_files():
         with suppress(UsageError):  # a damaged schedule names no site; `schedule list` reports it
             schedule = read_schedule(timer.with_suffix(".service"))
@@ -53,10 +53,10 @@ def _schedules_of(inventory_file: Path) -> Iterator[Schedule]:
                 yield schedule
 
 
-def _stopped_timer(schedule: Schedule) -> tuple[Obstacle, ...]:
+def _stopped_timer(schedule: DrillSchedule) -> tuple[RunRefusalReason, ...]:
     timer = f"{unit_name(schedule.name)}.timer"
     with suppress(Unproven):  # a watch that cron starts cannot reach the user's systemd
         if systemd.read_properties(timer, "ActiveState").get("ActiveState") != "active":
             start = " ".join([*systemd.systemctl_prefix(), "start", timer])
-            return (Obstacle(key="timer", text=f"its timer is stopped: {start}"),)
+            return (RunRefusalReason(key="timer", text=f"its timer is stopped: {start}"),)
     return ()

@@ -18,7 +18,7 @@ from blackstart.model.site.inventory import Notify
 from blackstart.model.values.observed import Record
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.runtime.permissions import private_directory, write_private
-from blackstart.verify.automation.watch.fingerprint import Fingerprint
+from blackstart.verify.automation.watch.fingerprint import HostFingerprint
 from blackstart.verify.automation.watch.timing import format_time
 
 FORMAT = 4
@@ -94,8 +94,8 @@ class WatchState(Record):
     boots: tuple[str, ...] = ()
     obstacles: tuple[str, ...] = ()
     twins: dict[str, TwinResult] = Field(default_factory=dict)
-    latest: dict[str, Fingerprint] = Field(default_factory=dict)
-    good: dict[str, Fingerprint] = Field(default_factory=dict)
+    latest: dict[str, HostFingerprint] = Field(default_factory=dict)
+    good: dict[str, HostFingerprint] = Field(default_factory=dict)
     outbox: tuple[QueuedMessage, ...] = ()
 
     @property

@@ -9,8 +9,8 @@ from blackstart.model.hosts.races import RACES
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.store import Book
-from blackstart.verify.automation.watch.fingerprint import Fingerprint
+from blackstart.reports.findings.store import FindingStore
+from blackstart.verify.automation.watch.fingerprint import HostFingerprint
 from blackstart.verify.automation.watch.state import TwinResult
 
 ALWAYS, WEEKLY, CHANGED = "always", "weekly", "changed"
@@ -23,10 +23,10 @@ def hosts_due_for_twin(  # noqa: PLR0913
     policy: str,
     inventory: Inventory,
     results: Mapping[str, TwinResult],
-    fingerprints: Mapping[str, Fingerprint],
+    fingerprints: Mapping[str, HostFingerprint],
     now: datetime,
     *,
-    book: Book | None,
+    book: FindingStore | None,
     races: bool = False,
 ) -> dict[str, str]:
     """Return the nodes whose twin should be booted now, each with the reason.
@@ -59,7 +59,7 @@ def hosts_due_for_twin(  # noqa: PLR0913
 
 
 def _reason_to_boot(
-    triggers: Collection[str], last: TwinResult, fingerprint: Fingerprint | None, now: datetime
+    triggers: Collection[str], last: TwinResult, fingerprint: HostFingerprint | None, now: datetime
 ) -> str:
     if ALWAYS in triggers:
         return "--twin boots one in every run"

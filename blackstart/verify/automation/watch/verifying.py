@@ -15,7 +15,7 @@ import click
 
 from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.errors import Unproven
-from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import VerifyResult
 from blackstart.pace import paced
@@ -58,8 +58,8 @@ def _unproven_twin(host: str, reason: str) -> VerifyResult:
         target=host,
         verdict=Verdict.UNPROVEN,
         severity=Severity.CRITICAL,
-        breaks=Breaks.BOOT,
-        origin=Origin.TWIN,
+        breaks=FindingImpact.BOOT,
+        origin=FindingOrigin.TWIN,
         claim="A twin (a VM clone of the host) must boot from the host's disks.",
         problem=f"the twin of {host} has no result: {reason}",
     )

@@ -1,6 +1,6 @@
 """A worker's jobs for hosts whose disk is a boot sector. Only reading the host is replaced.
 
-The test's directory is the parent of ``Job.records``. Each QEMU that starts is logged there.
+The test's directory is the parent of ``TwinJob.records``. Each QEMU that starts is logged there.
 """
 
 import json
@@ -13,9 +13,9 @@ from blackstart.cli.twins import worker
 from blackstart.copies.twin import emulator, judge, trial
 from blackstart.copies.twin.blame.live import LiveHost
 from blackstart.copies.twin.blocks import BlockCache
-from blackstart.copies.twin.loss import UNITS, Loss
-from blackstart.copies.twin.machine import Machine
-from blackstart.copies.twin.reader import Reader
+from blackstart.copies.twin.loss import UNITS, TwinRegression
+from blackstart.copies.twin.machine import TwinVm
+from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.observe.hoststate.read import StateReader
 from tests.support.copies import twin_host
 from tests.support.copies.twin_states import snapshot
@@ -39,25 +39,27 @@ def boot(job, report):
     image = twin_host.boot_sector(directory / f"{job.name}.raw", "grub rescue> ")
 
     def open_disks(_trial, host):
-        return BlockCache(Reader(twin_host.LocalStreams(), [str(image)]), host.disks, 1 << 30)
+        return BlockCache(
+            RemoteDiskReader(twin_host.LocalStreams(), [str(image)]), host.disks, 1 << 30
+        )
 
-    def follow(self, kind, newer=None, original=trial.Trial.follow):
+    def follow(self, kind, newer=None, original=trial.TwinTrial.follow):
         record = {"host": job.name, "worker": os.getppid(), "process": os.getpid()}
         with (directory / "started").open("a") as file:
             print(json.dumps(record | {"qemu": self.machine.process.pid}), file=file)
         if (directory / "hold").exists():
-            self.losses = [Loss(UNITS, "nginx", "nginx has failed")]
+            self.losses = [TwinRegression(UNITS, "nginx", "nginx has failed")]
             threading.Event().wait()
         return original(self, kind, newer)
 
-    qemu = emulator.Emulator((shutil.which("qemu-system-x86_64"),), emulator.OLDEST)
+    qemu = emulator.QemuBuild((shutil.which("qemu-system-x86_64"),), emulator.OLDEST)
     emulator.find = lambda *_: qemu
     judge.DEAD_END_S = 0.5
     StateReader.read_baseline = StateReader.read = lambda *_, **__: snapshot()
     LiveHost.read = lambda *_: LiveHost()
     trial.describe = describe
-    trial.Machine = lambda plan, cache: Machine(replace(plan, memory_mib=64), cache)
-    trial.Trial._sync = lambda _: None
-    trial.Trial._open_disks = open_disks
-    trial.Trial.follow = follow
+    trial.TwinVm = lambda plan, cache: TwinVm(replace(plan, memory_mib=64), cache)
+    trial.TwinTrial._sync = lambda _: None
+    trial.TwinTrial._open_disks = open_disks
+    trial.TwinTrial.follow = follow
     return real_boot(job, report)

@@ -76,7 +76,9 @@ def site(cluster, tmp_path, monkeypatch):
         for name in ("TMPDIR", "XDG_STATE_HOME"):
             monkeypatch.setenv(name, str(made.files))
         monkeypatch.setattr(verify_twin, "RECORDS", tmp_path / "records")
-        monkeypatch.setattr(progress.Progress, "echo", lambda _, text: made.printed.append(text))
+        monkeypatch.setattr(
+            progress.TwinProgressDisplay, "echo", lambda _, text: made.printed.append(text)
+        )
         yield made
 
 

@@ -10,18 +10,18 @@ import pytest
 from blackstart.cli import verify, verify_twin
 from blackstart.cli.twins import local, progress, trials
 from blackstart.cli.twins.options import TwinOptions, take_twin_options
-from blackstart.copies.twin.change.model import Change
-from blackstart.copies.twin.loss import SLOW, UNITS, Loss
-from blackstart.copies.twin.trial import READING, Trial
+from blackstart.copies.twin.change.model import ChangeCommand
+from blackstart.copies.twin.loss import SLOW, UNITS, TwinRegression
+from blackstart.copies.twin.trial import READING, TwinTrial
 from blackstart.errors import Rejected, TimedOut, UsageError
 from blackstart.model.results.verdict import Verdict
-from blackstart.model.site.census import Census, FoundGuest, HostCensus
+from blackstart.model.site.census import ActiveUndeclaredGuest, UndeclaredByHost, UndeclaredOnHost
 from blackstart.verify.verification import run
 from tests.support.copies.twin_host import wait_until
 from tests.support.verify.scripted_host import finding, scripted_home
 
 TIMEOUT_S = 60
-NGINX = Loss(UNITS, "nginx.service", "nginx.service has failed", cause="bad directive")
+NGINX = TwinRegression(UNITS, "nginx.service", "nginx.service has failed", cause="bad directive")
 
 
 @pytest.fixture
@@ -35,7 +35,7 @@ def home(tmp_path, monkeypatch):
         made.during_checks = lambda results: results
         patch.setattr(verify, "boot_twins", verify_twin.boot_twins)
         patch.setattr(run, "run_checks", run_checks)
-        patch.setattr(Trial, "_run", lambda trial: made.twin(trial))  # noqa: PLW0108
+        patch.setattr(TwinTrial, "_run", lambda trial: made.twin(trial))  # noqa: PLW0108
         patch.setattr(progress, "REDRAW_S", 0.01)
         yield made
 
@@ -104,13 +104,18 @@ def test_verify_after_reboot_checks_the_real_host_before_booting_the_twin(home, 
 
 
 def test_service_failure_is_printed_exactly_once_and_before_the_twin_run_ends(home, monkeypatch):
-    printed, echo = [], progress.Progress.echo
+    printed, echo = [], progress.TwinProgressDisplay.echo
     monkeypatch.setattr(
-        progress.Progress, "echo", lambda self, text: (echo(self, text), printed.append(text))
+        progress.TwinProgressDisplay,
+        "echo",
+        lambda self, text: (echo(self, text), printed.append(text)),
     )
 
     def twin(trial):
-        trial.losses = [NGINX, Loss(UNITS, "cron.service", "cron.service is late", lack=SLOW)]
+        trial.losses = [
+            NGINX,
+            TwinRegression(UNITS, "cron.service", "cron.service is late", lack=SLOW),
+        ]
         wait_until(lambda: any(it.startswith("lost") for it in printed), TIMEOUT_S)
         trial.losses = [replace(NGINX, power_cut_only=True), trial.losses[1]]
 
@@ -142,8 +147,8 @@ def test_exception_in_the_verify_checks_propagates_without_waiting_for_the_twin_
 
 
 def test_guest_twins_are_booted_for_the_guests_that_the_checks_discovered(home, monkeypatch):
-    guest = FoundGuest(id=101, name="web", kind="qemu", address="192.0.2.5")
-    census = Census(hosts={"nas": HostCensus(api="proxmox", guests=(guest,))})
+    guest = ActiveUndeclaredGuest(id=101, name="web", kind="qemu", address="192.0.2.5")
+    census = UndeclaredByHost(hosts={"nas": UndeclaredOnHost(api="proxmox", guests=(guest,))})
     is_waiting, seen = threading.Event(), []
 
     def checks(results):
@@ -177,7 +182,7 @@ def test_exception_in_a_twin_run_propagates_after_the_verify_checks_have_run(hom
     [
         ({"shell": True}, "--shell"),
         ({"cache": Path("blocks")}, "--twin-cache"),
-        ({"change": Change(command="true")}, "a change"),
+        ({"change": ChangeCommand(command="true")}, "a change"),
         ({"suites": (Path("test_nas.py"),)}, "--testinfra"),
     ],
 )

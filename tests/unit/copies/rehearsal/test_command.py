@@ -13,13 +13,18 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.copies.rehearsal.model import ArchivedGuest, RehearsalPlan
-from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.hypervisors.proxmox_facts import ClusterVotes, ProxmoxFacts
 from blackstart.model.values.observed import Observed
-from blackstart.predict.forecast.model import Measured, Occasion, PastDrill, Seen
-from blackstart.predict.upgrades.model import Package, Upgrade
+from blackstart.predict.forecast.model import (
+    ForecastOperation,
+    MeasuredOutage,
+    MeasuredOutages,
+    PastDrill,
+)
+from blackstart.predict.upgrades.model import GuestUpgrade, Package
 from blackstart.runtime.shipped import resolve_test_argument
 from tests.support.checks.proxmox_cases import saved
 from tests.support.common import inline_pytest
@@ -44,7 +49,7 @@ class Connected:
 
     def __init__(self, proxmox: ProxmoxFacts, archives: Mapping[str, Observed[Any]]) -> None:
         self.greetings: dict[str, Any] = {}
-        self.reachability = Reachability()
+        self.reachability = UnreachableEndpoints()
         self.inventory = load(Path("lab.yaml"))
         self.facts, self.host_boots = facts, dict
         self.readiness = lambda: readiness(proxmox)
@@ -103,8 +108,10 @@ def test_restore_test_plan_forecasts_its_duration_from_earlier_restore_tests(
     typed: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert "forecast  duration unknown" in typed("box")[1]
-    occasion = Occasion(fault="rehearsal", target="a1", copies=("box",))
-    measured = Measured(seen={"copy/box": Seen(gone_s=0, lower_s=200, upper_s=200)})
+    occasion = ForecastOperation(fault="rehearsal", target="a1", copies=("box",))
+    measured = MeasuredOutages(
+        seen={"copy/box": MeasuredOutage(gone_s=0, lower_s=200, upper_s=200)}
+    )
     earlier = (PastDrill(id="one", occasion=occasion, measured=measured),)
     monkeypatch.setattr("blackstart.cli.rehearse.past_drills", lambda *_: earlier)
     code, told = typed("box", "--json", "plan.json")
@@ -402,11 +409,11 @@ class TestUpgrade:
             replaces="1",
         )
 
-        def upgrade_of(_: object, guest: str) -> Upgrade:
+        def upgrade_of(_: object, guest: str) -> GuestUpgrade:
             if guest not in ("box", "far"):
                 raise Unproven(f"{guest} has no package lists", fix="run `apt-get update` there")
             due = {"packages": (package,), "removed": ("old",)} if guest == "box" else {}
-            return Upgrade(guest=guest, notes=("its lists are 2h old",), **due)
+            return GuestUpgrade(guest=guest, notes=("its lists are 2h old",), **due)
 
         monkeypatch.setattr("blackstart.cli.rehearse.read_guest_upgrade", upgrade_of)
 
@@ -439,7 +446,7 @@ class TestUpgrade:
     def test_upgrade_trial_with_nothing_pending_is_unproven_when_package_lists_are_over_a_week_old(
         self, typed: Any, monkeypatch: Any, days: int, exit_code: int
     ) -> None:
-        upgrade = Upgrade(guest="far", lists_age_s=days * DAY_S)
+        upgrade = GuestUpgrade(guest="far", lists_age_s=days * DAY_S)
         monkeypatch.setattr("blackstart.cli.rehearse.read_guest_upgrade", lambda *_: upgrade)
         code, told = typed("far", "--upgrade", plan=("--arm", "home"))
         assert (code, "apt-get update" in told) == (exit_code, bool(exit_code)), told

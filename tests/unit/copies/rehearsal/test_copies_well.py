@@ -11,8 +11,8 @@ from blackstart.copies.rehearsal.copy_facts import (
     NEVER_RAN,
     NO_AGENT,
     CopyFacts,
-    Listening,
-    Running,
+    CopyListener,
+    CopyRuntimeState,
     declared_ports,
     find_copy_problems,
 )
@@ -76,7 +76,9 @@ def test_restored_guest_with_listening_services_passes_only_if_seen_to_stay_up(
     ports = declared_ports(evidence.inventory, "box").values()
     facts = CopyFacts(
         interfaces=Observed(source="qm", value={box.mac: (str(box.address),)}),
-        running=Observed(source="qm", value=Running(sockets=[Listening(port=it) for it in ports])),
+        running=Observed(
+            source="qm", value=CopyRuntimeState(sockets=[CopyListener(port=it) for it in ports])
+        ),
         well_at=evidence.began_at + 5.0,
         stayed=stayed,
     )
@@ -91,10 +93,10 @@ def test_restored_dhcp_server_fails_unless_it_listens_on_port_67(ports, verdict)
     lan = DhcpServer(address=str(box.address), interface="br0", guest="box")
     alone = {"services": {}, "dns": None, "dhcp": {"lan": lan}}
     evidence = replace(evidence, inventory=evidence.inventory.model_copy(update=alone))
-    sockets = [Listening(port=port, tcp=False) for port in ports]
+    sockets = [CopyListener(port=port, tcp=False) for port in ports]
     facts = CopyFacts(
         interfaces=Observed(source="qm", value={box.mac: (str(box.address),)}),
-        running=Observed(source="qm", value=Running(sockets=sockets)),
+        running=Observed(source="qm", value=CopyRuntimeState(sockets=sockets)),
         well_at=evidence.began_at + 5.0,
         stayed=True,
     )
@@ -120,10 +122,10 @@ def test_restored_guest_without_an_ip_is_unproven_if_its_dhcp_server_was_not_res
     lan = DhcpServer(address="192.0.2.62", interface="br0", guest=giving)
     alone = {"services": {}, "dns": None, "dhcp": {"lan": lan}}
     evidence = replace(evidence, inventory=evidence.inventory.model_copy(update=alone))
-    sockets = [Listening(port=67, tcp=False)]
+    sockets = [CopyListener(port=67, tcp=False)]
     facts = CopyFacts(
         interfaces=Observed(source="qm", value={box.mac: addresses}),
-        running=Observed(source="qm", value=Running(sockets=sockets)),
+        running=Observed(source="qm", value=CopyRuntimeState(sockets=sockets)),
     )
     (judgement,) = restored_guests_healthy(TURN, {"box": facts}).judge(evidence)
     assert (judgement.verdict, told in judgement.reason) == (verdict, True), judgement
@@ -252,7 +254,7 @@ FSTAB = "# <file system>\nUUID=1-2 / {} {} 0 1\nUUID=3-4 /srv ext4 ro 0 2\n"
 )
 def test_read_only_root_file_system_of_a_restored_guest_is_detected(inside, read_only) -> None:
     seen = parse_sockets_and_root({"out-data": SOCKETS + inside, "exitcode": 0})
-    assert (seen.sockets, seen.read_only) == ((Listening(port=80),), read_only)
+    assert (seen.sockets, seen.read_only) == ((CopyListener(port=80),), read_only)
 
 
 @pytest.mark.parametrize(
@@ -377,7 +379,8 @@ def test_restored_guest_that_lacks_its_passthrough_device_is_unproven_rather_tha
     turn = RestoreBatch(host="a1", copies=(copy.model_copy(update={"point": point}),))
     guest = good().inventory.guests["box"]
     facts = CopyFacts(
-        interfaces=seen({guest.mac: (str(guest.address),)}), running=seen(Running(sockets=()))
+        interfaces=seen({guest.mac: (str(guest.address),)}),
+        running=seen(CopyRuntimeState(sockets=())),
     )
     (judgement,) = restored_guests_healthy(turn, {"box": facts}).judge(good())
     assert judgement.verdict == verdict

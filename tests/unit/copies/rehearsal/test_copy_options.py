@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.copies.rehearsal.faults import Rehearsal
+from blackstart.copies.rehearsal.faults import RestoreRehearsal
 from blackstart.copies.rehearsal.model import RestoreBatch
 from blackstart.copies.rehearsal.steps import StartCopy
 from blackstart.copies.rehearsal.undo import CopyTool
@@ -151,7 +151,7 @@ def test_isolated_test_bridge_gets_the_largest_mtu_of_the_restored_guests(
     (copy,) = copies("box")
     point = copy.point.model_copy(update={"cards": archived_guest(DISK["pct"] + text).cards})
     turn = RestoreBatch(host="a1", copies=(copy.model_copy(update={"point": point}),))
-    network = Rehearsal("a1", turn, "x1").changes(scripted({})[0])[0]
+    network = RestoreRehearsal("a1", turn, "x1").changes(scripted({})[0])[0]
     shown = isolated(
         f"nft() {{ cat >/dev/null; }}; {network.command()} && "
         f"ip link add name port mtu {min(sizes)} type veth && ip link set port master {BRIDGE} && "

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.copies.rehearsal.model import Point, RehearsalPlan, Room
+from blackstart.copies.rehearsal.model import Capacity, RehearsalPlan, RestorePoint
 from blackstart.copies.rehearsal.planner import (
     boot_order,
     capacity_errors,
@@ -26,9 +26,9 @@ from tests.support.sites.proxmox_site import GIB, cluster, state
 GUESTS = ("maas", "dns2", "docker1", "k3s1")
 
 
-def point(guest: str, **changes: Any) -> Point:
+def point(guest: str, **changes: Any) -> RestorePoint:
     number = graph_sites.names_of(9).index(guest)
-    made = Point(
+    made = RestorePoint(
         guest=guest,
         kind="qemu",
         vmid=100 + number,
@@ -43,12 +43,12 @@ def point(guest: str, **changes: Any) -> Point:
     return made.model_copy(update=changes)
 
 
-def room(host: str, memory: int = 64, **stores: int) -> Room:
+def room(host: str, memory: int = 64, **stores: int) -> Capacity:
     free = {name: size * GIB for name, size in (stores or {"local": 900}).items()}
-    return Room(host=host, memory=memory * GIB, stores={"images": free, "rootdir": free})
+    return Capacity(host=host, memory=memory * GIB, stores={"images": free, "rootdir": free})
 
 
-def planned(*rooms: Room, points: tuple[Point, ...] = ()) -> RehearsalPlan:
+def planned(*rooms: Capacity, points: tuple[RestorePoint, ...] = ()) -> RehearsalPlan:
     graph = graph_sites.graph(graph_sites.inputs(4, 2))
     return plan(points or tuple(map(point, GUESTS)), graph, rooms, count(9000))
 
@@ -140,14 +140,14 @@ class TestRefusals:
             ),
             (
                 point("maas"),
-                Room(host="pve1", memory=64 * GIB, stores={}),
+                Capacity(host="pve1", memory=64 * GIB, stores={}),
                 "no active storage .* images",
             ),
             (point("maas"), room("pve1", memory=-3), "only 0.0 GiB .* on pve1"),
         ],
     )
     def test_restore_plan_refuses_a_guest_that_fits_on_no_host_and_suggests_a_fix(
-        self, given: Point, where: Room, why: str
+        self, given: RestorePoint, where: Capacity, why: str
     ) -> None:
         made = planned(where, points=(given,))
         assert made.turns == ()

@@ -13,17 +13,17 @@ from rich.console import Console
 
 from blackstart.copies.rehearsal import undo as copy_undo
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
-from blackstart.copies.rehearsal.copy_shell import InsideCopy, NotOurs
+from blackstart.copies.rehearsal.copy_shell import NotOurs, RestoredGuestShell
 from blackstart.copies.rehearsal.faults import restore_and_start_guests
 from blackstart.copies.rehearsal.model import RestoreBatch
-from blackstart.copies.rehearsal.report import Outcome, show_outcomes
-from blackstart.copies.rehearsal.upgrade_model import Trial
+from blackstart.copies.rehearsal.report import GuestUpgradeOutcome, show_outcomes
+from blackstart.copies.rehearsal.upgrade_model import CopyUpgradeResult
 from blackstart.drivers.local import LocalRunner
 from blackstart.model.results.verdict import Verdict
 from blackstart.practice.simulation.world import World
-from blackstart.predict.upgrades.file_transfer import Parcel
-from blackstart.predict.upgrades.installed import Installed, removed_manual_packages
-from blackstart.predict.upgrades.job_log import Log, join_last_lines
+from blackstart.predict.upgrades.file_transfer import FileBundle
+from blackstart.predict.upgrades.installed import InstalledPackages, removed_manual_packages
+from blackstart.predict.upgrades.job_log import JobLogSummary, join_last_lines
 from blackstart.predict.upgrades.jobs import SHELL
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.sites.simulated import site_of
@@ -49,7 +49,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_upgrade_trial_runs_no_command_in_a_guest_that_is_not_marked_as_a_test_copy(
     host: Path,
 ) -> None:
-    inside = InsideCopy(HERE, "a1", CONTAINER, MARK)
+    inside = RestoredGuestShell(HERE, "a1", CONTAINER, MARK)
     assert inside.run('echo "$1"', "$(a 'text')").stdout == "$(a 'text')\n"
     (host / "ran").unlink()
     (host / "9000.conf").write_text("#the owner's\n")
@@ -73,7 +73,7 @@ def test_file_transfer_into_a_guest_survives_a_repeated_chunk_and_detects_corrup
     host: Path, damaged: bool
 ) -> None:
     files = {"a.deb": bytes(range(256)), "b.deb": b"b", "c.deb": b"c" * 243}
-    parcel, inside = Parcel(), InsideCopy(HERE, "a1", CONTAINER, MARK)
+    parcel, inside = FileBundle(), RestoredGuestShell(HERE, "a1", CONTAINER, MARK)
     for name, content in files.items():
         parcel.add(name, io.BytesIO(content))
     parcel.add_job_and_digests(SHELL("verify", DAMAGED=90))
@@ -90,10 +90,12 @@ def test_file_transfer_into_a_guest_survives_a_repeated_chunk_and_detects_corrup
     assert not (host / "a.deb").exists()
 
 
-def reported(directory: Path, log: str) -> Log:
+def reported(directory: Path, log: str) -> JobLogSummary:
     (directory / "log").write_text(log)
     words = ["sh", "-c", f"jobs={directory}\n{SHELL('report')}", "sh", "."]
-    return Log.read(subprocess.run(words, capture_output=True, text=True, check=True).stdout)
+    return JobLogSummary.read(
+        subprocess.run(words, capture_output=True, text=True, check=True).stdout
+    )
 
 
 def test_dpkg_log_parser_names_the_failed_package_and_not_the_last_one(tmp_path: Path) -> None:
@@ -107,7 +109,7 @@ def test_dpkg_log_parser_names_the_failed_package_and_not_the_last_one(tmp_path:
         "\x1b[31mno such user\x1b[0m\ndpkg: error processing package app:amd64 (--configure):\n"
         " its script returned error exit status 1\nSetting up other (1) ...\n",
     )
-    assert log == Log(
+    assert log == JobLogSummary(
         "app",
         "no such user | its script returned error exit status 1",
         ("replace /etc/ssh/sshd_config? Your version was kept",),
@@ -131,8 +133,10 @@ def test_identical_last_log_lines_are_quoted_once_in_a_failure_message() -> None
 
 def test_failed_upgrade_trial_prints_each_failure_reason_once() -> None:
     console = Console(file=io.StringIO())
-    trial = Trial(failed=("a has failed", "b has failed"), took={"boot": 3.0})
-    show_outcomes(console, {"box": Outcome(Verdict.FAIL, "a has failed; and 1 more", trial)})
+    trial = CopyUpgradeResult(failed=("a has failed", "b has failed"), took={"boot": 3.0})
+    show_outcomes(
+        console, {"box": GuestUpgradeOutcome(Verdict.FAIL, "a has failed; and 1 more", trial)}
+    )
     assert console.file.getvalue().splitlines() == [
         "FAIL      upgrade of box: a has failed; and 1 more",
         "fail      b has failed",
@@ -157,6 +161,8 @@ def test_long_log_line_is_redacted_before_it_is_truncated() -> None:
 def test_manually_installed_package_removed_by_an_upgrade_is_reported_unless_replaced(
     section: str, manual: str, new: str, expected: list[str]
 ) -> None:
-    before = Installed.read(f"installed\told:all\t1\t{section}\t, \n{manual}")
-    after = Installed.read(f"config-files\told:all\t1\t\t, \ninstalled\tnew:all\t2\t\t{new}")
+    before = InstalledPackages.read(f"installed\told:all\t1\t{section}\t, \n{manual}")
+    after = InstalledPackages.read(
+        f"config-files\told:all\t1\t\t, \ninstalled\tnew:all\t2\t\t{new}"
+    )
     assert removed_manual_packages(before, after) == expected

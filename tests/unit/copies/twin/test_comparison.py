@@ -9,12 +9,12 @@ from blackstart.copies.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PO
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.logs import best_line
 from blackstart.observe.hoststate.model import (
-    Container,
-    Interface,
+    AddressInterface,
+    ContainerState,
+    KernelModule,
+    KernelModules,
     Listener,
-    Module,
-    Modules,
-    Mount,
+    MountedFilesystemState,
 )
 from tests.support.copies import twin_host
 from tests.support.copies import twin_states as host
@@ -52,7 +52,7 @@ def test_comparison_reports_the_missing_port_of_a_server_started_from_a_login_se
 
 
 def test_comparison_reports_a_missing_container_and_its_published_port_as_one_regression():
-    wiki = Container(name="wiki", image="web", image_id="1", status="running")
+    wiki = ContainerState(name="wiki", image="web", image_id="1", status="running")
     proxy = Listener(program="docker-proxy", unit="docker.service")
     before = snapshot(containers={"wiki": wiki}, listeners={**host.LISTENERS, "8111/tcp": proxy})
     assert keys(losses(before)) == [(CONTAINERS, "wiki")]
@@ -62,14 +62,17 @@ def test_comparison_reports_a_missing_container_and_its_published_port_as_one_re
 def test_comparison_reports_missing_addresses_routes_and_mounts_on_a_host_without_systemd():
     before = snapshot(
         units=None,
-        addresses={"192.0.2.10/24": Interface(name="eth0"), "192.0.2.53/24": Interface(name="lo")},
-        mounts={**host.MOUNTS, "/srv": Mount(source="/dev/vdb", type="xfs")},
+        addresses={
+            "192.0.2.10/24": AddressInterface(name="eth0"),
+            "192.0.2.53/24": AddressInterface(name="lo"),
+        },
+        mounts={**host.MOUNTS, "/srv": MountedFilesystemState(source="/dev/vdb", type="xfs")},
     )
     found = losses(
         before,
         units=None,
         routes={},
-        mounts={"/": Mount(source="/dev/vda1", type="ext4", writable=False)},
+        mounts={"/": MountedFilesystemState(source="/dev/vda1", type="ext4", writable=False)},
     )
     assert keys(found) == [
         (MOUNTS, "/"),
@@ -84,8 +87,8 @@ def test_comparison_reports_missing_addresses_routes_and_mounts_on_a_host_withou
     "before",
     [
         snapshot(mounts=NFS),
-        snapshot(addresses={"100.64.0.7/32": Interface(name="tailscale0", kind="tun")}),
-        snapshot(addresses={"192.0.2.11/24": Interface(name="wlan0")}),
+        snapshot(addresses={"100.64.0.7/32": AddressInterface(name="tailscale0", kind="tun")}),
+        snapshot(addresses={"192.0.2.11/24": AddressInterface(name="wlan0")}),
         snapshot(mounts=None),
         snapshot(state="starting"),
     ],
@@ -96,9 +99,9 @@ def test_twin_comparison_is_unproven_for_missing_nfs_vpn_or_wifi_or_an_incomplet
 
 
 def test_comparison_reports_a_kernel_module_only_when_it_is_unavailable_in_the_twin():
-    loaded = {"zfs": Module(foreign=True), "coretemp": Module()}
-    before = snapshot(modules=Modules(loaded=loaded, available=("zfs", "coretemp")))
-    twin = Modules(available=("coretemp",), wanted=("coretemp",))
+    loaded = {"zfs": KernelModule(foreign=True), "coretemp": KernelModule()}
+    before = snapshot(modules=KernelModules(loaded=loaded, available=("zfs", "coretemp")))
+    twin = KernelModules(available=("coretemp",), wanted=("coretemp",))
     assert keys(losses(before, modules=twin)) == [(MODULES, "zfs")]
 
 
@@ -117,7 +120,9 @@ def explain(tmp_path, journals, *, kvm=True, changed=(), kernel_image=None, **mo
     machine = SimpleNamespace(plan=plan, cache=cache, network=twin_host.link())
     before = snapshot(units=dict.fromkeys(journals, RUNNING), listeners={}, mounts=NFS)
     found = losses(before, units=dict.fromkeys(journals, FAILED), mounts=NFS)
-    return causes.Examiner(machine, before).explain(found, Twin(tmp_path, journals, **more), "nas")
+    return causes.FailureDiagnoser(machine, before).explain(
+        found, Twin(tmp_path, journals, **more), "nas"
+    )
 
 
 def test_cause_of_a_failed_unit_is_the_programs_error_line_rather_than_a_systemd_message(tmp_path):
@@ -175,7 +180,7 @@ def test_device_timeout_is_blamed_on_emulation_only_without_kvm_and_if_the_real_
         kernel=None, emulator=SimpleNamespace(kvm=kvm), memory_mib=64, host=described
     )
     console = f"[ TIME ] Timed out waiting for device dev-{device}.device - /dev/{device}.\n"
-    examiner = causes.Examiner(SimpleNamespace(plan=plan), snapshot())
+    examiner = causes.FailureDiagnoser(SimpleNamespace(plan=plan), snapshot())
     assert examiner.lack_of_machine(console) == lack
 
 
@@ -194,7 +199,7 @@ def test_console_error_is_a_twin_limitation_only_for_a_renamed_disk_or_an_unsupp
 ):
     described = twin_host.host(block_devices=frozenset({"/dev/disk/by-id/ata-1"}))
     plan = SimpleNamespace(emulator=SimpleNamespace(kvm=True), memory_mib=64, host=described)
-    lack = causes.Examiner(SimpleNamespace(plan=plan), snapshot()).lack_of_machine(console)
+    lack = causes.FailureDiagnoser(SimpleNamespace(plan=plan), snapshot()).lack_of_machine(console)
     assert reason in lack.reason if reason else lack is None
 
 

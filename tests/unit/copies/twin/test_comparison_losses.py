@@ -20,15 +20,15 @@ from blackstart.copies.twin.loss import (
     UNITS,
 )
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.model import (
-    Container,
+    ContainerState,
+    KernelModule,
+    KernelModules,
     Listener,
-    Module,
-    Modules,
-    Mount,
-    Unit,
-    Units,
+    MountedFilesystemState,
+    SystemdState,
+    SystemdUnit,
 )
 from tests.support.common.matchers import Ending
 from tests.support.copies import twin_host, twin_states
@@ -62,7 +62,7 @@ def test_list_of_twin_checks_omits_those_that_are_disabled_or_have_no_baseline_d
     [("firewall", "80/tcp", PORTS), ("firewall", "", RULES), ("answers", "80/tcp", SERVICES)],
 )
 def test_blocked_port_is_reported_by_the_port_check_and_not_the_firewall_check(part, port, check):
-    assert check_of(Problem(part=part, text="", port=port)) == check
+    assert check_of(StateRegression(part=part, text="", port=port)) == check
 
 
 def cron(unit):
@@ -70,17 +70,17 @@ def cron(unit):
 
 
 def of_user(unit):
-    return {"user_units": {"ann": Units(state="running", units={"a.service": unit})}}
+    return {"user_units": {"ann": SystemdState(state="running", units={"a.service": unit})}}
 
 
-WIKI = {"containers": {"a": Container(name="a", image="", image_id="", status="running")}}
-LOOPING = Unit(active="activating", sub="auto-restart", file="enabled", restarts=9)
-SHARE_UNIT = Unit(active="active", sub="mounted", file="generated", wanted_by=("a.target",))
+WIKI = {"containers": {"a": ContainerState(name="a", image="", image_id="", status="running")}}
+LOOPING = SystemdUnit(active="activating", sub="auto-restart", file="enabled", restarts=9)
+SHARE_UNIT = SystemdUnit(active="active", sub="mounted", file="generated", wanted_by=("a.target",))
 DISABLED = DEAD.model_copy(update={"file": "disabled"})
 
 
 def with_mount(kind):
-    mounts = {**twin_states.MOUNTS, "/mnt": Mount(source="x:/a", type=kind)}
+    mounts = {**twin_states.MOUNTS, "/mnt": MountedFilesystemState(source="x:/a", type=kind)}
     return {"units": {**twin_states.UNITS, "mnt.mount": SHARE_UNIT}, "mounts": mounts}
 
 
@@ -90,7 +90,7 @@ def with_mount(kind):
         ({}, cron(DEAD), {"unit": "cron.service", "fix": "", "final": False, "pending": False}),
         ({}, cron(DISABLED), {"fix": Ending("enable --now -- cron.service"), "final": True}),
         ({}, cron(LOOPING), {"looping": True, "final": True}),
-        ({}, cron(Unit(active="activating", sub="start")), {"pending": True}),
+        ({}, cron(SystemdUnit(active="activating", sub="start")), {"pending": True}),
         (WIKI, {}, {"subject": "a", "unit": ""}),
         (of_user(RUNNING), of_user(FAILED), {"unit": ""}),
         (
@@ -99,8 +99,8 @@ def with_mount(kind):
             {"fix": Ending("sysctl -p ...")},
         ),
         (
-            {"modules": Modules(loaded={"zfs": Module(foreign=True)})},
-            {"modules": Modules(available=())},
+            {"modules": KernelModules(loaded={"zfs": KernelModule(foreign=True)})},
+            {"modules": KernelModules(available=())},
             {"final": True},
         ),
         (with_mount("nfs4"), {}, {"subject": "mnt.mount", "lack": NO_NAS}),
@@ -144,7 +144,7 @@ def test_failed_login_session_and_its_closed_port_are_reported_as_one_failure():
 
 
 def test_missing_device_driver_is_ignored_because_the_twin_has_different_hardware():
-    before, twin = (snapshot(modules=Modules(devices={"usb:a": it})) for it in ("uas", ""))
+    before, twin = (snapshot(modules=KernelModules(devices={"usb:a": it})) for it in ("uas", ""))
     assert baseline(before).compare(twin)[0] == []
 
 
@@ -154,7 +154,7 @@ def test_missing_device_driver_is_ignored_because_the_twin_has_different_hardwar
 )
 def test_host_that_is_still_booting_is_reported_once(twin, unread):
     before = snapshot()
-    booting = Units(state="starting", units=twin_states.UNITS)
+    booting = SystemdState(state="starting", units=twin_states.UNITS)
     before = before.model_copy(update={"units": Observed(source="", value=booting)})
     found, _ = baseline(before).compare(snapshot(**twin))
     assert [it.subject for it in found] == ["host boot", *unread]

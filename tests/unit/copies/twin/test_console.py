@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.copies.twin import overlay, screen
-from blackstart.copies.twin.console import Console
+from blackstart.copies.twin.console import TwinConsole
 
 VGA_A = bytes.fromhex("000010386cc6c6fec6c6c6c600000000")
 
@@ -40,7 +40,7 @@ def console_with(output):
         screen=bytes,
         serial_output=output.encode,
     )
-    console = Console(machine)
+    console = TwinConsole(machine)
     console.read()
     return console
 

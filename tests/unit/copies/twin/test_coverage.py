@@ -9,32 +9,38 @@ import pytest
 from blackstart.copies.twin.change import findings as change_findings
 from blackstart.copies.twin.coverage import assess_modified_twin, assess_twin
 from blackstart.copies.twin.findings import describe
-from blackstart.copies.twin.guests.containers import Container
+from blackstart.copies.twin.guests.containers import LiveContainer
 from blackstart.copies.twin.hosted import running_guests, split_tolerated
-from blackstart.copies.twin.loss import GUESTS, NO_NAS, UPGRADE_INSTALLS, UPGRADE_KEEPS, Loss
+from blackstart.copies.twin.loss import (
+    GUESTS,
+    NO_NAS,
+    UPGRADE_INSTALLS,
+    UPGRADE_KEEPS,
+    TwinRegression,
+)
 from blackstart.copies.twin.upgrade import findings as upgrade_findings
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.guests.model import Guest, Hypervisor
+from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
 from tests.support.copies import twin_states
 from tests.support.copies.twin_findings import BASELINE, EQUAL, trial
 
-VM = Guest(id="100", name="ha", is_vm=True, status="running", manager="proxmox")
-WEB = Guest(id="200", name="web", is_vm=False, status="running", manager="proxmox")
+VM = GuestState(id="100", name="ha", is_vm=True, status="running", manager="proxmox")
+WEB = GuestState(id="200", name="web", is_vm=False, status="running", manager="proxmox")
 HEALTHY = twin_states.snapshot()
 BROKEN = twin_states.snapshot(units=twin_states.UNITS | {"cron.service": twin_states.FAILED})
-NOT_STARTED = Loss(GUESTS, "100", "it does not start")
+NOT_STARTED = TwinRegression(GUESTS, "100", "it does not start")
 
 
 def node(*guests, inside=HEALTHY):
     listed = {guest.key: guest for guest in guests}
-    state = twin_states.snapshot(guests=(*listed,), hypervisor=Hypervisor(guests=listed))
+    state = twin_states.snapshot(guests=(*listed,), hypervisor=HypervisorState(guests=listed))
     return state.model_copy(update={"guest_states": {WEB.key: inside}})
 
 
 def loss_in_container():
     inside = replace(BASELINE, name="200")
     (loss,) = inside.compare(BROKEN)[0]
-    return Container("pct", "nas", inside, (), None).qualify(loss)
+    return LiveContainer("pct", "nas", inside, (), None).qualify(loss)
 
 
 def hypervisor_trial(*losses, booted=("ha",), tolerate=(), **more):
@@ -131,7 +137,9 @@ def test_permanent_running_guests_are_listed_by_name_or_by_id_if_the_name_is_amb
     changes, names
 ):
     guests = {VM.key: VM, WEB.key: WEB.model_copy(update=changes)}
-    assert [*running_guests(twin_states.snapshot(hypervisor=Hypervisor(guests=guests)))] == names
+    assert [
+        *running_guests(twin_states.snapshot(hypervisor=HypervisorState(guests=guests)))
+    ] == names
 
 
 @pytest.mark.parametrize("subject", ["300", "2000/cron.service"])

@@ -18,20 +18,20 @@ from blackstart.copies.twin.loss import (
     UNCHANGED,
     UNITS,
     UPGRADE_BOOTS,
-    Lack,
-    Loss,
+    TwinLimitation,
+    TwinRegression,
 )
-from blackstart.model.results.finding import Breaks, Severity
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.model import Interface, Mount
+from blackstart.model.results.finding import FindingImpact, Severity
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.model import AddressInterface, MountedFilesystemState
 from tests.support.common.matchers import Ending
 from tests.support.copies import twin_states
 from tests.support.copies.twin_findings import BASELINE, CHECKS, COMMAND, EQUAL, results, trial
 
-MINOR = Lack("no sensor", minor=True)
-PORT = Problem(part="ports", text="80 is closed", subject="80/tcp")
-UNIT = Problem(part="units", text="", subject="a")
-FAILED = Loss(UNITS, "a", "a has failed")
+MINOR = TwinLimitation("no sensor", minor=True)
+PORT = StateRegression(part="ports", text="80 is closed", subject="80/tcp")
+UNIT = StateRegression(part="units", text="", subject="a")
+FAILED = TwinRegression(UNITS, "a", "a has failed")
 WITH_PORT = replace(FAILED, problem=UNIT, consequences=(PORT,))
 
 
@@ -44,13 +44,13 @@ WITH_PORT = replace(FAILED, problem=UNIT, consequences=(PORT,))
         (replace(WITH_PORT, lack=SLOW), True, UNITS, "unproven", {PORTS}),
         (replace(WITH_PORT, lack=MINOR), True, RESEMBLES, "unproven", set()),
         (replace(FAILED, lack=NO_NAS), False, UNITS, "unproven", set()),
-        (Loss(BOOTS, "a", "", lack=NO_NAS), True, BOOTS, "unproven", set()),
+        (TwinRegression(BOOTS, "a", "", lack=NO_NAS), True, BOOTS, "unproven", set()),
     ],
 )
 def test_regression_in_a_twin_fails_one_check_and_related_checks_are_not_marked_passed(
     loss, logged_in, check, verdict, withheld
 ):
-    first, *others = results(Loss(UPGRADE_BOOTS, "a", ""), loss, logged_in=logged_in)
+    first, *others = results(TwinRegression(UPGRADE_BOOTS, "a", ""), loss, logged_in=logged_in)
     assert (first.check, first.verdict) == (check, verdict)
     assert first.items == ("a",) * (check == COMPLETE)
     assert {it.check: it.verdict for it in others} == dict.fromkeys(
@@ -59,14 +59,19 @@ def test_regression_in_a_twin_fails_one_check_and_related_checks_are_not_marked_
 
 
 def test_each_regression_in_a_twin_becomes_a_separate_finding():
-    found = results(FAILED, Loss(PORTS, "b", ""), Loss(PORTS, "", "", lack=NO_NAS), compared=set())
+    found = results(
+        FAILED,
+        TwinRegression(PORTS, "b", ""),
+        TwinRegression(PORTS, "", "", lack=NO_NAS),
+        compared=set(),
+    )
     assert [(it.check, it.items) for it in found] == [(UNITS, ()), (PORTS, ()), (COMPLETE, ())]
 
 
 def test_only_differences_that_harm_no_service_are_warnings():
     kinds = {it.check: (it.severity, it.breaks) for it in results()}
-    assert kinds == dict.fromkeys(CHECKS, (Severity.CRITICAL, Breaks.BOOT)) | dict.fromkeys(
-        (RESEMBLES, UNCHANGED), (Severity.WARNING, Breaks.VISIBILITY)
+    assert kinds == dict.fromkeys(CHECKS, (Severity.CRITICAL, FindingImpact.BOOT)) | dict.fromkeys(
+        (RESEMBLES, UNCHANGED), (Severity.WARNING, FindingImpact.VISIBILITY)
     )
 
 
@@ -86,7 +91,7 @@ def test_fix_suggests_a_debug_shell_only_if_login_to_the_twin_succeeded(loss, lo
 def test_twin_of_the_nfs_server_is_suggested_for_a_missing_mount_only_if_in_the_inventory(
     server, fix
 ):
-    mounts = {"/mnt": Mount(source=f"{server}:/a", type="nfs4")}
+    mounts = {"/mnt": MountedFilesystemState(source=f"{server}:/a", type="nfs4")}
     nodes = twin_states.SITE["nodes"] | {"store": {"address": "192.0.2.99"}}
     baseline = twin_states.baseline(twin_states.snapshot(mounts=mounts), nodes=nodes)
     (loss,) = baseline.compare(twin_states.snapshot(mounts={}))[0]
@@ -99,7 +104,7 @@ def test_twin_of_the_nfs_server_is_suggested_for_a_missing_mount_only_if_in_the_
 
 
 def test_twin_warnings_are_merged_into_one_finding_and_skipped_comparisons_are_listed_once():
-    addresses = {f"192.0.2.{it}/24": Interface(name="eth0") for it in (10, 11, 12, 13)}
+    addresses = {f"192.0.2.{it}/24": AddressInterface(name="eth0") for it in (10, 11, 12, 13)}
     _, assessment = BASELINE.compare(twin_states.snapshot(addresses=addresses, mounts=None))
     found = results(assessment=assessment)
     (warning,) = (it for it in found if it.check == UNCHANGED)
@@ -134,7 +139,7 @@ def test_failure_message_notes_power_cut_only_failures_secondary_failures_and_tw
 def test_screenshot_is_attached_only_to_the_finding_for_a_stuck_host_boot(
     check, line, screenshot, count
 ):
-    loss = Loss(check, "a", "", evidence=(line,))
+    loss = TwinRegression(check, "a", "", evidence=(line,))
     assert len(evidence_of(loss, trial(screenshot=screenshot))) == count
 
 
@@ -154,8 +159,11 @@ def compared(*losses):
         (trial(booted_guests=["a"], guests=SimpleNamespace(remarks=["b"])), "their own: a; b"),
         (compared(), "1 route came back"),
         (compared(replace(FAILED, lack=MINOR)), "1 route came back"),
-        (compared(Loss(UPGRADE_BOOTS, "a", "", problem=UNIT)), "; 2 units, 1 port, ..."),
-        (compared(replace(FAILED, problem=Problem(part="units", text=""))), "; 2 units, ..."),
+        (compared(TwinRegression(UPGRADE_BOOTS, "a", "", problem=UNIT)), "; 2 units, 1 port, ..."),
+        (
+            compared(replace(FAILED, problem=StateRegression(part="units", text=""))),
+            "; 2 units, ...",
+        ),
         (compared(WITH_PORT), "; 1 of 2 units, 0 of 1 port, ..."),
         (
             compared(replace(FAILED, problem=UNIT), replace(WITH_PORT, lack=NO_NAS)),

@@ -6,15 +6,15 @@ from dataclasses import replace
 import pytest
 
 from blackstart.copies.twin import emulator, generic_kernel, hardware
-from blackstart.copies.twin.host import Disk, Nic, Root
+from blackstart.copies.twin.host import HostDisk, HostNic, RootFilesystem
 from blackstart.errors import Unproven
 from tests.support.copies import twin_host
 
 PI = twin_host.host(
     architecture="aarch64",
-    disks=(Disk("sda", 1 << 20, "uas"), Disk("mmcblk0", 1 << 20, "sdhci-iproc")),
-    nics=(Nic("end0", twin_host.MAC, "bcmgenet"),),
-    root=Root("/dev/mmcblk0p2", "btrfs", "/@ $(reboot)"),
+    disks=(HostDisk("sda", 1 << 20, "uas"), HostDisk("mmcblk0", 1 << 20, "sdhci-iproc")),
+    nics=(HostNic("end0", twin_host.MAC, "bcmgenet"),),
+    root=RootFilesystem("/dev/mmcblk0p2", "btrfs", "/@ $(reboot)"),
     kernel_parameters=("console=serial0,115200", "root=PARTUUID=1-02", "systemd.mask=a.service"),
 )
 
@@ -72,7 +72,7 @@ def test_generic_kernel_command_line_keeps_only_the_hosts_systemd_parameters():
 @pytest.mark.parametrize("device", ["/dev/mapper/vg-root", "/dev/md0", "/dev/sdaa1", "overlay", ""])
 def test_generic_kernel_raises_unproven_when_the_root_device_is_not_a_plain_partition(device):
     with pytest.raises(Unproven, match="plain partition"):
-        generic_kernel.root_device(replace(PI, root=Root(device, "ext4")))
+        generic_kernel.root_device(replace(PI, root=RootFilesystem(device, "ext4")))
 
 
 @pytest.mark.parametrize("architecture", ["aarch64", "x86_64"])

@@ -8,12 +8,12 @@ from ipaddress import ip_interface
 import pytest
 
 from blackstart.copies.twin import hardware, host, nvram
-from blackstart.copies.twin.segments import Wire, segments_of
+from blackstart.copies.twin.segments import NicVlan, segments_of
 from blackstart.drivers import sections
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Unproven
-from blackstart.observe.hoststate.model import Mount
-from blackstart.observe.hoststate.subject import Output
+from blackstart.observe.hoststate.model import MountedFilesystemState
+from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS
 from tests.support.copies import twin_host
 
@@ -89,7 +89,7 @@ def test_host_parser_extracts_disks_nics_dhcp_lease_and_login_from_the_script_ou
     assert (disk.boot_rank, disk.raid_superblocks) == (1, (4104 * 512,))
     assert (nic.driver, nic.pci) == ("r8169", (3, 0, 0))
     assert (segment.lease, segment.router) == (ip_interface("192.0.2.10/24"), "192.0.2.1")
-    assert described.login == host.Login("192.0.2.77", "192.0.2.10", 2222)
+    assert described.login == host.SshEndpoints("192.0.2.77", "192.0.2.10", 2222)
     assert described.efi is None
 
 
@@ -125,7 +125,7 @@ def test_vlan_on_a_bridge_on_a_bond_is_mapped_to_both_physical_nics():
         link("docker0", "bridge", "172.17.0.1"),
     ]
     (segment,) = segments_of(["eth0", "eth1", "eth2"], links, [], [])
-    assert segment.wires == (Wire("eth0", 20), Wire("eth1", 20))
+    assert segment.wires == (NicVlan("eth0", 20), NicVlan("eth1", 20))
 
 
 def test_segments_of_a_vlan_aware_bridge_get_their_tags_from_the_port_vlan_table():
@@ -140,7 +140,7 @@ def test_segments_of_a_vlan_aware_bridge_get_their_tags_from_the_port_vlan_table
         {"ifname": "vmbr0", "vlans": [{"vlan": 1, **native}, {"vlan": 5}]},
     ]
     segments = segments_of(["eth0"], links, [], vlans)
-    assert [it.wires for it in segments] == [(Wire("eth0", 0),), (Wire("eth0", 5),)]
+    assert [it.wires for it in segments] == [(NicVlan("eth0", 0),), (NicVlan("eth0", 5),)]
 
 
 def boot_entry(*nodes):
@@ -161,8 +161,8 @@ def test_mount_parser_omits_docker_and_runtime_mounts():
         "2 1 0:9 / /var/lib/docker/btrfs rw - btrfs /dev/sda2 rw",
         "3 1 0:9 / /run/user/0 rw - tmpfs tmpfs rw",
     )
-    parsed = MOUNTS.parse(Output({"mounts": sections.SectionOutput(rows)}))
-    expected = Mount(
+    parsed = MOUNTS.parse(HostScriptOutput({"mounts": sections.SectionOutput(rows)}))
+    expected = MountedFilesystemState(
         source="/dev/sda1",
         type="ext4",
         writable=False,
@@ -179,7 +179,7 @@ def test_long_disk_serial_is_truncated_for_usb_but_kept_with_a_short_device_id_f
     driver, length
 ):
     serial = "6d09466047a1b2002a3f5c1e0b7d4e91"
-    described = twin_host.host(disks=[host.Disk("sda", 1 << 30, driver, serial=serial)])
+    described = twin_host.host(disks=[host.HostDisk("sda", 1 << 30, driver, serial=serial)])
     options = hardware.devices(described, [0]).arguments[-1].split(",")
     assert f"serial={serial[:length]}" in options
     assert (f"device_id={serial[:20]}" in options) is (length > 20)

@@ -4,25 +4,28 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.copies.twin.console import DeadEnd
+from blackstart.copies.twin.console import StuckBootState
 from blackstart.copies.twin.judge import (
     AT_PROMPT_S,
     IDLE_AT_PROMPT_S,
     IDLE_S,
-    Observation,
+    PreLoginObservation,
     classify_boot,
     judge_trial,
 )
-from blackstart.copies.twin.loss import BOOTS, LOGIN, NETWORK, NO_NETWORK, UNITS, Loss
+from blackstart.copies.twin.loss import BOOTS, LOGIN, NETWORK, NO_NETWORK, UNITS, TwinRegression
 
-INITRD = {"dead_end": DeadEnd("", "the initrd stops in its shell", True, True), "silent_s": 9}
+INITRD = {
+    "dead_end": StuckBootState("", "the initrd stops in its shell", True, True),
+    "silent_s": 9,
+}
 AT_PROMPT = {"prompt_s": 1, "idle_s": IDLE_AT_PROMPT_S + 1}
-NGINX = Loss(UNITS, "nginx", "nginx has failed")
+NGINX = TwinRegression(UNITS, "nginx", "nginx has failed")
 STARTING = replace(NGINX, pending=True)
 
 
 def classify(observed):
-    return classify_boot(Observation("192.0.2.10", 22, "eth0", **observed))
+    return classify_boot(PreLoginObservation("192.0.2.10", 22, "eth0", **observed))
 
 
 @pytest.mark.parametrize(

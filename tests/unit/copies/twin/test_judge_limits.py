@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from blackstart.copies.twin import judge
-from blackstart.copies.twin.console import DeadEnd
+from blackstart.copies.twin.console import StuckBootState
 from blackstart.copies.twin.judge import (
     AT_PROMPT_S,
     CALM_S,
@@ -15,9 +15,9 @@ from blackstart.copies.twin.judge import (
     LOADER_SILENCE_S,
     STALLED_S,
     STILL_STARTING,
-    Appliance,
-    Observation,
-    Omitted,
+    ApplianceObservation,
+    OmittedDevices,
+    PreLoginObservation,
 )
 from blackstart.copies.twin.loss import (
     BOOTS,
@@ -28,23 +28,25 @@ from blackstart.copies.twin.loss import (
     PORTS,
     SLOW,
     UNITS,
-    Loss,
+    TwinRegression,
 )
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.recovery import Status
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.recovery import PendingReason
 
-PANIC = DeadEnd("", "panic")
+PANIC = StuckBootState("", "panic")
 NO_KERNEL = {"has_kernel": False}
 NO_ADDRESS = {"has_address": False}
 CLOSED = {"missing": ["port 80"]}
 
 
 def host(**seen):
-    return judge.classify_boot(Observation("192.0.2.10", 22, "eth0", **seen))
+    return judge.classify_boot(PreLoginObservation("192.0.2.10", 22, "eth0", **seen))
 
 
 def guest(omitted=(), **seen):
-    return judge.classify_appliance(Appliance(**seen), Omitted(**dict.fromkeys(omitted, True)))
+    return judge.classify_appliance(
+        ApplianceObservation(**seen), OmittedDevices(**dict.fromkeys(omitted, True))
+    )
 
 
 @pytest.mark.parametrize(
@@ -84,7 +86,7 @@ def test_silent_console_alone_does_not_fail_a_twin(classify, seen):
 
 IDLE = {"idle_s": IDLE_S + 1}
 STUCK = {"silent_s": 3 * IDLE_S}
-NO_DISK = DeadEnd("", "no disk", finds_no_disk=True)
+NO_DISK = StuckBootState("", "no disk", finds_no_disk=True)
 
 
 @pytest.mark.parametrize(
@@ -140,14 +142,16 @@ def test_busy_guest_at_a_login_prompt_with_a_closed_port_is_not_failed_before_th
 
 
 def loss_of(part, check=PORTS, before="", **fields):
-    return Loss(check, "a", "", problem=Problem(part=part, text="", before=before), **fields)
+    return TwinRegression(
+        check, "a", "", problem=StateRegression(part=part, text="", before=before), **fields
+    )
 
 
 @pytest.mark.parametrize(
     ("loss", "may_be_late", "may_warm_up"),
     [
-        (Loss(PORTS, "a", ""), True, False),
-        (Loss(UNITS, "a", ""), False, False),
+        (TwinRegression(PORTS, "a", ""), True, False),
+        (TwinRegression(UNITS, "a", ""), False, False),
         (loss_of("ports", before="listens"), True, False),
         (loss_of("answers"), True, True),
         (loss_of("answers", final=True), False, False),
@@ -166,11 +170,11 @@ def test_twin_allows_extra_time_only_for_a_service_that_may_still_start(
 @pytest.mark.parametrize(
     ("loss", "slow", "lack"),
     [
-        (Loss(PORTS, "a", ""), False, None),
-        (Loss(PORTS, "a", ""), True, SLOW),
-        (Loss(UNITS, "a", ""), True, None),
-        (Loss(UNITS, "a", "", pending=True), False, STILL_STARTING),
-        (Loss(UNITS, "a", "", pending=True, lack=NO_NAS), False, NO_NAS),
+        (TwinRegression(PORTS, "a", ""), False, None),
+        (TwinRegression(PORTS, "a", ""), True, SLOW),
+        (TwinRegression(UNITS, "a", ""), True, None),
+        (TwinRegression(UNITS, "a", "", pending=True), False, STILL_STARTING),
+        (TwinRegression(UNITS, "a", "", pending=True, lack=NO_NAS), False, NO_NAS),
     ],
 )
 def test_unit_still_starting_or_port_closed_in_a_slow_twin_is_unproven_at_the_timeout(
@@ -179,19 +183,19 @@ def test_unit_still_starting_or_port_closed_in_a_slow_twin_is_unproven_at_the_ti
     assert judge.excuse_late(loss, slow=slow).lack is lack
 
 
-WARMING, FAILED = loss_of("answers"), Loss(UNITS, "a", "")
+WARMING, FAILED = loss_of("answers"), TwinRegression(UNITS, "a", "")
 STARTING = replace(FAILED, pending=True)
 
 
 @pytest.mark.parametrize(
     ("loss", "status"),
     [
-        (STARTING, Status.STARTING),
-        (WARMING, Status.MISSING),
-        (replace(FAILED, final=False), Status.MISSING),
-        (replace(FAILED, final=True), Status.FINAL),
-        (replace(FAILED, final=True, looping=True), Status.MISSING),
-        (replace(FAILED, final=False, lack=SLOW), Status.FINAL),
+        (STARTING, PendingReason.STARTING),
+        (WARMING, PendingReason.MISSING),
+        (replace(FAILED, final=False), PendingReason.MISSING),
+        (replace(FAILED, final=True), PendingReason.FINAL),
+        (replace(FAILED, final=True, looping=True), PendingReason.MISSING),
+        (replace(FAILED, final=False, lack=SLOW), PendingReason.FINAL),
     ],
 )
 def test_twin_regression_is_classified_as_final_only_if_waiting_cannot_resolve_it(loss, status):
@@ -199,10 +203,10 @@ def test_twin_regression_is_classified_as_final_only_if_waiting_cannot_resolve_i
 
 
 def test_same_unit_on_the_host_and_in_a_container_is_awaited_under_separate_keys():
-    on_host = replace(FAILED, problem=Problem(part="units", text="", subject="a"))
+    on_host = replace(FAILED, problem=StateRegression(part="units", text="", subject="a"))
     in_container = replace(on_host, subject="200/a")
     assert judge.item_of(on_host) == on_host.problem.key
-    assert len({*map(judge.item_of, (on_host, in_container, Loss(UNITS, "b", "")))}) == 3
+    assert len({*map(judge.item_of, (on_host, in_container, TwinRegression(UNITS, "b", "")))}) == 3
 
 
 A, B, SPOILT = {"a": FAILED}, {"b": FAILED}, {"a": replace(FAILED, lack=SLOW)}

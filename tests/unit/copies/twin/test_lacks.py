@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.copies.twin import probes
-from blackstart.copies.twin.blame.examiner import Examiner
+from blackstart.copies.twin.blame.examiner import FailureDiagnoser
 from blackstart.copies.twin.blame.missing_resources import UNSAVED_KEYS, inherit_lacks
 from blackstart.copies.twin.comparison import CHECKS
 from blackstart.copies.twin.loss import (
@@ -22,18 +22,18 @@ from blackstart.copies.twin.loss import (
     SERVICES,
     SLOW,
     UNITS,
-    Loss,
+    TwinRegression,
 )
 from blackstart.observe.hoststate.categories import category_of
 from blackstart.observe.hoststate.model import (
-    Container,
-    Directory,
-    Exchange,
+    AddressInterface,
+    ContainerState,
     Firewall,
-    Interface,
     Listener,
-    Question,
+    RequestAndReply,
+    ServiceDirectory,
     ServiceReply,
+    ServiceRequest,
 )
 from blackstart.observe.hoststate.read import RUNNING as RUNNING_PARTS
 from tests.support.copies import twin_host, twin_states
@@ -42,7 +42,7 @@ from tests.support.copies.twin_losses import NFS, Twin, losses
 from tests.support.copies.twin_states import FAILED, RUNNING, snapshot
 
 LOCAL, REMOTE = ("127.0.0.1:8101",), ("192.0.2.50:8123",)
-MEDIA = Directory(
+MEDIA = ServiceDirectory(
     owner="nginx.service",
     role="web root",
     path="/mnt/media",
@@ -57,7 +57,7 @@ def explain(directory, before, journals, *, unanswered=(), **twin):
         kernel=None, emulator=SimpleNamespace(kvm=False), memory_mib=64, host=twin_host.host()
     )
     machine = SimpleNamespace(plan=plan, network=twin_host.link(*unanswered))
-    return Examiner(machine, before).explain(
+    return FailureDiagnoser(machine, before).explain(
         losses(before, **twin), Twin(directory, journals), "nas"
     )
 
@@ -167,7 +167,7 @@ def test_missing_nas_web_root_is_a_twin_limitation_for_a_404_but_not_for_a_local
 
 
 def test_proxy_error_is_unproven_when_its_upstream_container_lacks_hardware_in_the_twin():
-    frigate = Container(name="frigate", image="frigate", image_id="1", status="running")
+    frigate = ContainerState(name="frigate", image="frigate", image_id="1", status="running")
     before = snapshot(containers={"frigate": frigate}, answers=site(200, ("frigate:5000",)))
     container, *others = losses(before, answers=site(502, ("frigate:5000",)))
     found = [replace(container, lack=NO_HARDWARE), *others]
@@ -179,8 +179,8 @@ def test_proxy_error_is_unproven_when_its_upstream_container_lacks_hardware_in_t
 def test_servfail_for_the_root_zone_from_a_resolver_in_the_twin_is_not_a_regression():
     def root(result):
         about = {"protocol": "dns", "endpoint": "53/udp", "owner": "unbound.service", "port": 53}
-        question = Question(id="root", name=".", path="NS", **about)
-        return {"root": Exchange(question=question, answer=ServiceReply(result=result))}
+        question = ServiceRequest(id="root", name=".", path="NS", **about)
+        return {"root": RequestAndReply(question=question, answer=ServiceReply(result=result))}
 
     assert losses(snapshot(answers=root("NOERROR")), answers=root("SERVFAIL")) == []
 
@@ -230,7 +230,7 @@ def test_wireguard_peer_missing_in_the_twin_is_a_failure_whose_fix_names_the_int
 
 @pytest.mark.parametrize("has_vpn", [True, False])
 def test_missing_routing_policy_rule_is_unproven_only_when_a_vpn_is_down_in_the_twin(has_vpn):
-    vpn = {"100.64.0.7/32": Interface(name="tailscale0", kind="tun")} if has_vpn else {}
+    vpn = {"100.64.0.7/32": AddressInterface(name="tailscale0", kind="tun")} if has_vpn else {}
     found = losses(snapshot(addresses=vpn, routes={"rule (IPv4) src all table 7": ""}))
     assert {it.lack for it in found} == {NO_PEERS if has_vpn else None}
 
@@ -267,6 +267,6 @@ def test_failed_probe_is_merged_with_a_failure_on_the_same_port_but_not_with_an_
     upstreams, count
 ):
     found = losses(snapshot(answers=site(200, upstreams)), answers=site(502, upstreams))
-    declared = Loss(SERVICES, "service wiki", "service wiki: status 404 instead of 200")
+    declared = TwinRegression(SERVICES, "service wiki", "service wiki: status 404 instead of 200")
     assert len(probes.merge(found, [("80/tcp", declared)])) == count
     assert probes.merge(found, [("81/tcp", declared)]) == [*found, declared]

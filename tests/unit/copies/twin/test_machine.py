@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.copies.twin import screen
-from blackstart.copies.twin.console import Console
-from blackstart.copies.twin.host import Disk, Nic
-from blackstart.copies.twin.machine import Machine
+from blackstart.copies.twin.console import TwinConsole
+from blackstart.copies.twin.host import HostDisk, HostNic
+from blackstart.copies.twin.machine import TwinVm
 from blackstart.errors import Unproven
 from tests.support.common.processes import is_running
 from tests.support.copies import twin_host
@@ -38,7 +38,7 @@ def image(tmp_path_factory):
 def booted(qemu, image):
     with (
         cache_of(image) as cache,
-        Machine(twin_host.plan(qemu, twin_host.host()), cache) as machine,
+        TwinVm(twin_host.plan(qemu, twin_host.host()), cache) as machine,
     ):
         wait_for_prompt(machine)
         yield machine
@@ -62,7 +62,7 @@ def test_read_from_the_overlay_counts_as_boot_progress(qemu, image):
 
     with (
         cache_of(image) as cache,
-        Machine(twin_host.plan(qemu, twin_host.host()), cache) as machine,
+        TwinVm(twin_host.plan(qemu, twin_host.host()), cache) as machine,
     ):
         wait_for_prompt(machine)
         before, from_host = machine.bytes_read(), cache.served
@@ -72,7 +72,7 @@ def test_read_from_the_overlay_counts_as_boot_progress(qemu, image):
 
 
 def test_grub_rescue_prompt_on_the_screen_is_detected(booted):
-    console = Console(booted)
+    console = TwinConsole(booted)
     console.read()
     assert console.dead_end().text == "GRUB stops in its rescue shell"
     assert screen.to_png(console.screenshot).startswith(b"\x89PNG")
@@ -97,20 +97,20 @@ def test_twins_qemu_has_only_socket_pairs_and_unlinked_files_open(booted):
 
 def test_qemu_accepts_every_kind_of_disk_and_nic(qemu, image):
     names = ("enp3s0", "enp4s0f1", "enp0s31f6", "enp9s18", "eno1", "ens18", "enx0050b6000001")
-    nics = [Nic(name, f"52:54:00:00:00:0{n}", "igb") for n, name in enumerate(names)]
+    nics = [HostNic(name, f"52:54:00:00:00:0{n}", "igb") for n, name in enumerate(names)]
     drivers = ("virtio_blk", "virtio_scsi", "ahci", "nvme", "uas", "megaraid_sas")
     identity = {
         "serial": "a,file=/etc/passwd,0123456789abcdef",
         "model": "WDC WD40,x",
         "wwn": "0x50014ee2b5e6f1a0",
     }
-    disks = [Disk(f"sd{n}", 1 << 20, driver, **identity) for n, driver in enumerate(drivers)]
+    disks = [HostDisk(f"sd{n}", 1 << 20, driver, **identity) for n, driver in enumerate(drivers)]
     host = twin_host.host(nics=nics, disks=disks, segments=(), dmi={"product_name": "a,uuid=b"})
     with cache_of(image) as cache:
         cache.disks = disks
         cache.request = lambda _disk, *place, request=cache.request: request(0, *place)
         cache.read = lambda _disk, *place, read=cache.read: read(0, *place)
-        with Machine(twin_host.plan(qemu, host), cache) as machine:
+        with TwinVm(twin_host.plan(qemu, host), cache) as machine:
             wait_for_prompt(machine)
             places = dict(pci_places(machine.execute("query-pci")[0]["devices"]))
     assert [places[f"nic{n}"] for n in range(4)] == [(3, 0, 0), (4, 0, 1), (0, 31, 6), (9, 18, 0)]
@@ -130,7 +130,7 @@ def writes(machine):
 def test_twin_vm_stops_when_its_os_reboots_and_can_then_be_restarted(qemu, image):
     with (
         cache_of(image) as cache,
-        Machine(twin_host.plan(qemu, twin_host.host()), cache) as machine,
+        TwinVm(twin_host.plan(qemu, twin_host.host()), cache) as machine,
     ):
         for _ in range(2):
             wait_for_prompt(machine)
@@ -145,7 +145,7 @@ def test_twin_vm_stops_when_its_os_reboots_and_can_then_be_restarted(qemu, image
 def test_polling_a_twin_raises_unproven_when_its_qemu_has_died(qemu, image):
     with (
         cache_of(image) as cache,
-        Machine(twin_host.plan(qemu, twin_host.host()), cache) as machine,
+        TwinVm(twin_host.plan(qemu, twin_host.host()), cache) as machine,
     ):
         machine.process.kill()
         with pytest.raises(Unproven, match="QEMU has ended"):
@@ -155,8 +155,8 @@ def test_polling_a_twin_raises_unproven_when_its_qemu_has_died(qemu, image):
 KILLED = """
 import sys, time
 from pathlib import Path
-from blackstart.copies.twin.emulator import Emulator
-from blackstart.copies.twin.machine import Machine
+from blackstart.copies.twin.emulator import QemuBuild
+from blackstart.copies.twin.machine import TwinVm
 from tests.support.copies import twin_host
 from tests.unit.copies.twin import test_machine
 
@@ -169,7 +169,7 @@ streams = twin_host.LocalStreams()
 with twin_host.cache_of(Path(sys.argv[2]), streams) as cache:
     twin_host.read(cache, 0, 512)
     reach("reading")
-    machine = Machine(twin_host.plan(Emulator((sys.argv[3],), (0, 0)), twin_host.host()), cache)
+    machine = TwinVm(twin_host.plan(QemuBuild((sys.argv[3],), (0, 0)), twin_host.host()), cache)
     execute = machine.execute
     machine.execute = lambda *a, **k: reach("starting", machine.process.pid) or execute(*a, **k)
     with machine:

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.copies.twin import packets, probes, tcp
-from blackstart.copies.twin.network import MAC, Network
+from blackstart.copies.twin.network import MAC, UserspaceNetwork
 from blackstart.model.site.inventory import Inventory
 from tests.support.copies import twin_host
 from tests.support.copies.twin_host import ADDRESS, CLIENT, GATEWAY
@@ -26,7 +26,7 @@ TWIN_MAC = bytes.fromhex(twin_host.MAC.replace(":", ""))
 @contextmanager
 def kernel_peer(setup=SETUP):
     """Yield a network with a kernel behind it, and a function that evaluates Python there."""
-    with closing(Network(twin_host.host())) as network:
+    with closing(UserspaceNetwork(twin_host.host())) as network:
         nic = network.nic_sockets["eth0"].fileno()
         script = [sys.executable, Path(__file__).with_name("peer.py"), str(nic), setup]
         with subprocess.Popen(
@@ -151,12 +151,14 @@ def who_has(target, vlan=0, source=ADDRESS):
 def dhcp(kind, requested=b""):
     options = bytes([53, 1, kind]) + (b"\x32\4" + requested if requested else b"") + b"\xff"
     message = b"\1\1\6\0wxyz" + bytes(20) + TWIN_MAC + bytes(202) + b"\x63\x82\x53\x63" + options
-    packet = packets.Packet(bytes(4), b"\xff" * 4, packets.UDP, packets.udp(68, 67, message))
+    packet = packets.IpPacket(bytes(4), b"\xff" * 4, packets.UDP, packets.udp(68, 67, message))
     return packets.frame(packets.BROADCAST, TWIN_MAC, 0, packets.IPV4, bytes(packet))
 
 
 def test_twin_gateway_replies_to_arp_only_for_its_own_address_on_the_hosts_vlan():
-    with closing(Network(twin_host.host(segments=(twin_host.segment(vlan=20),)))) as network:
+    with closing(
+        UserspaceNetwork(twin_host.host(segments=(twin_host.segment(vlan=20),)))
+    ) as network:
         send(network, who_has(GATEWAY))
         send(network, who_has(GATEWAY, vlan=30))
         send(network, who_has("192.0.2.50", vlan=20))
@@ -170,7 +172,7 @@ def test_twin_gateway_replies_to_arp_only_for_its_own_address_on_the_hosts_vlan(
 
 def test_twin_dhcp_server_offers_the_hosts_current_lease_and_rejects_other_addresses():
     leased = twin_host.segment(lease=ip_interface(f"{ADDRESS}/24"))
-    with closing(Network(twin_host.host(segments=(leased,)))) as network:
+    with closing(UserspaceNetwork(twin_host.host(segments=(leased,)))) as network:
         send(network, dhcp(1))
         offer = receive(network)[42:]
         assert (offer[4:8], offer[16:20], offer[242]) == (b"wxyz", ip_address(ADDRESS).packed, 2)
@@ -180,7 +182,7 @@ def test_twin_dhcp_server_offers_the_hosts_current_lease_and_rejects_other_addre
 
 
 def test_twin_dhcp_server_makes_no_offer_when_the_host_has_a_static_address():
-    with closing(Network(twin_host.host())) as network:
+    with closing(UserspaceNetwork(twin_host.host())) as network:
         send(network, dhcp(1))
         send(network, who_has(GATEWAY))
         assert receive(network)[12:14] == packets.ARP.to_bytes(2)
@@ -188,13 +190,13 @@ def test_twin_dhcp_server_makes_no_offer_when_the_host_has_a_static_address():
 
 def test_twin_network_handles_random_frames_without_crashing_or_opening_a_socket(monkeypatch):
     generator = random.Random(7)
-    with closing(Network(twin_host.host())) as network:
+    with closing(UserspaceNetwork(twin_host.host())) as network:
         monkeypatch.setattr(socket.socket, "__init__", None)
         targets = [ip_address(it).packed for it in (GATEWAY, CLIENT, "127.0.0.1", "203.0.113.9")]
         for _ in range(600):
             protocol = generator.choice([packets.ICMP, packets.TCP, packets.UDP, packets.ICMPV6])
             payload = generator.randbytes(generator.randrange(20, 60))
-            packet = packets.Packet(
+            packet = packets.IpPacket(
                 ip_address(ADDRESS).packed, generator.choice(targets), protocol, payload
             )
             frame = packets.frame(MAC, TWIN_MAC, 0, packets.IPV4, bytes(packet))

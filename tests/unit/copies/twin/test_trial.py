@@ -7,7 +7,7 @@ from datetime import date
 import pytest
 
 from blackstart.copies.twin import hardware
-from blackstart.copies.twin.blame.examiner import OTHER_PROCESSOR, Examiner
+from blackstart.copies.twin.blame.examiner import OTHER_PROCESSOR, FailureDiagnoser
 from blackstart.copies.twin.findings import summary
 from blackstart.copies.twin.guests import survey
 from blackstart.copies.twin.loss import (
@@ -133,7 +133,7 @@ def test_twin_passes_if_a_service_is_ready_after_150_seconds_and_fails_if_after_
 
 
 def test_vm_not_managed_by_libvirt_or_proxmox_is_unproven_unless_exempted_by_name(run, monkeypatch):
-    monkeypatch.setattr(survey, "read", lambda *_: survey.Survey())
+    monkeypatch.setattr(survey, "read", lambda *_: survey.DiscoveredVms())
     running = Observed(source="test", value=("virtual machine mail", "virtual machine web"))
     host = HEALTHY.model_copy(update={"guests": running})
     twin = HEALTHY.model_copy(update={"guests": Observed(source="test", value=())})
@@ -180,7 +180,7 @@ def test_emulated_twin_gets_a_cpu_model_with_more_features_after_an_illegal_inst
     def explain(_self, losses, *_):
         return [replace(it, lack=OTHER_PROCESSOR) for it in losses]
 
-    monkeypatch.setattr(Examiner, "explain", explain)
+    monkeypatch.setattr(FailureDiagnoser, "explain", explain)
     twin = ScriptedTwin(lambda _: HEALTHY if twin.plan.full_cpu else BROKEN)
     _, found = run(twin, kvm=kvm)
     assert decision(found) == verdict

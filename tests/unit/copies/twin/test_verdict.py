@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.cli.verify_twin import TwinOptions, boot_twins, take_twin_options
-from blackstart.copies.twin.boot import Outcome
+from blackstart.copies.twin.boot import TwinBootResult
 from blackstart.copies.twin.findings import findings
 from blackstart.copies.twin.loss import (
     BOOTS,
@@ -17,9 +17,9 @@ from blackstart.copies.twin.loss import (
     NO_NETWORK,
     SLOW,
     UNITS,
-    Loss,
+    TwinRegression,
 )
-from blackstart.copies.twin.resources import Resources
+from blackstart.copies.twin.resources import TwinResourceLimiter
 from blackstart.copies.twin.trial import boot_until_confirmed
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.site.inventory import Inventory
@@ -27,7 +27,9 @@ from tests.support.copies import twin_host
 from tests.support.copies.twin_decision import decision
 from tests.support.copies.twin_states import SITE
 
-NGINX, APACHE, CRON = (Loss(UNITS, it, f"{it} has failed") for it in ("nginx", "apache", "cron"))
+NGINX, APACHE, CRON = (
+    TwinRegression(UNITS, it, f"{it} has failed") for it in ("nginx", "apache", "cron")
+)
 TIMED_OUT, OFFLINE = replace(NGINX, lack=SLOW), replace(NGINX, lack=NO_NETWORK)
 
 
@@ -50,7 +52,7 @@ TIMED_OUT, OFFLINE = replace(NGINX, lack=SLOW), replace(NGINX, lack=NO_NETWORK)
 def test_regression_is_a_failure_only_when_a_second_boot_of_the_twin_also_fails(
     boots, failures, unproven
 ):
-    outcomes = iter(Outcome(tuple(losses)) for losses in boots)
+    outcomes = iter(TwinBootResult(tuple(losses)) for losses in boots)
     found = boot_until_confirmed(lambda: next(outcomes))
     assert sorted(loss.subject for loss in found if loss.lack is None) == failures
     assert [loss.subject for loss in found if loss.lack] == unproven
@@ -104,7 +106,7 @@ def test_decision_stays_no_go_for_a_real_failure_when_twin_limitations_are_accep
 
 def test_failure_in_one_of_two_boots_stays_unproven_when_an_incomplete_twin_is_allowlisted():
     accept = [{"check": COMPLETE, "target": "nas", "reason": "no NAS", "until": "2031-01-01"}]
-    outcomes = iter([Outcome((NGINX,)), Outcome()])
+    outcomes = iter([TwinBootResult((NGINX,)), TwinBootResult()])
     assert (
         decision(findings_of(*boot_until_confirmed(lambda: next(outcomes))), accept=accept)
         == "unproven"
@@ -112,7 +114,9 @@ def test_failure_in_one_of_two_boots_stays_unproven_when_an_incomplete_twin_is_a
 
 
 def test_finding_for_a_stuck_boot_has_console_output_and_a_screenshot_as_evidence():
-    panic = Loss(BOOTS, "no login", "the kernel panics", evidence=("console: Kernel panic",))
+    panic = TwinRegression(
+        BOOTS, "no login", "the kernel panics", evidence=("console: Kernel panic",)
+    )
     finding = findings_of(panic, logged_in=False)[0]
     assert finding.evidence == ("console: Kernel panic", "screenshot: nas.png")
     assert "--shell" not in finding.fix
@@ -144,7 +148,7 @@ def test_invalid_twin_options_raise_a_usage_error(given, message):
 
 def test_twin_memory_is_limited_by_the_hosts_size_and_the_memory_available_locally():
     big = twin_host.host(memory_mib=64000, used_mib=20000)
-    assert Resources(8192).memory_for(twin_host.host(memory_mib=960)) == 1024
-    assert Resources(8192).memory_for(big) == 7680
+    assert TwinResourceLimiter(8192).memory_for(twin_host.host(memory_mib=960)) == 1024
+    assert TwinResourceLimiter(8192).memory_for(big) == 7680
     with pytest.raises(Unproven, match="only 700 MiB"):
-        Resources(700).memory_for(big)
+        TwinResourceLimiter(700).memory_for(big)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 
 from blackstart.drills.engine.automounts import AutomountProbes, wait_until_idle
 from blackstart.drills.faults.nas import block_ports_on_nas
-from blackstart.drivers.base import CommandResult, Site
+from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.drivers.time import SystemClock
 from blackstart.model.hosts.client_mounts import READ_TABLE
 from blackstart.observe.probes.mount import MountProbe
@@ -21,7 +21,7 @@ from tests.support.sites.simulated import site_of
 class Client:
     """A client whose share ``media`` is an automount, which every read keeps mounted."""
 
-    site: Site
+    site: SiteDrivers
     idle_timeout_s: int
     reads: list[float] = field(default_factory=list)
     is_blocked: bool = False
@@ -42,7 +42,7 @@ class Client:
         """There is no connection."""
 
 
-def site_with_automount(idle_timeout_s: int) -> tuple[Site, Client]:
+def site_with_automount(idle_timeout_s: int) -> tuple[SiteDrivers, Client]:
     site = site_of(World(shared_site()))
     client = Client(site, idle_timeout_s)
     return replace(site, runner=client), client

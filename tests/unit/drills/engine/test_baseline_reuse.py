@@ -7,16 +7,21 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drills.engine import DrillFailed, DrillUnproven
-from blackstart.drills.engine.host_states import HostStates
+from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.judging import InvariantEvaluator
-from blackstart.drills.engine.last_reads import FRESH_S, RECENT_S, LastReads, RecentFacts
+from blackstart.drills.engine.last_reads import (
+    FRESH_S,
+    RECENT_S,
+    CachedFactsSource,
+    PreviousDrillReads,
+)
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
 from blackstart.loader.inventory import parse
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.dhcp_offers import OfferListener
+from blackstart.observe.collect.dhcp_offers import DhcpOfferListener
 from blackstart.observe.hoststate.compare import without_variation
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.harness import Harness
 from tests.support.drills.state_reader import Host
 from tests.support.invariants.drill_evidence import good
@@ -64,7 +69,7 @@ def test_baseline_needs_fewer_reads_after_a_recent_drill(  # noqa: PLR0917
     is_exclusive, has_passed, after_fault, pause_s, before_next, reads
 ):
     host = WebServer([200])
-    first, second = HostStates(site_of(host), LOG), HostStates(site_of(host), LOG)
+    first, second = DrillHostStates(site_of(host), LOG), DrillHostStates(site_of(host), LOG)
     first.read_baselines()
     host.status = after_fault
     first.wait_until_back({"box": 10}, print)
@@ -72,7 +77,7 @@ def test_baseline_needs_fewer_reads_after_a_recent_drill(  # noqa: PLR0917
     host.status, host.reads = before_next, 0
 
     facts = good().after if has_passed else None
-    second.read_baselines(LastReads(is_exclusive, first.recovered, facts))
+    second.read_baselines(PreviousDrillReads(is_exclusive, first.recovered, facts))
 
     assert host.reads == reads
     assert second.records["box"].before.answers == host.read().answers
@@ -82,13 +87,16 @@ def test_baseline_needs_fewer_reads_after_a_recent_drill(  # noqa: PLR0917
 @pytest.mark.parametrize(
     ("lies", "verdict"),
     [
-        (Lies(), "pass"),
-        (Lies(never_returns=frozenset({"box"})), "fail"),
-        (Lies(reboot_swallowed=True), "unproven"),
+        (SimulatedFailures(), "pass"),
+        (SimulatedFailures(never_returns=frozenset({"box"})), "fail"),
+        (SimulatedFailures(reboot_swallowed=True), "unproven"),
     ],
 )
 def test_only_a_passed_drill_leaves_its_facts_to_the_next_one(tmp_path, lies, verdict):
-    harness, last_reads = Harness(tmp_path, World(small_site(), lies)), LastReads(is_exclusive=True)
+    harness, last_reads = (
+        Harness(tmp_path, World(small_site(), lies)),
+        PreviousDrillReads(is_exclusive=True),
+    )
     drill = replace(harness.drill(), _last_reads=last_reads)
 
     with suppress(DrillFailed, DrillUnproven), drill.fault(reboot("a1")):
@@ -99,7 +107,7 @@ def test_only_a_passed_drill_leaves_its_facts_to_the_next_one(tmp_path, lies, ve
 
 
 def test_last_reads_serve_only_the_next_drill():
-    last_reads = LastReads(is_exclusive=True, facts=good().after)
+    last_reads = PreviousDrillReads(is_exclusive=True, facts=good().after)
     assert last_reads.take().is_current
     assert not last_reads.take().is_current
 
@@ -113,7 +121,7 @@ def test_guards_get_new_facts_unless_the_last_ones_are_fresh(age_s, reads):
         calls.append(clock.now)
         return earlier.model_copy(update={"taken_at": clock.now})
 
-    facts = RecentFacts(SimpleNamespace(clock=clock, facts=read_facts), earlier)
+    facts = CachedFactsSource(SimpleNamespace(clock=clock, facts=read_facts), earlier)
 
     assert facts() is facts()
     assert len(calls) == reads
@@ -136,14 +144,14 @@ def test_early_dhcp_offers_count_only_if_the_site_was_already_back(
         def look(self, _interface):
             return Observed(source="dhcp", value=self.offers)
 
-    class Listener(OfferListener):
+    class Listener(DhcpOfferListener):
         def start(self):
             super().start()
             self._started["lan"].result()
             self.source.offers = ("router", "late guest")
 
     site = site_of(Host(statuses), offer_listener=Listener(Network(), ["lan"]))
-    states = HostStates(site, LOG)
+    states = DrillHostStates(site, LOG)
     states.read_baselines()
 
     InvariantEvaluator(site, LOG).wait_for_hosts(states, {"box": 100})

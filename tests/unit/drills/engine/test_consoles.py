@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drills.engine import DrillFailed
-from blackstart.drills.engine.consoles import Consoles
+from blackstart.drills.engine.consoles import ConsoleRecorder
 from blackstart.drills.engine.rollback import Rollback
 from blackstart.drills.faults.reboot import power_cut, reboot
 from blackstart.drills.safety.journal import read
@@ -18,7 +18,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.model.hosts.stopped_boot import find_boot_stop_line
 from blackstart.practice.simulation.world import World
-from blackstart.reports.drill.terminal import Headlines
+from blackstart.reports.drill.terminal import BriefProgressPrinter
 from tests.support.sites.power_outage_site import Bench
 
 SHELL = (
@@ -142,7 +142,7 @@ def test_stuck_boot_is_detected_on_the_console_even_if_an_old_ssh_session_still_
     shown = ["", *[SHELL] * 20]
     screen = SimpleNamespace(shown=lambda: shown.pop(0))
     site = replace(made.site, runner=Kept(), record_console=lambda host: screen)
-    consoles = Consoles(site, None, site.clock)
+    consoles = ConsoleRecorder(site, None, site.clock)
     consoles.start_recording(["a1"])
     aborted = None
     while aborted is None:
@@ -156,7 +156,7 @@ def test_host_that_accepts_a_login_is_not_power_cycled_for_console_errors(tmp_pa
     shown = ["", *[SHELL] * 20]
     screen = SimpleNamespace(shown=lambda: shown.pop(0))
     site = replace(made.site, record_console=lambda host: screen)
-    consoles = Consoles(site, None, site.clock)
+    consoles = ConsoleRecorder(site, None, site.clock)
     consoles.start_recording(["a1"])
     for _ in range(10):
         site.clock.sleep(10)
@@ -182,7 +182,9 @@ def test_last_console_message_is_printed_once_during_a_long_wait_for_boot(
     shown, said = iter([""]), []
     screen = SimpleNamespace(shown=lambda: next(shown, console))
     site = replace(bench(tmp_path, World).site, record_console=lambda host: screen)
-    consoles = Consoles(site, Headlines(site.clock.monotonic, said.append), site.clock)
+    consoles = ConsoleRecorder(
+        site, BriefProgressPrinter(site.clock.monotonic, said.append), site.clock
+    )
     consoles.start_recording(["a1"])
     for _ in range(80):
         site.clock.sleep(10)

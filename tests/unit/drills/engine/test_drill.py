@@ -9,15 +9,15 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.engine import DrillFailed, DrillUnproven
-from blackstart.drills.faults.base import FaultPlan, Proof
+from blackstart.drills.faults.base import Confirmation, FaultPlan
 from blackstart.drills.faults.reboot import Reboot, power_cut, reboot
 from blackstart.drills.invariants import (
     containers_run,
 )
 from blackstart.drills.safety.guard import GUARDS
-from blackstart.drills.safety.options import Terms
+from blackstart.drills.safety.options import DrillOptions
 from blackstart.errors import Refusal
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.bench import Bench
 from tests.support.sites.inventories import small_site
 
@@ -40,13 +40,13 @@ def test_drill_passes_and_saves_evidence_when_the_site_recovers(
 @pytest.mark.parametrize(
     ("lies", "fault"),
     [
-        (Lies(power_swallowed=True), power_cut("a1")),
-        (Lies(reboot_swallowed=True), reboot("a1")),
-        (Lies(reboot_refused=True), reboot("a1")),
+        (SimulatedFailures(power_swallowed=True), power_cut("a1")),
+        (SimulatedFailures(reboot_swallowed=True), reboot("a1")),
+        (SimulatedFailures(reboot_refused=True), reboot("a1")),
     ],
 )
 def test_drill_is_unproven_when_the_fault_had_no_effect(
-    tmp_path: Path, lies: Lies, fault: Reboot
+    tmp_path: Path, lies: SimulatedFailures, fault: Reboot
 ) -> None:
     bench = Bench(tmp_path, World(small_site(), lies))
     with pytest.raises(DrillUnproven):
@@ -58,15 +58,15 @@ def test_drill_is_unproven_when_the_fault_had_no_effect(
 @pytest.mark.parametrize(
     ("lies", "named"),
     [
-        (Lies(never_returns=frozenset({"box"})), "guests-boot [box]"),
-        (Lies(never_returns=frozenset({"dns1"})), "names-resolve"),
-        (Lies(never_answers=frozenset({"service/web"})), "services-answer [web]"),
-        (Lies(moves={"box": "10.0.0.200"}), "addresses-stable [box]"),
-        (Lies(slow={"box": 200.0}), "guests-boot [box]"),
+        (SimulatedFailures(never_returns=frozenset({"box"})), "guests-boot [box]"),
+        (SimulatedFailures(never_returns=frozenset({"dns1"})), "names-resolve"),
+        (SimulatedFailures(never_answers=frozenset({"service/web"})), "services-answer [web]"),
+        (SimulatedFailures(moves={"box": "10.0.0.200"}), "addresses-stable [box]"),
+        (SimulatedFailures(slow={"box": 200.0}), "guests-boot [box]"),
     ],
 )
 def test_drill_fails_and_names_the_check_and_target_that_did_not_recover(
-    tmp_path: Path, lies: Lies, named: str
+    tmp_path: Path, lies: SimulatedFailures, named: str
 ) -> None:
     bench = Bench(tmp_path, World(small_site(), lies))
     with pytest.raises(DrillFailed) as caught:
@@ -89,7 +89,9 @@ def test_drill_fails_when_a_container_volume_loses_its_data(tmp_path: Path) -> N
 
 
 def test_drill_does_not_wait_for_a_guest_that_its_node_did_not_start(tmp_path: Path) -> None:
-    bench = Bench(tmp_path, World(small_site(), Lies(never_returns=frozenset({"box"}))))
+    bench = Bench(
+        tmp_path, World(small_site(), SimulatedFailures(never_returns=frozenset({"box"})))
+    )
     began = bench.world.clock.monotonic()
     with pytest.raises(DrillFailed):
         bench.run(reboot("a1"))
@@ -102,7 +104,7 @@ def test_drill_does_not_wait_for_a_guest_that_its_node_did_not_start(tmp_path: P
 def test_drill_stops_waiting_and_fails_once_a_guest_exceeds_its_recovery_time_limit(
     tmp_path: Path,
 ) -> None:
-    lies = Lies(never_answers=frozenset({"guest/box", "service/web"}))
+    lies = SimulatedFailures(never_answers=frozenset({"guest/box", "service/web"}))
     bench = Bench(tmp_path, World(small_site(services={}), lies))
     began = bench.world.clock.monotonic()
     with pytest.raises(DrillFailed, match=r"guests-boot \[box\]"):
@@ -111,21 +113,21 @@ def test_drill_stops_waiting_and_fails_once_a_guest_exceeds_its_recovery_time_li
 
 
 def test_boot_that_never_finishes_fails_the_drill_and_blocks_the_next_drill(tmp_path: Path) -> None:
-    bench = Bench(tmp_path, World(small_site(), Lies(never_settles=True)))
+    bench = Bench(tmp_path, World(small_site(), SimulatedFailures(never_settles=True)))
     with pytest.raises(DrillFailed, match="revert could not be confirmed"):
         bench.run(reboot("a1"))
     assert bench.open == 1
     again = Bench(tmp_path, World(small_site()))
     drill = again.drill()
-    drill.options = Terms(
+    drill.options = DrillOptions(
         **{**again_terms(drill.options), "directory": tmp_path / "drills" / "two"}
     )
     with pytest.raises(Refusal, match="not confirmed reverted: reboot on a1"):
         drill.fault(reboot("a1")).__enter__()
 
 
-def again_terms(terms: Terms) -> dict[str, object]:
-    return {name: getattr(terms, name) for name in Terms.__slots__}
+def again_terms(terms: DrillOptions) -> dict[str, object]:
+    return {name: getattr(terms, name) for name in DrillOptions.__slots__}
 
 
 def test_drill_without_the_arm_option_is_refused_and_injects_no_fault(tmp_path: Path) -> None:
@@ -198,9 +200,9 @@ class Stubborn(Reboot):
     attempts: list[int] = field(default_factory=list)
     failures: int = 2
 
-    def prove_reverted(self, site: object, plan: FaultPlan) -> Proof:
+    def prove_reverted(self, site: object, plan: FaultPlan) -> Confirmation:
         self.attempts.append(1)
-        return Proof(len(self.attempts) > self.failures, "stubborn")
+        return Confirmation(len(self.attempts) > self.failures, "stubborn")
 
 
 @pytest.mark.parametrize(("failures", "left_open"), [(2, 0), (3, 1)])

@@ -5,11 +5,11 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drills.engine.fault_windows import clock_offset
-from blackstart.drills.engine.host_states import HostStates
+from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.faults.base import FaultPlan, Reversibility
 from blackstart.drills.invariants.came_back import judge_host
 from blackstart.loader.inventory import parse
-from blackstart.observe.hoststate.model import Container, HostState
+from blackstart.observe.hoststate.model import ContainerState, HostState
 from blackstart.observe.hoststate.waiting import TimedState
 from tests.support.drills.state_reader import Host
 from tests.support.states.comparison_context import SITE, TODAY
@@ -33,7 +33,7 @@ class FailingHost(Host):
         ledger = unit("failed", "failed", ended_s=ended_s) if baseline else unit(age_s=900)
         status = {"status": "exited", "ended_s": ended_s + CONTAINERS_DELAY_S}
         fields = status if baseline else {"status": "running", "age_s": 900}
-        player = Container(name="player", image="a", image_id="1", restart="always", **fields)
+        player = ContainerState(name="player", image="a", image_id="1", restart="always", **fields)
         built = state(**units({"ledger.service": ledger}), containers={"player": player})
         taken_at = int(self.now + self.offset)
         times = {"taken_at": taken_at, "containers_read_at": taken_at + CONTAINERS_DELAY_S}
@@ -44,7 +44,7 @@ def failures(reversibility, clock_step_s=0, **fields):
     host, inventory = FailingHost([200]), parse(SITE, "site")
     readers = {"state_readers": {"box": host}, "guest_readers": {}, "cluster_views": None}
     site = SimpleNamespace(inventory=inventory, clock=host, **readers)
-    states = HostStates(site, SimpleNamespace(save=lambda *_: None, note=print))
+    states = DrillHostStates(site, SimpleNamespace(save=lambda *_: None, note=print))
     states.read_baselines()
     host.now, host.offset = ENDED_AT, host.offset + clock_step_s
     states.record_fault(FaultPlan("nas-stop", "nas", reversibility, (), (), **fields), BEGAN_AT)

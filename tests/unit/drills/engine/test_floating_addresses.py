@@ -4,13 +4,13 @@ import pytest
 
 from blackstart.drills.engine import floating_addresses
 from blackstart.observe.hoststate.model import (
-    Exchange,
     Listener,
-    Ports,
-    Question,
+    ListeningPorts,
+    RequestAndReply,
     ServiceReply,
-    Unit,
-    Units,
+    ServiceRequest,
+    SystemdState,
+    SystemdUnit,
 )
 from tests.support.states.cluster_views import FLOATING, INVENTORY, keepalived, only_cluster
 from tests.support.states.host_states import state
@@ -19,15 +19,15 @@ UNIT = "nginx.service"
 
 
 def nginx(file):
-    unit = Unit(active="inactive", sub="dead", file=file)
-    return {"units": Units(state="running", units={UNIT: unit})}
+    unit = SystemdUnit(active="inactive", sub="dead", file=file)
+    return {"units": SystemdState(state="running", units={UNIT: unit})}
 
 
 def holder(listens_on="0.0.0.0", file="enabled", **answer):
-    question = Question(
+    question = ServiceRequest(
         id="q", protocol="http", endpoint="80/tcp", owner=UNIT, port=80, listens_on=(listens_on,)
     )
-    exchange = Exchange(
+    exchange = RequestAndReply(
         question=question, answer=ServiceReply(**{"status": 200, "final": 200} | answer)
     )
     return state(answers={"q": exchange}, **nginx(file))
@@ -54,7 +54,7 @@ def server(monkeypatch):
         (holder(), state(), False),
         (holder(), state(**nginx("disabled")), False),
         (holder(), state(**nginx("enabled")), True),
-        (holder(), state(ports=Ports(listeners={"80/tcp": Listener()})), True),
+        (holder(), state(ports=ListeningPorts(listeners={"80/tcp": Listener()})), True),
         (holder(file="disabled"), state(**nginx("disabled")), True),
         (holder(FLOATING), state(), True),
     ],

@@ -15,7 +15,7 @@ from blackstart.drills.faults.service import restart_service
 from blackstart.drills.faults.service_stop import stop_service
 from blackstart.errors import Refusal, UsageError
 from blackstart.loader.inventory import load
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import CASES, fault_of, shared_site
 from tests.support.drills.harness import Harness
@@ -23,7 +23,7 @@ from tests.support.drills.harness import Harness
 FIRST = restart_service("dns2", "isc-dhcp-server.service")
 
 
-def harness(tmp_path: Path, lies: Lies | None = None) -> Harness:
+def harness(tmp_path: Path, lies: SimulatedFailures | None = None) -> Harness:
     return Harness(tmp_path, World(load(CASES / "with-dhcp.yaml"), lies))
 
 
@@ -63,7 +63,7 @@ def test_chained_guest_reboot_is_refused_when_the_guest_has_not_opted_in_to_rebo
 
 
 def test_drill_is_unproven_when_its_second_fault_had_no_effect(tmp_path: Path) -> None:
-    one = harness(tmp_path, Lies(guest_reboot_swallowed=True))
+    one = harness(tmp_path, SimulatedFailures(guest_reboot_swallowed=True))
     assert one.run(FIRST, then=[reboot_guest("k1")]) == "unproven"
     (said,) = (it for it in one.journal().of("judgement") if it.data["verdict"] != "pass")
     assert (said.data["name"], said.data["target"]) == ("fault-bit", "k1")
@@ -71,7 +71,7 @@ def test_drill_is_unproven_when_its_second_fault_had_no_effect(tmp_path: Path) -
 
 
 def test_second_fault_is_not_injected_when_the_first_had_no_effect(tmp_path: Path) -> None:
-    one = harness(tmp_path, Lies(swallowed=frozenset({"restart-unit"})))
+    one = harness(tmp_path, SimulatedFailures(swallowed=frozenset({"restart-unit"})))
     assert one.run(FIRST, then=[reboot_guest("k1")]) == "unproven"
     assert one.world.bitten == []
     assert len(one.journal().of("fault.planned")) == 1
@@ -80,7 +80,7 @@ def test_second_fault_is_not_injected_when_the_first_had_no_effect(tmp_path: Pat
 def test_drill_is_unproven_and_leaves_no_fault_active_when_a_chained_guest_reboot_errors(
     tmp_path: Path,
 ) -> None:
-    one = harness(tmp_path, Lies(guest_reboot_fails=True))
+    one = harness(tmp_path, SimulatedFailures(guest_reboot_fails=True))
     assert one.run(FIRST, then=[reboot_guest("k1"), renew_lease("box")]) == "unproven"
     assert [it.data["target"] for it in one.journal().of("fault.closed")] == ["k1", "dns2"]
     assert not one.open()
@@ -108,7 +108,7 @@ def test_exception_while_confirming_one_revert_leaves_only_that_fault_marked_as_
 def test_follow_up_lease_renewal_fault_is_skipped_when_the_dhcp_server_cannot_be_probed(
     tmp_path: Path,
 ) -> None:
-    one = harness(tmp_path, Lies(blind=frozenset({"dhcp/lan"})))
+    one = harness(tmp_path, SimulatedFailures(blind=frozenset({"dhcp/lan"})))
     assert one.run(FIRST, then=[renew_lease("box")]) == "unproven"
     reasons = [it.data["reason"] for it in one.journal().of("judgement")]
     assert (
@@ -160,7 +160,9 @@ def test_outage_outside_the_blast_radius_makes_the_drill_unproven(
     tmp_path: Path,
 ) -> None:
     """It is back long before the hold is over, from which its budget would count."""
-    one = Harness(tmp_path, World(shared_site(), Lies(partitions={"box": (20.0, 75.0)})))
+    one = Harness(
+        tmp_path, World(shared_site(), SimulatedFailures(partitions={"box": (20.0, 75.0)}))
+    )
     assert one.run(fault_of("nas-block"), hold_s=70.0) == "unproven"
     wrong = {it.data["name"]: it.data for it in one.journal().of("judgement")}
     assert wrong["blast-radius"]["target"] == "guest/box"
@@ -176,7 +178,9 @@ def test_outage_outside_the_blast_radius_makes_the_drill_unproven(
 def test_fault_that_ends_before_its_planned_duration_is_unproven_and_still_cleaned_up(
     tmp_path: Path,
 ) -> None:
-    lies = Lies(watched=frozenset({"snap.maas.pebble.service"}), swallowed=frozenset({"hold-unit"}))
+    lies = SimulatedFailures(
+        watched=frozenset({"snap.maas.pebble.service"}), swallowed=frozenset({"hold-unit"})
+    )
     one = Harness(tmp_path, World(shared_site(), lies))
     assert one.run(fault_of("service-stop"), hold_s=20.0) == "unproven"
     (said,) = one.journal().of("judgement")
@@ -192,7 +196,7 @@ def test_drill_passes_when_a_node_reboot_is_chained_after_a_service_restart(tmp_
 
 
 def test_lease_renewal_is_not_injected_when_the_dhcp_server_stays_down(tmp_path: Path) -> None:
-    one = harness(tmp_path, Lies(stays_down=frozenset(FIRST.units)))
+    one = harness(tmp_path, SimulatedFailures(stays_down=frozenset(FIRST.units)))
     assert one.run(FIRST, then=[renew_lease("box")]) == "fail"
     assert "renew-lease box" not in one.world.bitten
 
@@ -201,7 +205,9 @@ def test_drill_reports_both_an_unanswered_dhcp_renewal_and_a_lost_reservation(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("blackstart.practice.simulation.leases.LEASE_S", 3600.0)
-    one = harness(tmp_path, Lies(purged={"k1": "10.0.0.222"}, no_lease=frozenset({"k1"})))
+    one = harness(
+        tmp_path, SimulatedFailures(purged={"k1": "10.0.0.222"}, no_lease=frozenset({"k1"}))
+    )
     assert one.run(FIRST, then=[renew_lease("k1")]) == "fail"
     reasons = "\n".join(it.data["reason"] for it in one.journal().of("judgement"))
     assert "k1 got no new DHCP lease" in reasons

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drills.engine.host_states import HostStates
+from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.judging import InvariantEvaluator
 from blackstart.drills.invariants.came_back import judge_host
 from blackstart.loader.inventory import parse
@@ -38,7 +38,7 @@ def test_http_error_after_a_fault_fails_only_if_it_persists_until_the_recovery_d
         guest_readers={},
         cluster_views=None,
     )
-    states = HostStates(site, SimpleNamespace(save=lambda *_: None, note=print))
+    states = DrillHostStates(site, SimpleNamespace(save=lambda *_: None, note=print))
     states.read_baselines()
     awaited = []
     states.wait_until_back({"box": 300}, awaited.append)
@@ -65,7 +65,7 @@ def test_drill_that_ends_early_reports_a_damaged_file_system_and_nothing_else(li
     log = SimpleNamespace(
         save=lambda *_: None, note=print, verdicts=[], record_judgement=reported.append
     )
-    states = HostStates(site, log)
+    states = DrillHostStates(site, log)
     states.read_baselines()
     InvariantEvaluator(site, log).judge_hosts_after_early_end(states)
     assert [item.verdict for item in reported] == [Verdict.FAIL] * failures

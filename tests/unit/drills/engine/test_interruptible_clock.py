@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drills.engine.clock import DrillAborted, InterruptibleClock, NeverDownCondition
 from blackstart.model.site.inventory import NeverDown
-from blackstart.practice.simulation.world import Lies, SimulatedClock, World
+from blackstart.practice.simulation.world import SimulatedClock, SimulatedFailures, World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 
@@ -34,7 +34,7 @@ def must_stay_up(probes: Answering, clock: SimulatedClock) -> NeverDownCondition
 
 
 def test_drill_is_not_aborted_while_one_member_of_a_redundant_group_responds() -> None:
-    clock = SimulatedClock(Lies())
+    clock = SimulatedClock(SimulatedFailures())
     condition = must_stay_up(Answering("dns/dns2"), clock)
     for _ in range(10):
         clock.sleep(1.0)
@@ -42,7 +42,7 @@ def test_drill_is_not_aborted_while_one_member_of_a_redundant_group_responds() -
 
 
 def test_drill_aborts_when_a_redundant_group_is_down_longer_than_its_grace_period() -> None:
-    clock = SimulatedClock(Lies())
+    clock = SimulatedClock(SimulatedFailures())
     condition = must_stay_up(Answering(), clock)
     assert condition() is None
     clock.sleep(2.5)
@@ -58,7 +58,7 @@ def test_drill_aborts_when_a_redundant_group_is_down_longer_than_its_grace_perio
 def test_drill_aborts_without_reporting_an_outage_when_a_redundant_dns_server_is_not_probed() -> (
     None
 ):
-    clock = SimulatedClock(Lies())
+    clock = SimulatedClock(SimulatedFailures())
     condition = must_stay_up(Answering(unasked=frozenset({"dns/dns2"})), clock)
     condition()
     clock.sleep(3.0)
@@ -70,7 +70,7 @@ def test_drill_aborts_without_reporting_an_outage_when_a_redundant_dns_server_is
 
 def test_drill_aborted_after_a_gap_in_probe_samples_does_not_report_an_outage() -> None:
     """The harness was suspended: its clock went on, and nothing was asked meanwhile."""
-    clock = SimulatedClock(Lies())
+    clock = SimulatedClock(SimulatedFailures())
     probes = Answering()
     condition = must_stay_up(probes, clock)
     assert condition() is None
@@ -82,7 +82,7 @@ def test_drill_aborted_after_a_gap_in_probe_samples_does_not_report_an_outage() 
 
 
 def test_successful_probe_resets_the_outage_timer_that_would_abort_the_drill() -> None:
-    clock = SimulatedClock(Lies())
+    clock = SimulatedClock(SimulatedFailures())
     probes = Answering()
     condition = must_stay_up(probes, clock)
     condition()
@@ -96,7 +96,7 @@ def test_successful_probe_resets_the_outage_timer_that_would_abort_the_drill() -
 
 
 def test_abort_condition_interrupts_sleep_within_a_second_only_inside_its_with_block() -> None:
-    inner = SimulatedClock(Lies())
+    inner = SimulatedClock(SimulatedFailures())
     clock = InterruptibleClock(inner)
     fatal = DrillAborted("halted", "lab", "stop")
     began = inner.now
@@ -110,7 +110,7 @@ def test_abort_condition_interrupts_sleep_within_a_second_only_inside_its_with_b
 
 
 def test_outer_abort_conditions_are_suspended_inside_a_nested_with_block() -> None:
-    clock = InterruptibleClock(SimulatedClock(Lies()))
+    clock = InterruptibleClock(SimulatedClock(SimulatedFailures()))
     with clock.watching_abort_conditions(lambda: DrillAborted("halted", "lab", "stop")):
         with clock.watching_abort_conditions():
             clock.sleep(5.0)
@@ -119,7 +119,7 @@ def test_outer_abort_conditions_are_suspended_inside_a_nested_with_block() -> No
 
 
 def test_outage_of_both_dns_servers_fails_the_drill_and_reverts_the_fault(tmp_path: Path) -> None:
-    world = World(shared_site(), Lies(guests_die={"dns1": 16.5, "dns2": 17.5}))
+    world = World(shared_site(), SimulatedFailures(guests_die={"dns1": 16.5, "dns2": 17.5}))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "fail"
     judged, harm = harness.journal().of("judgement")
@@ -132,7 +132,7 @@ def test_outage_of_both_dns_servers_fails_the_drill_and_reverts_the_fault(tmp_pa
 
 
 def test_drill_continues_when_only_one_of_two_redundant_dns_servers_is_down(tmp_path: Path) -> None:
-    world = World(shared_site(), Lies(guests_die={"dns1": 15.0}))
+    world = World(shared_site(), SimulatedFailures(guests_die={"dns1": 15.0}))
     harness = Harness(tmp_path, world)
     harness.run(fault_of("nas-block"), hold_s=30.0)
     names = {entry.data["name"] for entry in harness.journal().of("judgement")}
@@ -143,7 +143,9 @@ def test_revert_runs_to_completion_even_when_the_drill_abort_condition_triggers(
     tmp_path: Path,
 ) -> None:
     """The names fall while the revert is tried again and again: it goes on to its end."""
-    lies = Lies(guests_die={"dns1": 21.0, "dns2": 21.0}, undo_fails={"drop-nft-table": 5})
+    lies = SimulatedFailures(
+        guests_die={"dns1": 21.0, "dns2": 21.0}, undo_fails={"drop-nft-table": 5}
+    )
     harness = Harness(tmp_path, World(shared_site(), lies))
     harness.run(fault_of("nas-block"), hold_s=10.0)
     assert harness.journal().of("fault.closed")

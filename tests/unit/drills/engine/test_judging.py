@@ -7,10 +7,10 @@ import pytest
 
 from blackstart.drills.engine import judging
 from blackstart.drills.engine.judging import MOST_TOLD, InvariantEvaluator
-from blackstart.drills.invariants.came_back import HostRecord
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.invariants.no_oom_kills import no_oom_kills
 from blackstart.model.results.host_comparison import STEP
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import good, put, seen, series, site, with_series
@@ -89,7 +89,7 @@ OWN = SimpleNamespace(name="own", judge=lambda _: [PASSED])
     ("invariants", "first"),
     [
         ([OWN], ("own", "a1", "pass")),
-        ([], (Reason.NO_INVARIANTS, "a1", "unproven")),
+        ([], (EngineVerdictReason.NO_INVARIANTS, "a1", "unproven")),
         ([SimpleNamespace(name="empty", judge=lambda _: [])], ("empty", "a1", "unproven")),
         ([SimpleNamespace(name="broken")], ("broken", "a1", "unproven")),
     ],
@@ -103,7 +103,9 @@ def test_drill_is_unproven_if_no_invariant_returns_a_result(invariants, first):
 def test_drill_journal_lists_each_host_state_regression_and_whether_it_is_allowlisted():
     drill, tolerate = Drill(), (entry("hosts/nas/ports/81"),)
     inventory = site().model_copy(update={"tolerate": tolerate})
-    drill.evaluator.judge([OWN], good(inventory=inventory), {"nas": HostRecord(WELL, BROKEN)})
+    drill.evaluator.judge(
+        [OWN], good(inventory=inventory), {"nas": HostStatesAroundFault(WELL, BROKEN)}
+    )
     assert ("came-back", "nas", "fail") in drill.judged
     assert [it["host"] for it in drill.steps[STEP]["hosts"]] == ["nas"]
     assert [
@@ -119,7 +121,7 @@ def test_outage_outside_the_blast_radius_makes_the_drill_unproven():
     drill = Drill()
     evidence = with_series(good(fault_duration_s=50), series("guest/far", (110.0, 140.0)))
     drill.evaluator.judge([OWN], evidence, {})
-    assert drill.judged[-1] == (Reason.OUTSIDE_RADIUS, "guest/far", "unproven")
+    assert drill.judged[-1] == (EngineVerdictReason.OUTSIDE_RADIUS, "guest/far", "unproven")
 
 
 def test_aborted_drill_reports_oom_kills_but_skips_the_recovery_checks():

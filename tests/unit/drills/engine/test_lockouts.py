@@ -3,8 +3,8 @@
 import pytest
 
 from blackstart.drills.engine.lockouts import lockout_risks
-from blackstart.drills.invariants.came_back import HostRecord, judge_unreadable
-from blackstart.model.hosts.access import LoginObstacle, SavedFirewall, SshLogin
+from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_unreadable
+from blackstart.model.hosts.access import LoginObstacle, SavedFirewall, SshLoginAfterReboot
 from blackstart.model.hosts.boot import FstabLine, HostBootFacts
 from blackstart.model.hosts.network import InterfaceConfig, Nic
 from blackstart.model.hosts.storage import FreeSpace
@@ -40,7 +40,7 @@ RISKS = {
         "free_space": (FreeSpace(path="/", size=1 << 30, free=0, inodes=0, inodes_free=0),)
     },
     "root may not log in": {
-        "ssh_login_after_reboot": SshLogin(state="checked", obstacles=(OBSTACLE,))
+        "ssh_login_after_reboot": SshLoginAfterReboot(state="checked", obstacles=(OBSTACLE,))
     },
     "in /etc/nftables.conf block tcp/22": {
         "saved_firewalls": (SavedFirewall(file="/etc/nftables.conf", blocked=("tcp/22",)),)
@@ -52,7 +52,7 @@ RISKS = {
 
 @pytest.mark.parametrize("text", RISKS)
 def test_failed_ssh_login_after_a_fault_names_the_setting_that_caused_the_lockout(text):
-    record = HostRecord(
+    record = HostStatesAroundFault(
         state(), error="refused", lockout_risks=[*lockout_risks(facts(**RISKS[text]))]
     )
     (judgement,), _ = judge_unreadable("box", record, twin=False)

@@ -9,8 +9,8 @@ import pytest
 
 from blackstart import alert_fires, guests_boot, reboot
 from blackstart.drills.engine import Drill, DrillFailed
-from blackstart.drills.engine.recover import Recovering
-from blackstart.drills.safety.options import Terms
+from blackstart.drills.engine.recover import OpenFaultReverter
+from blackstart.drills.safety.options import DrillOptions
 from blackstart.errors import Refusal
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.model.site.monitors import Monitors
@@ -46,7 +46,9 @@ class Lab:
 
     def run(self, *invariants, **options):
         drills = self.root / "drills"
-        terms = Terms("test", 300.0, "lab", drills / "one", drills, self.root / "leases", **options)
+        terms = DrillOptions(
+            "test", 300.0, "lab", drills / "one", drills, self.root / "leases", **options
+        )
         drill = Drill(self.site, terms, self.watcher)
         with drill.fault(reboot(self.node)):
             drill.recovers(guests_boot(self.node), *invariants)
@@ -115,7 +117,7 @@ def test_recover_ends_only_the_sites_own_silence(tmp_path, monkeypatch):
         lab.stack.silences.append(
             {"id": str(key), "createdBy": author, "status": {"state": "active"}}
         )
-    Recovering(lab.site, tmp_path / "drills", tmp_path / "leases", print).run()
+    OpenFaultReverter(lab.site, tmp_path / "drills", tmp_path / "leases", print).run()
     assert [silence["createdBy"] for silence in lab.stack.silences] == ["owner"]
 
 

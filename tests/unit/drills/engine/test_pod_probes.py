@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 from blackstart.drills.engine.pod_probes import PodProbes, with_probed_times
 from blackstart.drivers.time import SystemClock
-from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.outages.samples import ProbeSample, ProbeSeries
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from tests.support.invariants.drill_evidence import site
 from tests.support.states.kubernetes_cluster import Cluster
@@ -15,8 +15,8 @@ WIKI = "container default/wiki/wiki"
 
 
 def series(results):
-    samples = tuple(Sample(at=100 + at, ok=result == "+") for at, result in enumerate(results))
-    return Series(probe="p", kind="http", subject=f"home {WIKI}", period_s=1, samples=samples)
+    samples = tuple(ProbeSample(at=100 + at, ok=result == "+") for at, result in enumerate(results))
+    return ProbeSeries(probe="p", kind="http", subject=f"home {WIKI}", period_s=1, samples=samples)
 
 
 def outages(host, upper_s):

@@ -9,7 +9,7 @@ import pytest
 from blackstart.drills.engine import Drill
 from blackstart.drills.faults.reboot import power_cut
 from blackstart.drills.invariants import guests_boot
-from blackstart.drills.safety.options import Terms
+from blackstart.drills.safety.options import DrillOptions
 from blackstart.errors import Refusal
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.practice.simulation.world import World
@@ -41,7 +41,9 @@ def test_drill_retries_an_unresponsive_host_once_before_refusing_to_start(
         looks.append("look")
         return hides(site.facts()) if len(looks) <= busy_looks else site.facts()
 
-    terms = Terms("test", 300.0, "lab", tmp_path / "one", tmp_path, tmp_path / "leases", True)
+    terms = DrillOptions(
+        "test", 300.0, "lab", tmp_path / "one", tmp_path, tmp_path / "leases", True
+    )
     drill = Drill(replace(site, facts=facts), terms, watcher := Watcher())
     drill.recovers(guests_boot())
     if busy_looks == 1:

@@ -1,16 +1,18 @@
 """The length of a NAS's last reboot, from its journal."""
 
 from blackstart.drills.engine.reboot_length import logged_reboot_s
-from blackstart.predict.forecast.past_boots import Boot, PastBoots, Shutdown, Span
+from blackstart.predict.forecast.past_boots import BootTimings, PastBoots, ShutdownTimings, TimeSpan
 
 
-def boot(gap_s: float | None, smbd_s: float, **fields: object) -> Boot:
+def boot(gap_s: float | None, smbd_s: float, **fields: object) -> BootTimings:
     units = {
-        "nfs-server.service": Span(begun_s=1, done_s=20),
-        "smbd.service": Span(begun_s=1, done_s=smbd_s),
+        "nfs-server.service": TimeSpan(begun_s=1, done_s=20),
+        "smbd.service": TimeSpan(begun_s=1, done_s=smbd_s),
     }
-    shutdown = Shutdown(took_s=10)
-    return Boot(began_at=0, gap_s=gap_s, units=units, finished_s=300, shutdown=shutdown, **fields)
+    shutdown = ShutdownTimings(took_s=10)
+    return BootTimings(
+        began_at=0, gap_s=gap_s, units=units, finished_s=300, shutdown=shutdown, **fields
+    )
 
 
 def test_reboot_lasts_from_the_shutdown_until_the_last_file_server_runs() -> None:

@@ -261,7 +261,9 @@ def test_timeout_of_the_scan_for_leftover_revert_timers_scales_with_hosts_per_wo
     monkeypatch.setattr(
         recover, "gather", lambda tasks, **it: calls.append((len(tasks), it["timeout_s"])) or {}
     )
-    recover.Recovering(harness.site, harness.drills, harness.drills, print).leftover_deadman_files()
+    recover.OpenFaultReverter(
+        harness.site, harness.drills, harness.drills, print
+    ).leftover_deadman_files()
     ((hosts, timeout_s),) = calls
     assert timeout_s == hosts * recover.TRACES_S > recover.TRACES_S
 

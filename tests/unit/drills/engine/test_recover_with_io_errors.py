@@ -14,8 +14,8 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from blackstart.drills.engine.recover import Recovered
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.drills.engine.recover import FaultRevertResult
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from blackstart.ui.output import BackgroundPrinter
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness, Watcher
@@ -28,12 +28,12 @@ NO_SPACE = OSError(errno.ENOSPC, "No space left on device")
 @pytest.fixture
 def harness(tmp_path: Path) -> Harness:
     """A NAS that is cut off, and a dead-man that does nothing about it."""
-    made = Harness(tmp_path, World(shared_site(), Lies(deadman_idle=True)))
+    made = Harness(tmp_path, World(shared_site(), SimulatedFailures(deadman_idle=True)))
     broken(made, "nas-block", "1")
     return made
 
 
-def roll_back(harness: Harness) -> Recovered:
+def roll_back(harness: Harness) -> FaultRevertResult:
     (done,) = harness.recover()
     assert done.proof.holds, done.proof.detail
     assert not harness.world.drill_leftovers()

@@ -9,8 +9,8 @@ import pytest
 from blackstart.drills.engine import Drill
 from blackstart.drills.faults.reboot import power_cut
 from blackstart.drills.invariants import guests_boot
-from blackstart.drills.safety.journal import Reading, read
-from blackstart.drills.safety.options import Terms
+from blackstart.drills.safety.journal import ParsedJournal, read
+from blackstart.drills.safety.options import DrillOptions
 from blackstart.errors import Refusal
 from blackstart.practice.simulation.snapshot import observed, unavailable
 from blackstart.practice.simulation.world import World
@@ -21,7 +21,7 @@ from tests.support.sites.simulated import circumstances_of, site_of
 
 def drill(root: Path, world: World, *, plan_only: bool = False, **notes: object) -> Drill:
     site = circumstances_of(site_of(world), notes=notes)
-    terms = Terms(
+    terms = DrillOptions(
         "test", 300.0, "lab", root / "drills/one", root / "drills", root / "leases", plan_only
     )
     made = Drill(site, terms, Watcher())
@@ -29,7 +29,7 @@ def drill(root: Path, world: World, *, plan_only: bool = False, **notes: object)
     return made
 
 
-def journal(root: Path) -> Reading:
+def journal(root: Path) -> ParsedJournal:
     return read(root / "drills/one/journal.jsonl")
 
 

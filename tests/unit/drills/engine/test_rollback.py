@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.engine.rollback import REVERT_ATTEMPTS, Rollback
-from blackstart.drills.faults.base import FaultPlan, Proof
-from blackstart.drills.faults.planned_undo import PlannedUndo, run_undo_actions
+from blackstart.drills.faults.base import Confirmation, FaultPlan
+from blackstart.drills.faults.planned_undo import PlannedUndoReverter, run_undo_actions
 from blackstart.drills.safety.journal import Journal, read
-from blackstart.drills.safety.options import Note, NoteKind
-from blackstart.drivers.base import CommandResult, Site
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
+from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.errors import DriverError, JournalError, Rejected, TimedOut, Unreachable
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
@@ -36,7 +36,7 @@ def harness(tmp_path: Path, world: World) -> Harness:
 def plan(harness: Harness) -> FaultPlan:
     """A NAS that is blocked, with its dead-man armed."""
     plan = fault_of("nas-block").plan(harness.site)
-    plan = replace(plan, deadman=DeadMan("one", "nas1", 12))
+    plan = replace(plan, deadman=DeadManTimer("one", "nas1", 12))
     assert plan.deadman is not None
     harness.site.deadmen.arm(plan.deadman, plan.undo)
     fault_of("nas-block").inject(harness.site, plan)
@@ -53,8 +53,8 @@ def steps(journal: Journal) -> list[str]:
     return [entry.step for entry in read(journal.path).entries]
 
 
-def unwind(harness: Harness, journal: Journal, plan: FaultPlan) -> Proof:
-    return Rollback(harness.site, journal, harness.watcher.note).revert(plan, PlannedUndo())
+def unwind(harness: Harness, journal: Journal, plan: FaultPlan) -> Confirmation:
+    return Rollback(harness.site, journal, harness.watcher.note).revert(plan, PlannedUndoReverter())
 
 
 def test_rollback_reverts_the_fault_and_confirms_it_before_removing_the_safety_timer(
@@ -103,7 +103,9 @@ def test_rollback_sends_one_undo_per_attempt_to_an_unreachable_host(
     proof = unwind(harness, journal, plan)
     assert "no route to host" in proof.detail
     waiting = [
-        note for note in harness.watcher.notes if Note.of(note).kind is NoteKind.REVERT_PENDING
+        note
+        for note in harness.watcher.notes
+        if ProgressMessage.of(note).kind is ProgressMessageKind.REVERT_PENDING
     ]
     assert len(waiting) == REVERT_ATTEMPTS - 1, "a person may have to switch the host on"
     assert steps(journal).count("fault.revert-failed") == REVERT_ATTEMPTS
@@ -170,22 +172,22 @@ def test_rollback_reverts_the_fault_even_when_log_and_output_are_unwritable(
         raise BrokenPipeError(text)
 
     with pytest.raises(JournalError, match=r"no room for fault\.closed"):
-        Rollback(harness.site, Full(), gone).revert(plan, PlannedUndo())
+        Rollback(harness.site, Full(), gone).revert(plan, PlannedUndoReverter())
     assert not harness.world.differences_from_initial_state()
 
 
 def test_rollback_retries_after_an_unexpected_exception(
     harness: Harness, journal: Journal, plan: FaultPlan, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    real, sent = PlannedUndo.revert, []
+    real, sent = PlannedUndoReverter.revert, []
 
-    def revert(self: PlannedUndo, site: Site, plan: FaultPlan) -> None:
+    def revert(self: PlannedUndoReverter, site: SiteDrivers, plan: FaultPlan) -> None:
         sent.append(plan.fault)
         if len(sent) == 1:
             raise KeyError("a defect")
         real(self, site, plan)
 
-    monkeypatch.setattr(PlannedUndo, "revert", revert)
+    monkeypatch.setattr(PlannedUndoReverter, "revert", revert)
     assert unwind(harness, journal, plan).holds
     assert not harness.world.differences_from_initial_state()
 

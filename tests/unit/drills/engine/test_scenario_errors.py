@@ -11,7 +11,7 @@ from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
 from blackstart.drills.engine.source import parse_source_file
 from blackstart.drills.safety.journal import read as read_journal
 from blackstart.drills.safety.open_faults import open_faults
-from blackstart.drills.safety.options import Terms
+from blackstart.drills.safety.options import DrillOptions
 from blackstart.errors import Refusal, ScenarioError
 from blackstart.practice.simulation.world import World
 from tests.support.drills.harness import Watcher
@@ -41,7 +41,9 @@ class Scene:
 
     def drill(self, *, plan_only: bool) -> Drill:
         drills = self.root / "drills"
-        terms = Terms("one", 300.0, "lab", drills / "one", drills, self.root / "leases", plan_only)
+        terms = DrillOptions(
+            "one", 300.0, "lab", drills / "one", drills, self.root / "leases", plan_only
+        )
         return Drill(site_of(self.world), terms, self.watcher)
 
     def run(self, body: str, *, plan_only: bool = False, before: str = "") -> Drill:

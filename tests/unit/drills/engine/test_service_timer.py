@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drills.engine.host_states import HostStates
-from blackstart.drills.engine.steady_state import RecoveryWait
+from blackstart.drills.engine.host_states import DrillHostStates
+from blackstart.drills.engine.steady_state import RecoveryWaiter
 from blackstart.loader.inventory import parse
 from tests.support.drills.state_reader import Host
 from tests.support.states.comparison_context import SITE
@@ -49,10 +49,10 @@ def test_host_state_is_polled_to_time_service_recovery_only_if_the_baseline_read
         subjects=lambda: ["node/box"],
         held=lambda _: box.now - PINGS_AT if box.now >= PINGS_AT else None,
     )
-    states = HostStates(site, SimpleNamespace(save=lambda *_: None, note=print))
+    states = DrillHostStates(site, SimpleNamespace(save=lambda *_: None, note=print))
     states.read_baselines()
     box.now = 0
-    wait = RecoveryWait(site, probes, HOLD_S, print)
+    wait = RecoveryWaiter(site, probes, HOLD_S, print)
     wait.during_hold = lambda: states.read_during_hold({"box"})
     wait.run(300)
     assert box.read_at == early_reads

@@ -8,7 +8,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 
-from blackstart.drills.engine.steady_state import FIRST_REQUEST_S, RecoveryWait
+from blackstart.drills.engine.steady_state import FIRST_REQUEST_S, RecoveryWaiter
 from blackstart.drills.invariants.recovering import measure_recovery
 from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.errors import ProbeBroken
@@ -24,7 +24,7 @@ def test_recovery_progress_does_not_count_a_stopped_guest_as_responding() -> Non
     held = {"guest/box": None, "guest/k1": None, "guest/k2": 1.0}
     probes: Any = SimpleNamespace(subjects=lambda: frozenset(held), held=held.get)
     told: list[str] = []
-    wait = RecoveryWait(
+    wait = RecoveryWaiter(
         site=site_of(World(shared_site())),
         probes=probes,
         hold_s=5.0,
@@ -41,7 +41,7 @@ def test_wait_for_recovery_ends_as_soon_as_targets_have_stayed_up_for_the_requir
     probes: Any = SimpleNamespace(
         subjects=lambda: {"guest/box"}, held=lambda _: site.clock.monotonic() - back_at
     )
-    assert RecoveryWait(site, probes, 5.0, lambda _: None).run(bound_s=60.0).missing == ()
+    assert RecoveryWaiter(site, probes, 5.0, lambda _: None).run(bound_s=60.0).missing == ()
     assert 5.0 <= site.clock.monotonic() - back_at <= 5.1
 
 
@@ -49,7 +49,7 @@ def test_hold_time_of_a_target_that_never_failed_begins_with_the_fault():
     site = site_of(World(shared_site()))
     began_at = site.clock.monotonic()
     probes: Any = SimpleNamespace(subjects=lambda: {"guest/box"}, held=lambda _: 600.0)
-    result = RecoveryWait(site, probes, 5.0, print, fault_began_at=began_at).run(60.0)
+    result = RecoveryWaiter(site, probes, 5.0, print, fault_began_at=began_at).run(60.0)
     assert result.missing == ()
     assert 5.0 <= result.confirmed_at - began_at <= 6.0
 
@@ -59,7 +59,7 @@ def test_wait_ends_if_a_probe_sends_no_request_after_the_revert(monkeypatch):
     probes = ProbeRunner([Scripted("box", None)], site.clock, 1.0)  # never started
     monkeypatch.setattr(probes, "held", lambda _: 600.0)
     reverted_at = site.clock.monotonic()
-    result = RecoveryWait(site, probes, 5.0, print).run(10.0, reverted_at)
+    result = RecoveryWaiter(site, probes, 5.0, print).run(10.0, reverted_at)
     assert (result.missing, result.confirmed_at) == (("guest/box",), None)
     assert site.clock.monotonic() - reverted_at <= 11.0 + FIRST_REQUEST_S
 
@@ -80,7 +80,7 @@ def test_recovery_wait_is_extended_when_an_in_flight_probe_request_fails():
     probes.start()
     try:
         assert dropped.wait(60)
-        result = RecoveryWait(site, probes, hold_s, lambda _: None).run(bound_s=60.0)
+        result = RecoveryWaiter(site, probes, hold_s, lambda _: None).run(bound_s=60.0)
     finally:
         (series,) = probes.stop()
     assert result.missing == ()
@@ -97,9 +97,9 @@ def test_recovery_is_not_confirmed_by_samples_from_before_the_revert():
     site = replace(site_of(World(shared_site())), clock=clock, poll_s=0.02)
     probes.start()
     try:
-        RecoveryWait(site, probes, 0.0, lambda _: None).run(bound_s=60.0)
+        RecoveryWaiter(site, probes, 0.0, lambda _: None).run(bound_s=60.0)
         reverted_at = clock.monotonic()
-        result = RecoveryWait(site, probes, 0.0, lambda _: None).run(0.0, reverted_at)
+        result = RecoveryWaiter(site, probes, 0.0, lambda _: None).run(0.0, reverted_at)
     finally:
         (series,) = probes.stop()
     assert result.missing == ()

@@ -7,7 +7,7 @@ import pytest
 from blackstart import fill_disk, guests_boot, lose_packets, reboot, step_clock
 from blackstart.drills.engine import DrillUnproven
 from blackstart.drills.engine.clock import DrillAborted
-from blackstart.drills.engine.strength import BlockHolds, tune
+from blackstart.drills.engine.strength import FaultBlockDuration, tune
 from blackstart.drills.faults.cold_start import cold_start
 from blackstart.drills.safety.halt import halt
 from blackstart.errors import Refusal
@@ -149,12 +149,12 @@ def test_weaker_passes_do_not_permit_a_stronger_drill_unattended(tmp_path):
 )
 def test_fault_applies_its_own_parameters(tmp_path, fault, settings, fields):
     drill = drill_with(harness_with(tmp_path), settings=settings)
-    tuned = tune(drill.site, drill.options, fault, BlockHolds())
+    tuned = tune(drill.site, drill.options, fault, FaultBlockDuration())
     assert {name: getattr(tuned.fault, name) for name in fields} == fields
     assert tuned.hold_s == 0
 
 
 def test_setting_that_a_fault_does_not_take_is_reported(tmp_path):
     drill = drill_with(harness_with(tmp_path), settings={"duration": 60.0})
-    tuned = tune(drill.site, drill.options, reboot("a1"), BlockHolds())
+    tuned = tune(drill.site, drill.options, reboot("a1"), FaultBlockDuration())
     assert (tuned.ignored, tuned.strength.values, tuned.hold_s) == (("duration",), {}, 0)

@@ -13,8 +13,8 @@ from blackstart.drills.faults.clock import (
     CLOCK_FILE,
     SNAP_CHRONYD,
     PauseSnapChronyd,
+    RestoreClock,
     ResumeSnapChronyd,
-    SetClockRight,
     ShiftClock,
     step_clock,
 )
@@ -71,7 +71,7 @@ def clock(tmp_path: Path) -> Clock:
 def test_clock_shift_moves_the_time_by_the_offset_and_undo_restores_it(
     clock: Clock, by_s: int
 ) -> None:
-    shift, right = ShiftClock(by_s=by_s), SetClockRight()
+    shift, right = ShiftClock(by_s=by_s), RestoreClock()
     assert clock.sh(right.proof()) == 0
     assert clock.sh(shift.command()) == 0
     assert clock.off == pytest.approx(by_s)
@@ -86,10 +86,10 @@ def test_repeating_an_interrupted_clock_shift_undo_leaves_the_correct_time(clock
     """Set right, and ended before the true time was forgotten."""
     clock.sh(ShiftClock(by_s=3600).command())
     kept = (clock.root / CLOCK_FILE.removeprefix("/")).read_text()
-    clock.sh(SetClockRight().command())
+    clock.sh(RestoreClock().command())
     (clock.root / "run/blackstart").mkdir()
     (clock.root / CLOCK_FILE.removeprefix("/")).write_text(kept)
-    assert clock.sh(SetClockRight().command()) == 0
+    assert clock.sh(RestoreClock().command()) == 0
     assert clock.off == pytest.approx(0, abs=1)
 
 
@@ -106,7 +106,7 @@ def test_clock_fault_stops_time_sync_and_restarts_it_on_undo() -> None:
     plan = step_clock("a1", 60).plan(site)
     changes = [StopUnit(unit="chrony.service"), ShiftClock(by_s=60)]
     assert plan.parameters["changes"] == [change.model_dump() for change in changes]
-    assert plan.undo == (SetClockRight(), StartUnit(unit="chrony.service"))
+    assert plan.undo == (RestoreClock(), StartUnit(unit="chrony.service"))
 
 
 @pytest.mark.parametrize("names", [["chronyd"], ["ntpd"], ["chrony", "chronyd"], ["ntpsec", "ntp"]])
@@ -134,7 +134,7 @@ def test_clock_fault_pauses_the_chronyd_of_a_snap_until_the_clock_is_restored() 
     site, _ = scripted({SNAP_CHRONYD: "812\n", BOOTED_AT: "5.00", "is-active": 3, "virt": 0})
     fault = step_clock("a1", 60)
     assert fault.changes(site) == (PauseSnapChronyd(), ShiftClock(by_s=60))
-    assert fault.plan(site).undo == (SetClockRight(), ResumeSnapChronyd())
+    assert fault.plan(site).undo == (RestoreClock(), ResumeSnapChronyd())
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ from blackstart.model.hosts.mount_probe import MountState
 from blackstart.model.site.inventory import Inventory, NeverDown, NfsMount
 from blackstart.model.site.out_of_band import Ipmi
 from blackstart.practice.simulation.drivers import SimulatedGuests, SimulatedPower
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import World
 from tests.support.sites.power_outage_site import CUT, LIT, MACHINES, STORE, Bench, whole
 
@@ -44,7 +44,7 @@ def test_cold_start_time_without_power_does_not_count_against_the_recovery_time_
     tmp_path: Path,
 ) -> None:
     Bench(tmp_path / "long").run(cold_start("lab", off_s=200.0))  # budgets are 120 s
-    slow = Bench(tmp_path / "slow", Lies(slow={"box": 130.0}))
+    slow = Bench(tmp_path / "slow", SimulatedFailures(slow={"box": 130.0}))
     with pytest.raises(DrillFailed, match=r"guests-boot \[box\]"):
         slow.run(cold_start("lab", off_s=200.0))
 
@@ -101,7 +101,7 @@ def test_cold_start_plan_keeps_the_nas_powered_off_longer_than_the_other_nodes(
 
 
 def test_cold_start_is_unproven_and_names_a_node_that_ignored_power_off(tmp_path: Path) -> None:
-    bench = Bench(tmp_path, Lies(swallows=frozenset({"a2"})))
+    bench = Bench(tmp_path, SimulatedFailures(swallows=frozenset({"a2"})))
     with pytest.raises(
         DrillUnproven, match=r"had no effect: a2 is still running with boot ID boot-1"
     ):
@@ -114,7 +114,7 @@ def test_cold_start_is_unproven_and_names_a_node_that_ignored_power_off(tmp_path
 def test_cold_start_powers_on_a_node_whose_bmc_timer_failed_and_is_unproven(
     tmp_path: Path,
 ) -> None:
-    bench = Bench(tmp_path, Lies(forgets_timer=frozenset({STORE})))
+    bench = Bench(tmp_path, SimulatedFailures(forgets_timer=frozenset({STORE})))
     with pytest.raises(DrillUnproven, match=r"a0 is still off .* did not switch it on again"):
         bench.run(cold_start("lab"))
     assert bench.sent(LIT) == [STORE]
@@ -232,7 +232,7 @@ def test_cold_start_fails_when_the_bmc_keeps_reporting_power_off_for_a_running_n
 def test_cold_start_fails_and_stays_unreverted_when_a_node_never_finishes_booting(
     tmp_path: Path,
 ) -> None:
-    bench = Bench(tmp_path, Lies(never_settles=True))
+    bench = Bench(tmp_path, SimulatedFailures(never_settles=True))
     with pytest.raises(DrillFailed, match="a1: power on, systemd reports starting"):
         bench.run(cold_start("lab"))
     assert bench.left_open() == 1

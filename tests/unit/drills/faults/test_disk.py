@@ -7,7 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.faults.disk import FILL, FillDisk, RemoveFill, fill_disk, kubelet_command
+from blackstart.drills.faults.disk import (
+    FILL,
+    FillDisk,
+    RemoveFillerFile,
+    fill_disk,
+    kubelet_command,
+)
 from blackstart.errors import Rejected
 from blackstart.practice.simulation.world import World
 from tests.support.hosts.scripted_runner import scripted
@@ -63,7 +69,7 @@ def test_disk_fill_plans_the_size_needed_to_reach_the_percentage() -> None:
     assert plan.parameters["changes"] == [
         {"kind": "fill-disk", "path": f"/var/{FILL}", "mib": 2800}
     ]
-    assert plan.undo == (RemoveFill(path=f"/var/{FILL}"),)
+    assert plan.undo == (RemoveFillerFile(path=f"/var/{FILL}"),)
 
 
 @pytest.mark.parametrize(("free", "holds"), [(200, True), (2900, False)])

@@ -10,23 +10,23 @@ import pytest
 from blackstart.drills.faults.base import FaultPlan, Reversibility
 from blackstart.drills.faults.guest_reboot import reboot_guest
 from blackstart.drills.faults.registry import reverter_of
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.snapshots.facts import GuestFacts, Observed
-from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from blackstart.practice.simulation.world import World
 from tests.support.invariants.drill_evidence import lost, seen
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 
-Seen = Vitals | DriverError
+Seen = GuestRuntimeStatus | DriverError
 
 
-def runs(uptime_s: float) -> Vitals:
-    return Vitals(running=True, uptime_s=uptime_s, memory=1 << 30)
+def runs(uptime_s: float) -> GuestRuntimeStatus:
+    return GuestRuntimeStatus(running=True, uptime_s=uptime_s, memory=1 << 30)
 
 
-OFF = Vitals(running=False, uptime_s=0.0, memory=0)
+OFF = GuestRuntimeStatus(running=False, uptime_s=0.0, memory=0)
 
 
 @dataclass
@@ -40,7 +40,7 @@ class Api:
     rebooted: list[str] = field(default_factory=list)
     _last: Seen = OFF
 
-    def uptime_and_memory(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> GuestRuntimeStatus:
         self._last = next(self.shown, self._last)
         if isinstance(self._last, DriverError):
             raise self._last
@@ -71,12 +71,12 @@ class Api:
         raise AssertionError("not asked")
 
 
-def at(*shown: Seen) -> tuple[Site, Api]:
+def at(*shown: Seen) -> tuple[SiteDrivers, Api]:
     api = Api(iter(shown))
     return replace(site_of(World(small_site())), guests=api), api
 
 
-def planned(*shown: Seen) -> tuple[Site, Api, FaultPlan]:
+def planned(*shown: Seen) -> tuple[SiteDrivers, Api, FaultPlan]:
     site, api = at(runs(5000.0), *shown)
     return site, api, reboot_guest("box").plan(site)
 

@@ -9,10 +9,10 @@ import pytest
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.guest_stop import GuestStop, stop_guest, wipe_command
 from blackstart.drills.faults.registry import reverter_of
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
-from blackstart.model.faults.deadman import FIRED, DeadMan
-from blackstart.model.faults.undo import ENGINE_RUNS, Redeploy, StartGuest
+from blackstart.model.faults.deadman import FIRED, DeadManTimer
+from blackstart.model.faults.undo import ENGINE_RUNS, RedeployComposeProject, StartGuest
 from tests.support.hosts.scripted_runner import Rule, Scripted, scripted
 
 from .docker_host import engine
@@ -27,10 +27,10 @@ def rules(**changes: Rule) -> dict[str, Rule]:
     return known | {name.replace("_", " "): rule for name, rule in changes.items()}
 
 
-def planned(fault: GuestStop, **changes: Rule) -> tuple[Site, Scripted, FaultPlan]:
+def planned(fault: GuestStop, **changes: Rule) -> tuple[SiteDrivers, Scripted, FaultPlan]:
     site, shell = scripted(rules(**changes))
-    plan = replace(fault.plan(site), deadman=DeadMan("one", "a1", 60))
-    site.deadmen.arm(DeadMan("one", "a1", 60), plan.undo[:1])
+    plan = replace(fault.plan(site), deadman=DeadManTimer("one", "a1", 60))
+    site.deadmen.arm(DeadManTimer("one", "a1", 60), plan.undo[:1])
     shell.asked.clear()
     return site, shell, plan
 
@@ -88,7 +88,7 @@ def test_containers_are_deleted_before_the_guest_stops_and_only_with_the_deadman
     assert [host for host, _ in shell.asked] == ["box", "a1"]
     assert shell.asked[0][1] == wipe_command(plan.undo[-1])  # type: ignore[arg-type]
     assert "--filter label=com.docker.compose.project=web " in shell.asked[0][1]
-    site.deadmen.disarm(DeadMan("one", "a1", 60))
+    site.deadmen.disarm(DeadManTimer("one", "a1", 60))
     shell.asked.clear()
     with pytest.raises(Rejected, match="fired"):
         fault.inject(site, plan)
@@ -160,6 +160,6 @@ def test_undo_of_container_deletion_is_not_confirmed_when_the_guest_does_not_sta
 
 
 def test_compose_redeploy_is_verified_with_one_docker_ps_call_per_service() -> None:
-    again = Redeploy(guest="box", directory="/opt/web", services=("web", "db"))
+    again = RedeployComposeProject(guest="box", directory="/opt/web", services=("web", "db"))
     assert again.proof().count("docker ps") == 2
     assert again.proof().startswith(f"{ENGINE_RUNS} && ")

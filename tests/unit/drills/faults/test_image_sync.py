@@ -10,7 +10,7 @@ from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
 from blackstart.drills.faults.image_sync import QUIET_S, MaasImageImportFinished, sync_maas_images
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.faults.undo import StartGuest
 from tests.support.drills.image_sync import Bench, bench
 from tests.support.hosts.memory_output import kernel, oom
@@ -76,7 +76,7 @@ class TestInject:
     ) -> None:
         one = bench(300)
         plan = one.plan()
-        one.site.deadmen.arm(DeadMan("one", "a1", 90), plan.undo)
+        one.site.deadmen.arm(DeadManTimer("one", "a1", 90), plan.undo)
         sync_maas_images("dns1").inject(one.site, plan)
         assert one.images.asked[-1] == "start"
 

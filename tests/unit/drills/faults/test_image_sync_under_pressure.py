@@ -10,11 +10,11 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.image_sync_under_pressure import (
     sync_maas_images_under_memory_pressure,
 )
-from blackstart.drills.faults.memory_fill import Unmount
+from blackstart.drills.faults.memory_fill import UnmountMemoryFiller
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.errors import Rejected
-from blackstart.model.faults.deadman import DeadMan
-from blackstart.model.faults.undo import EndOwnUnit, StartGuest
+from blackstart.model.faults.deadman import DeadManTimer
+from blackstart.model.faults.undo import StartGuest, StopTransientUnit
 from tests.support.drills.image_sync import Bench, bench
 from tests.support.hosts.memory_output import MEMINFO
 
@@ -30,8 +30,8 @@ def planned() -> tuple[Bench, FaultPlan]:
         "mount -t tmpfs": 0,
         "mountpoint -q": 0,
     }
-    plan = replace(FAULT.plan(one.site), deadman=DeadMan("one", "a1", 90))
-    one.site.deadmen.arm(DeadMan("one", "a1", 90), plan.undo)
+    plan = replace(FAULT.plan(one.site), deadman=DeadManTimer("one", "a1", 90))
+    one.site.deadmen.arm(DeadManTimer("one", "a1", 90), plan.undo)
     one.shell.asked.clear()
     one.images.asked.clear()
     return one, plan
@@ -41,8 +41,8 @@ def test_low_memory_import_needs_guest_and_node_opt_in_and_its_undo_frees_memory
     _, plan = planned()
     assert plan.consent_required_from == ("dns1", "a1")
     assert plan.undo == (
-        EndOwnUnit(unit="blackstart-fill-memory.service"),
-        Unmount(path="/run/blackstart/memory"),
+        StopTransientUnit(unit="blackstart-fill-memory.service"),
+        UnmountMemoryFiller(path="/run/blackstart/memory"),
         StartGuest(vmid=101, tool="qm"),
         StartGuest(vmid=102, tool="qm"),
     )

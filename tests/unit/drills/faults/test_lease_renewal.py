@@ -15,14 +15,14 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.lease_renewal import (
     FOR_EVER,
     LOOK,
-    Lease,
+    HostLease,
     LeaseRenewal,
     read_current_lease,
     renew_all_leases,
     renew_lease,
 )
 from blackstart.drills.faults.registry import reverter_of
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.snapshots.facts import GuestFacts, Observed
 from blackstart.practice.simulation.world import World
@@ -84,13 +84,13 @@ def rules(**changes: Rule) -> dict[str, Rule]:
     return known | {names[name]: rule for name, rule in changes.items()}
 
 
-def site_with(**changes: Rule) -> tuple[Site, Scripted, Outside]:
+def site_with(**changes: Rule) -> tuple[SiteDrivers, Scripted, Outside]:
     shell, outside = Scripted(rules(**changes)), Outside()
     site = replace(site_of(World(small_site())), runner=shell, guests=outside)  # type: ignore[arg-type]
     return site, shell, outside
 
 
-def injected(**changes: Rule) -> tuple[Site, Scripted, Outside, FaultPlan, LeaseRenewal]:
+def injected(**changes: Rule) -> tuple[SiteDrivers, Scripted, Outside, FaultPlan, LeaseRenewal]:
     site, shell, outside = site_with(**changes)
     fault = renew_lease("box")
     plan = fault.plan(site)
@@ -229,7 +229,7 @@ class TestProof:
 class TestClients:
     """Each is asked in its own way, and none of others' settings is lost."""
 
-    def client(self, unit: str, **rules: Rule) -> tuple[Site, Scripted]:
+    def client(self, unit: str, **rules: Rule) -> tuple[SiteDrivers, Scripted]:
         site, shell, _ = site_with()
         own: dict[str, Rule] = {
             f"is-active --quiet '{unit}'": 0,
@@ -337,5 +337,5 @@ def test_dhcp_lease_parser_accepts_the_output_of_the_real_ip_command() -> None:
         guest = site.inventory.guests["box"].model_copy(update={"mac": mac})
         guests = {**site.inventory.guests, "box": guest}
         inventory = site.inventory.model_copy(update={"guests": guests})
-        held: Lease | None = read_current_lease(replace(site, inventory=inventory), "box")
-        assert held is None or isinstance(held, Lease)
+        held: HostLease | None = read_current_lease(replace(site, inventory=inventory), "box")
+        assert held is None or isinstance(held, HostLease)

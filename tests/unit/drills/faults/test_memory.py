@@ -14,11 +14,11 @@ import pytest
 from blackstart.drills.faults import memory_readings
 from blackstart.drills.faults.base import PLAN
 from blackstart.drills.faults.memory import fill_memory, fill_memory_until_oom
-from blackstart.drills.faults.memory_fill import Unmount
+from blackstart.drills.faults.memory_fill import UnmountMemoryFiller
 from blackstart.drills.faults.memory_readings import KILLERS
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.faults.undo import EndOwnUnit, StartGuest
+from blackstart.model.faults.undo import StartGuest, StopTransientUnit
 from tests.support.common.privileges import refused
 from tests.support.hosts.memory_output import BOOT, MEMINFO, kernel, oom
 from tests.support.hosts.scripted_runner import Answer, Rule, scripted
@@ -52,8 +52,8 @@ class TestUntilOom:
         site, _ = scripted(rules())
         plan = fill_memory_until_oom("a1").plan(site)
         assert plan.undo == (
-            EndOwnUnit(unit="blackstart-fill-memory.service"),
-            Unmount(path="/run/blackstart/memory"),
+            StopTransientUnit(unit="blackstart-fill-memory.service"),
+            UnmountMemoryFiller(path="/run/blackstart/memory"),
             StartGuest(vmid=101, tool="qm"),
             StartGuest(vmid=102, tool="pct"),
         )

@@ -18,10 +18,10 @@ from blackstart.drills.faults.nas import (
     unexport_nas_shares,
 )
 from blackstart.drills.faults.nas_exports import Unexport
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
-from blackstart.model.faults.deadman import DeadMan
-from blackstart.model.hosts.mount_probe import MountAnswer, MountState
+from blackstart.model.faults.deadman import DeadManTimer
+from blackstart.model.hosts.mount_probe import MountProbeResult, MountState
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.world import World
 from tests.support.hosts.local_runner import tool
@@ -83,18 +83,18 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> NasMachine:
     """A NAS whose dead-man is somebody else's test, and questions that end in two seconds."""
     monkeypatch.setattr(nas_clients, "PROBE_S", 2)
     monkeypatch.setattr(nas, "EFFECT_TIMEOUT_S", 3.0)
-    monkeypatch.setattr(DeadMan, "guarding", lambda _, command: command)
+    monkeypatch.setattr(DeadManTimer, "guarding", lambda _, command: command)
     return NasMachine(tmp_path)
 
 
-def site_with(machine: NasMachine, **changes: Any) -> Site:
+def site_with(machine: NasMachine, **changes: Any) -> SiteDrivers:
     site = site_of(World(small_site()))
     return replace(site, inventory=inventory(**changes), runner=machine, thread_safe=True)
 
 
-def planned(fault: NasFault, site: Site) -> FaultPlan:
+def planned(fault: NasFault, site: SiteDrivers) -> FaultPlan:
     """A plan as the journal gives it back, with its dead-man."""
-    plan = replace(fault.plan(site), deadman=DeadMan("one", "nas", 20))
+    plan = replace(fault.plan(site), deadman=DeadManTimer("one", "nas", 20))
     return PLAN.validate_python(PLAN.dump_python(plan, mode="json"))
 
 
@@ -335,7 +335,7 @@ def test_nas_fault_still_counts_as_active_when_a_rebooted_client_has_no_mount(
     plan = planned(fault, site)
     fault.inject(site, plan)
     assert fault.prove_lasting(site, plan).holds
-    gone = MountAnswer(MountState.NOT_MOUNTED, "/mnt is on ext4")
+    gone = MountProbeResult(MountState.NOT_MOUNTED, "/mnt is on ext4")
     monkeypatch.setattr(nas_clients, "probe_mount", lambda _, mount: gone)
     assert not fault.prove_active(site, plan).holds
     assert fault.prove_lasting(site, plan).holds

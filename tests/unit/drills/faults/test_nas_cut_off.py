@@ -12,10 +12,10 @@ import pytest
 from blackstart.drills.faults.nas import block_ports_on_nas
 from blackstart.drills.faults.nas_cut_off import cut_off_from_nas
 from blackstart.drills.faults.registry import changes_of
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.loader.inventory import parse
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.fault_families import CASES, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.hosts.scripted_runner import scripted
@@ -25,7 +25,7 @@ from tests.support.sites.simulated import site_of
 MEDIA = "/mnt/media nas1:/srv/media nfs4 rw,vers=4.2,hard,clientaddr=10.9.0.12,addr=10.9.0.13"
 
 
-def client(*mounts: str, home: str = "/root") -> Site:
+def client(*mounts: str, home: str = "/root") -> SiteDrivers:
     columns = ("target", "source", "fstype", "options")
     rows = [dict(zip(columns, mount.split(), strict=True)) for mount in mounts]
     table = f"{home}\n{json.dumps({'filesystems': rows})}"
@@ -120,7 +120,7 @@ def test_drill_that_cuts_a_client_off_an_smb_share_passes_without_ssh_to_the_nas
 def test_drill_that_cuts_a_client_off_the_nas_is_unproven_when_the_firewall_has_no_effect(
     tmp_path: Path,
 ) -> None:
-    world = World(shared_site(), Lies(swallowed=frozenset({"drop-server"})))
+    world = World(shared_site(), SimulatedFailures(swallowed=frozenset({"drop-server"})))
     assert Harness(tmp_path, world, site_of(world)).run(cut_off_from_nas("a2")) == "unproven"
 
 

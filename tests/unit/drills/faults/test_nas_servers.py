@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.faults.nas_servers import smb_stop_steps
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.practice.simulation.world import World
 from tests.support.hosts.local_runner import LocalRunner, tool
@@ -24,7 +24,7 @@ for unit; do
 done"""
 
 
-def nas_running(directory: Path, units: dict[str, str]) -> Site:
+def nas_running(directory: Path, units: dict[str, str]) -> SiteDrivers:
     """Return a site whose NAS has these active units, each with one more property."""
     tool(directory, "systemctl", SYSTEMCTL.format(directory=directory))
     for unit, line in units.items():

@@ -6,10 +6,10 @@ import re
 
 import pytest
 
-from blackstart.drills.faults.base import PLAN, Unobserved
+from blackstart.drills.faults.base import PLAN, UnobservedFaultResult
 from blackstart.drills.faults.oom_advice import advise
 from blackstart.drills.faults.oom_kill import OomKill, ResetOomScore
-from blackstart.drills.faults.oom_restart import RestartKilled
+from blackstart.drills.faults.oom_restart import RestartKilledServices
 from blackstart.drills.faults.registry import changes_of
 from blackstart.errors import Rejected
 from blackstart.model.faults.service_target import ServiceTarget
@@ -36,7 +36,7 @@ def inject(host, plan):
 
 
 def restart_step(plan):
-    return next(action for action in plan.undo if isinstance(action, RestartKilled))
+    return next(action for action in plan.undo if isinstance(action, RestartKilledServices))
 
 
 def test_victim_is_the_largest_lasting_process_that_the_kernel_may_kill(host):
@@ -190,7 +190,7 @@ def test_late_child_that_does_not_return_is_unproven_and_restarts_nothing(host):
     host.start(12, "model", parent=10, at=3000, mib=300)
     plan = UNIT.plan(host.site)
     host.kill(12)
-    assert isinstance(UNIT.prove_healed(host.site, plan), Unobserved)
+    assert isinstance(UNIT.prove_healed(host.site, plan), UnobservedFaultResult)
     host.run("a1", restart_step(plan).command())
     assert host.read("calls") == ""
 

@@ -13,14 +13,19 @@ from blackstart.drills.faults.containers_lost import find_deployers
 from blackstart.drills.faults.lease_renewal import FOR_EVER, LOOK, LOST_S, renew_lease
 from blackstart.drills.faults.memory import MemoryUntilServiceKilled
 from blackstart.drills.faults.memory_readings import KILLS
-from blackstart.drills.faults.oom_restart import RestartKilled
-from blackstart.drills.faults.oom_victims import RUNNING, StartKilled, read_workloads, victim_of
+from blackstart.drills.faults.oom_restart import RestartKilledServices
+from blackstart.drills.faults.oom_victims import (
+    RUNNING,
+    StartKilledServices,
+    read_workloads,
+    victim_of,
+)
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.faults.deadman import DeadMan
-from blackstart.model.faults.undo import Redeploy
+from blackstart.model.faults.deadman import DeadManTimer
+from blackstart.model.faults.undo import RedeployComposeProject
 from tests.support.hosts.scripted_runner import scripted
 
-PROJECT = Redeploy(
+PROJECT = RedeployComposeProject(
     guest="a1", directory="/srv/pics", services=("web",), files=("/srv/pics/compose.yaml",)
 )
 ID = "34cde6df74b2" + "0" * 52
@@ -117,10 +122,10 @@ def test_oom_drill_is_refused_in_a_container_without_cgroup_v2_or_on_a_host_with
 
 
 def test_container_left_down_after_docker_is_oom_killed_fails_and_suggests_a_restart_policy():
-    undo = StartKilled(units=("docker.service",), containers=(ID,))
+    undo = StartKilledServices(units=("docker.service",), containers=(ID,))
     kill = "7 oom-kill:constraint=CONSTRAINT_NONE,global_oom,task_memcg=/system.slice/"
     kernel = f"boot-1\n{kill}docker.service,task=dockerd,pid=419,uid=0\n7 x\n"
-    restart = RestartKilled(boot_id="boot-1", newest=1, uptime_s=9, expected=())
+    restart = RestartKilledServices(boot_id="boot-1", newest=1, uptime_s=9, expected=())
     site, _ = scripted(
         {
             KILLS: kernel,
@@ -162,7 +167,7 @@ def test_node_unreachable_after_dhcp_renewal_fails_before_its_deadman_timer_fire
     plan = fault.plan(site)
     (undo,) = plan.undo
     assert (undo.address, undo.gateway, undo.device) == (f"{address}/24", "10.0.0.1", "eno1")
-    plan = replace(plan, deadman=DeadMan("one", "a1", round(plan.unreachable_s)))
+    plan = replace(plan, deadman=DeadManTimer("one", "a1", round(plan.unreachable_s)))
     shell.rules = {"": Unreachable("a1: no route to host")}
     began = site.clock.monotonic()
     fault.inject(site, plan)

@@ -11,15 +11,21 @@ import pytest
 from blackstart import ServiceTarget, restart_service, restart_unit, stop_unit
 from blackstart.drills.engine.rollback import Rollback
 from blackstart.drills.faults.base import PLAN
-from blackstart.drills.faults.oom_restart import RestartKilled
-from blackstart.drills.faults.oom_victims import Workloads
-from blackstart.drills.faults.planned_undo import PlannedUndo
+from blackstart.drills.faults.oom_restart import RestartKilledServices
+from blackstart.drills.faults.oom_victims import RunningWorkloads
+from blackstart.drills.faults.planned_undo import PlannedUndoReverter
 from blackstart.drills.faults.restore.judge import prove_side_effects_ended, require_still_running
 from blackstart.drills.faults.restore.plan import undo_for_any_victim
 from blackstart.drills.faults.restore.status import reset_attempts
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.errors import Rejected
-from blackstart.model.snapshots.cluster import Cluster, Health, Member, Resource, View
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterMember,
+    FailoverResource,
+    MachineClusterReport,
+    MemberHealth,
+)
 from tests.support.hosts.fake_docker import EngineHost
 from tests.support.hosts.stock_host import Host
 
@@ -46,7 +52,7 @@ def stored_plan(host, fault):
 
 def revert(host, plan):
     notes, journal = [], SimpleNamespace(write=lambda *_, **__: None)
-    return Rollback(host.site, journal, notes.append).revert(plan, PlannedUndo()), notes
+    return Rollback(host.site, journal, notes.append).revert(plan, PlannedUndoReverter()), notes
 
 
 @pytest.mark.parametrize("fault", [restart_unit(DOCKER), restart_service("box", "docker")])
@@ -153,18 +159,18 @@ def test_undo_leaves_a_unit_to_pacemaker(host):
 
 
 def member_view(*holds, key="redis.service"):
-    member = Member(is_local=True, health=Health.HEALTHY, units=(key,), holds=holds)
-    peers = (Member(name=name, health=Health.UNKNOWN) for name in ("box", "a2"))
+    member = ClusterMember(is_local=True, health=MemberHealth.HEALTHY, units=(key,), holds=holds)
+    peers = (ClusterMember(name=name, health=MemberHealth.UNKNOWN) for name in ("box", "a2"))
     cluster = Cluster(
         kind="redis",
         name="main",
         title="Redis",
         noun="server",
         members=(member, *peers),
-        resources=(Resource(name="primary", title="the role of the primary"),),
+        resources=(FailoverResource(name="primary", title="the role of the primary"),),
         failover_managers=("Sentinel",),
     )
-    return View(clusters=(cluster,))
+    return MachineClusterReport(clusters=(cluster,))
 
 
 @pytest.fixture
@@ -177,7 +183,10 @@ def views(host):
 
 @pytest.mark.parametrize(
     ("standby", "reason"),
-    [(member_view("primary"), "has become the primary"), (View(error="down"), "could not be read")],
+    [
+        (member_view("primary"), "has become the primary"),
+        (MachineClusterReport(error="down"), "could not be read"),
+    ],
 )
 def test_former_primary_starts_only_if_no_standby_has_its_role(host, views, standby, reason):
     plan = stored_plan(host, restart_unit(REDIS))
@@ -207,10 +216,10 @@ def test_stop_is_rejected_if_the_undo_could_not_read_the_standby(host, views):
 
 @pytest.mark.usefixtures("views")
 def test_undo_of_a_full_memory_omits_jobs_and_guards_the_primary(host, monkeypatch):
-    restart = RestartKilled(boot_id="one", newest=0, uptime_s=0, expected=())
-    monkeypatch.setattr(Workloads, "plan_restart", lambda *_: restart)
+    restart = RestartKilledServices(boot_id="one", newest=0, uptime_s=0, expected=())
+    monkeypatch.setattr(RunningWorkloads, "plan_restart", lambda *_: restart)
     units = ("docker.service", "redis.service", "app.service", "mail.service")
-    workloads = Workloads(units, (), {"a" * 12: "web", "b" * 12: "import"})
+    workloads = RunningWorkloads(units, (), {"a" * 12: "web", "b" * 12: "import"})
     start, _, *others = undo_for_any_victim(host.site, "box", workloads)
     assert (start.step.units, start.step.containers) == (("docker.service",), ("a" * 12,))
     assert [(step.service.name, bool(step.roles), len(step.requires)) for step in others] == [

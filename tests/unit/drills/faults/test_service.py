@@ -9,7 +9,7 @@ import pytest
 from blackstart.drills.faults.base import Reversibility
 from blackstart.drills.faults.daemons import LIST_SNAP_DAEMONS
 from blackstart.drills.faults.service import FAILED_S, restart_service
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.faults.undo import StartUnit
 from blackstart.model.hosts.service_units import (
@@ -29,7 +29,7 @@ RACK = ("maas-dhcpd", "maas-agent", "maas-rackd")
 class Host:
     """A scripted host; ``units`` has the state and invocation id of each unit."""
 
-    site: Site
+    site: SiteDrivers
     shell: Scripted
     units: dict[str, tuple[str, str]]
 

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.drills.faults.base import Lasting, Reversibility
+from blackstart.drills.faults.base import PersistentFault, Reversibility
 from blackstart.drills.faults.service_stop import stop_service
-from blackstart.drills.faults.unit_hold import ReleaseUnit
+from blackstart.drills.faults.unit_hold import AllowUnitStart
 from blackstart.drills.faults.units import find_dependent_units
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.faults.undo import StartUnit
@@ -55,7 +55,7 @@ class TestPlan:
         site, _ = scripted(rules(MAAS_SHOWN))
         plan = stop_service("dns1", *MAAS_UNITS).plan(site)
         *stopped, held = [change["unit"] for change in plan.parameters["changes"]]
-        assert (held, plan.undo[0]) == (PEBBLE, ReleaseUnit(unit=PEBBLE))
+        assert (held, plan.undo[0]) == (PEBBLE, AllowUnitStart(unit=PEBBLE))
         assert stopped == [DHCPD, NAMED, "y.service", PEBBLE]
         assert plan.undo[1:] == tuple(StartUnit(unit=name) for name in reversed(stopped))
         assert plan.reversibility is Reversibility.REVERSIBLE
@@ -169,7 +169,7 @@ class TestProof:
     ) -> None:
         site, shell = scripted(rules(ALONE, NAMED))
         plan = self.fault.plan(site)
-        assert isinstance(self.fault, Lasting)
+        assert isinstance(self.fault, PersistentFault)
         shell.rules[f"-- '{NAMED}'"] = blocks(unit(NAMED))
         proof = self.fault.prove_lasting(site, plan)
         assert not proof.holds

@@ -11,9 +11,9 @@ from pydantic import ValidationError
 from blackstart.drills.faults.base import PLAN, FaultPlan
 from blackstart.drills.faults.disk import DiskFill
 from blackstart.drills.faults.steps import example_steps, step_classes_by_kind
-from blackstart.drivers.base import Site
-from blackstart.model.faults.deadman import DeadMan
-from blackstart.model.faults.steps import Change, Step, Undo
+from blackstart.drivers.base import SiteDrivers
+from blackstart.model.faults.deadman import DeadManTimer
+from blackstart.model.faults.steps import FaultStep, HostStep, UndoStep
 from blackstart.practice.simulation.command_patterns import recognise_step
 from tests.support.hosts.scripted_runner import scripted
 
@@ -43,20 +43,20 @@ def test_undo_steps_written_by_earlier_releases_load_and_serialize_unchanged() -
 
 def test_every_fault_and_undo_step_type_of_earlier_releases_is_still_registered() -> None:
     assert {"redeploy", "destroy-copy", "remove-network", "remove-files"} <= set(
-        step_classes_by_kind(Undo)
+        step_classes_by_kind(UndoStep)
     )
     assert {
         *("stop-unit", "restart-unit", "drop-port", "unexport", "fill-memory", "stop-guest"),
         *("fill-disk", "shift-clock", "isolate-network", "restore-copy", "start-copy"),
         *("restore-files", "run-own"),
-    } <= set(step_classes_by_kind(Change))
+    } <= set(step_classes_by_kind(FaultStep))
 
 
 def test_every_fault_step_class_is_registered_under_its_own_type_name() -> None:
-    assert {type(step) for step in example_steps()} <= set(step_classes_by_kind(Step).values())
+    assert {type(step) for step in example_steps()} <= set(step_classes_by_kind(HostStep).values())
 
 
-class Reboots(Undo):
+class Reboots(UndoStep):
     """Exists in this process, and no fault of the table has it."""
 
     kind: str = "reboots"
@@ -86,7 +86,7 @@ def test_loading_a_stored_fault_plan_rejects_an_unknown_or_unsafe_undo_step(
 
 @pytest.mark.parametrize("example", example_steps(), ids=lambda step: step.kind)
 def test_simulator_maps_a_shell_command_to_its_fault_step_only_on_an_exact_match(
-    example: Change | Undo,
+    example: FaultStep | UndoStep,
 ) -> None:
     assert recognise_step(example.command()) == (example, "command")
     assert recognise_step(f"{example.command()}; reboot") is None
@@ -97,12 +97,12 @@ def test_fault_subclass_that_overrides_the_legacy_make_method_still_has_it_calle
 
     @dataclass(frozen=True)
     class Noted(DiskFill):
-        def make(self, site: Site, plan: FaultPlan, change: Change) -> None:
+        def make(self, site: SiteDrivers, plan: FaultPlan, change: FaultStep) -> None:
             made.append(change.kind)
             super().make(site, plan, change)
 
     site, shell = scripted({"kubelet": "", "df -B1M": "1000 3000", "stat -f": 0, "fallocate": 0})
     fault = Noted("box", "/", 0.95)
-    fault.inject(site, replace(fault.plan(site), deadman=DeadMan("one", "box", 20)))
+    fault.inject(site, replace(fault.plan(site), deadman=DeadManTimer("one", "box", 20)))
     assert made == ["fill-disk"]
     assert "fallocate" in shell.asked[-1][1]

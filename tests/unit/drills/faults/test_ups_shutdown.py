@@ -7,17 +7,17 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.faults.base import Stop
+from blackstart.drills.faults.base import ShutdownResult
 from blackstart.drills.faults.ups_shutdown import ups_shutdown
 from blackstart.drills.invariants import guests_boot
-from blackstart.drills.safety.guards.base import Pass, Request
-from blackstart.drills.safety.guards.witness import Witnessed
-from blackstart.drills.safety.options import Terms
+from blackstart.drills.safety.guards.base import GuardApproval, GuardContext
+from blackstart.drills.safety.guards.witness import PowerOnGuaranteed
+from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import PowerState
 from blackstart.errors import Refusal, Rejected, ScenarioError, Unreachable
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.practice.simulation.drivers import SimulatedPower, simulated_site
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from blackstart.reports.drill.previous_times import measured_stops
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.drill.terminal import brief_result_lines
@@ -28,7 +28,7 @@ from tests.support.sites.simulated import site_of
 
 
 def drilled(root: Path, name: str, stop_s: float, *, simulated: bool = False) -> Path:
-    world = World(shared_site(), Lies(stops_in={"a2": stop_s}))
+    world = World(shared_site(), SimulatedFailures(stops_in={"a2": stop_s}))
     world.clock.epoch += 10_000 * int(name)
     harness = Harness(root, world, simulated_site(world) if simulated else None)
     harness.run(fault_of("ups-shutdown"), name=name)
@@ -69,13 +69,13 @@ def test_measured_shutdown_time_is_unknown_after_a_hung_shutdown(tmp_path: Path)
 @pytest.mark.parametrize(
     ("lies", "attended", "reason"),
     [
-        (Lies(), False, "witness: .* add --attended"),
-        (Lies(back_on_by={"a2": "nothing"}), True, "nothing could switch a2 on again"),
-        (Lies(votes=2), True, "quorum: without a2, the Proxmox VE cluster has 1 of 2"),
+        (SimulatedFailures(), False, "witness: .* add --attended"),
+        (SimulatedFailures(back_on_by={"a2": "nothing"}), True, "nothing could switch a2 on again"),
+        (SimulatedFailures(votes=2), True, "quorum: without a2, the Proxmox VE cluster has 1 of 2"),
     ],
 )
 def test_ups_shutdown_is_refused_when_the_node_could_not_be_switched_on_again(
-    tmp_path: Path, lies: Lies, attended: bool, reason: str
+    tmp_path: Path, lies: SimulatedFailures, attended: bool, reason: str
 ) -> None:
     world = World(shared_site(), lies)
     drill = Harness(tmp_path, world).drill(attended=attended)
@@ -98,9 +98,9 @@ def test_simulated_ups_shutdown_runs_unattended_but_notes_that_a_real_one_cannot
 
 def test_ups_shutdown_drill_may_run_unattended_on_the_virtual_test_rack() -> None:
     site = site_of(World(RACK))
-    terms = Terms("test", 600.0, "rack", Path(), Path(), Path())
-    request = Request(site, terms, ups_shutdown("pve2").plan(site), SiteFacts(taken_at=0.0))
-    assert isinstance(Witnessed().refuse(request), Pass)
+    terms = DrillOptions("test", 600.0, "rack", Path(), Path(), Path())
+    request = GuardContext(site, terms, ups_shutdown("pve2").plan(site), SiteFacts(taken_at=0.0))
+    assert isinstance(PowerOnGuaranteed().refuse(request), GuardApproval)
 
 
 def test_ups_shutdown_is_rejected_when_the_killpower_flag_appears_after_planning() -> None:
@@ -133,13 +133,13 @@ class SaysOn(SimulatedPower):
 @pytest.mark.parametrize(
     ("power", "lies", "detail"),
     [
-        (SaysOff, Lies(reboot_swallowed=True), "as off, but the node accepts logins"),
-        (Silent, Lies(), "could not determine whether a2 powered off"),
-        (SaysOn, Lies(), "instead of staying off"),
+        (SaysOff, SimulatedFailures(reboot_swallowed=True), "as off, but the node accepts logins"),
+        (Silent, SimulatedFailures(), "could not determine whether a2 powered off"),
+        (SaysOn, SimulatedFailures(), "instead of staying off"),
     ],
 )
 def test_ups_shutdown_drill_records_no_shutdown_time_when_power_off_is_unconfirmed(
-    power: type[SimulatedPower], lies: Lies, detail: str
+    power: type[SimulatedPower], lies: SimulatedFailures, detail: str
 ) -> None:
     world = World(shared_site(), lies)
     site, fault = replace(site_of(world), power=power(world)), ups_shutdown("a2", within_s=90)
@@ -147,7 +147,7 @@ def test_ups_shutdown_drill_records_no_shutdown_time_when_power_off_is_unconfirm
     fault.inject(site, plan)
     proof = fault.prove_active(site, plan)
     assert not proof.holds
-    assert not isinstance(proof, Stop)
+    assert not isinstance(proof, ShutdownResult)
     assert detail in proof.detail
 
 

@@ -8,13 +8,13 @@ import pytest
 
 from blackstart.drills.engine import DrillFailed
 from blackstart.drills.faults.cold_start import cold_start
-from blackstart.drills.safety.guards.base import Pass, Request
-from blackstart.drills.safety.guards.witness import Witnessed
+from blackstart.drills.safety.guards.base import GuardApproval, GuardContext
+from blackstart.drills.safety.guards.witness import PowerOnGuaranteed
 from blackstart.drills.safety.journal import read
 from blackstart.errors import Refusal, Rejected
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.practice.simulation.drivers import SimulatedPower
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from tests.support.sites.power_outage_site import CUT, LIT, MACHINES, STORE, Bench, whole
 
 
@@ -31,8 +31,10 @@ def test_cold_start_is_refused_when_any_node_has_not_opted_in(
 def asked(bench: Bench) -> str | None:
     """What the guard says to a cold start; ``None`` when it has no objection."""
     plan = cold_start("lab").plan(bench.site)
-    said = Witnessed().refuse(Request(bench.site, bench.terms, plan, SiteFacts(taken_at=0.0)))
-    return None if isinstance(said, Pass) else said
+    said = PowerOnGuaranteed().refuse(
+        GuardContext(bench.site, bench.terms, plan, SiteFacts(taken_at=0.0))
+    )
+    return None if isinstance(said, GuardApproval) else said
 
 
 @pytest.mark.parametrize(
@@ -41,7 +43,9 @@ def asked(bench: Bench) -> str | None:
 def test_cold_start_is_allowed_with_bmc_power_on_timers_or_with_an_operator_present(
     tmp_path: Path, back_on_by: dict[str, str], attended: bool
 ) -> None:
-    assert asked(Bench(tmp_path, Lies(back_on_by=back_on_by), attended=attended)) is None
+    assert (
+        asked(Bench(tmp_path, SimulatedFailures(back_on_by=back_on_by), attended=attended)) is None
+    )
 
 
 @pytest.mark.parametrize(
@@ -55,13 +59,13 @@ def test_cold_start_is_allowed_with_bmc_power_on_timers_or_with_an_operator_pres
 def test_cold_start_is_refused_when_nothing_could_power_a_node_on_again(
     tmp_path: Path, by: str, attended: bool, refusal: str
 ) -> None:
-    said = asked(Bench(tmp_path, Lies(back_on_by={"a2": by}), attended=attended))
+    said = asked(Bench(tmp_path, SimulatedFailures(back_on_by={"a2": by}), attended=attended))
     assert said is not None
     assert refusal in said
 
 
 def test_unattended_cold_start_is_refused_when_a_node_has_no_power_on_timer(tmp_path: Path) -> None:
-    bench = Bench(tmp_path, Lies(back_on_by={"a2": "command"}))
+    bench = Bench(tmp_path, SimulatedFailures(back_on_by={"a2": "command"}))
     with pytest.raises(Refusal, match=r"witness: .* add --attended"):
         bench.run(cold_start("lab"))
     assert bench.sent(CUT) == []
@@ -77,7 +81,7 @@ class DeadButton(SimulatedPower):
 def test_cold_start_fails_and_stays_unreverted_when_a_node_cannot_be_powered_on(
     tmp_path: Path,
 ) -> None:
-    lies = Lies(back_on_by={"a2": "command"})
+    lies = SimulatedFailures(back_on_by={"a2": "command"})
     bench = Bench(tmp_path, lies, attended=True, power=DeadButton)
     with pytest.raises(DrillFailed, match=r"a2 is still off .* did not switch it on again"):
         bench.run(cold_start("lab"))
@@ -87,7 +91,7 @@ def test_cold_start_fails_and_stays_unreverted_when_a_node_cannot_be_powered_on(
 
 
 def test_cold_start_cuts_no_power_when_a_node_could_not_be_powered_on_again(tmp_path: Path) -> None:
-    bench = Bench(tmp_path, Lies(back_on_by={STORE: "nothing"}))
+    bench = Bench(tmp_path, SimulatedFailures(back_on_by={STORE: "nothing"}))
     fault = cold_start("lab")
     with pytest.raises(Rejected, match="nothing could switch a0 on again"):
         fault.inject(bench.site, fault.plan(bench.site))
@@ -97,7 +101,7 @@ def test_cold_start_cuts_no_power_when_a_node_could_not_be_powered_on_again(tmp_
 def test_attended_cold_start_powers_nodes_on_by_command_and_reports_that_it_did(
     tmp_path: Path,
 ) -> None:
-    lies = Lies(back_on_by=dict.fromkeys(MACHINES, "command"))
+    lies = SimulatedFailures(back_on_by=dict.fromkeys(MACHINES, "command"))
     bench = Bench(tmp_path, lies, attended=True)
     bench.run(cold_start("lab"))
     assert (bench.sent(CUT), bench.sent(LIT)) == (list(MACHINES), list(MACHINES))

@@ -8,9 +8,14 @@ import pytest
 
 from blackstart.drills.invariants.addresses_return import judge_clients
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.network.dhcp_clients import ClientRecord, HostAddresses, LeaseLoss, NicAddress
-from blackstart.model.network.dhcp_facts import DhcpFacts, Lease
-from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.network.dhcp_clients import (
+    DhcpClientRecord,
+    HostAddresses,
+    LeaseLoss,
+    NicAddress,
+)
+from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpLease
+from blackstart.model.outages.samples import ProbeSample, ProbeSeries
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 
@@ -26,13 +31,15 @@ LOST = range(181, 260)
 NOT_OBSERVED = "(a loss of its lease was not observed)"
 
 
-def record(*nics: NicAddress, losses: tuple[LeaseLoss, ...] = ()) -> ClientRecord:
-    return ClientRecord(HostAddresses(101, 1000, nics), HostAddresses(301, 1200, nics), losses)
+def record(*nics: NicAddress, losses: tuple[LeaseLoss, ...] = ()) -> DhcpClientRecord:
+    return DhcpClientRecord(HostAddresses(101, 1000, nics), HostAddresses(301, 1200, nics), losses)
 
 
-def judge(client: ClientRecord, silent: range, *leases: Lease, broken: str | None = None) -> str:
-    samples = tuple(Sample(at=at, ok=at not in silent) for at in range(90, ENDED_AT + 1))
-    series = Series(
+def judge(
+    client: DhcpClientRecord, silent: range, *leases: DhcpLease, broken: str | None = None
+) -> str:
+    samples = tuple(ProbeSample(at=at, ok=at not in silent) for at in range(90, ENDED_AT + 1))
+    series = ProbeSeries(
         probe="icmp pi", kind="icmp", subject="node/pi", period_s=1, samples=samples, broken=broken
     )
     unread = {key: {"source": "test", "error": "not read"} for key in DhcpFacts.model_fields}
@@ -80,11 +87,11 @@ def test_silence_from_the_expiry_until_the_undo_is_a_loss_without_a_log() -> Non
         (record(LEASED), range(181, 200)),
         (record(LEASED, losses=(replace(EXPIRY, at=120.0),)), range(120, 260)),
         (record(LEASED, losses=(EXPIRY,)), range(120, 140)),
-        (ClientRecord(), LOST),
+        (DhcpClientRecord(), LOST),
     ],
     ids=["static", "carrier", "early", "brief", "early-carrier", "kept", "no-login"],
 )
-def test_silence_for_another_reason_is_not_a_loss(client: ClientRecord, silent: range) -> None:
+def test_silence_for_another_reason_is_not_a_loss(client: DhcpClientRecord, silent: range) -> None:
     result = judge(client, silent)
     assert result.startswith("pass [pi] pi stopped answering at 192.0.2.21")
     assert NOT_OBSERVED in result
@@ -102,15 +109,15 @@ def test_host_that_keeps_answering_after_its_lease_expired_lost_nothing(silent: 
 
 
 def test_hypervisor_shows_the_loss_of_a_guest_without_a_login() -> None:
-    result = judge(ClientRecord(without_address="guest agent"), LOST)
+    result = judge(DhcpClientRecord(without_address="guest agent"), LOST)
     assert "lost 192.0.2.21 80s into the outage (guest agent), and got the same" in result
 
 
 def test_node_at_another_address_fails_with_the_lease_from_the_server() -> None:
     leases = (
-        Lease(address="192.0.2.150", mac=MAC, ends=600, state="active"),
-        Lease(address="192.0.2.151", mac=MAC, ends=400, state="active"),
-        Lease(address="192.0.2.152", mac="52:54:00:00:00:99", ends=600, state="active"),
+        DhcpLease(address="192.0.2.150", mac=MAC, ends=600, state="active"),
+        DhcpLease(address="192.0.2.151", mac=MAC, ends=400, state="active"),
+        DhcpLease(address="192.0.2.152", mac="52:54:00:00:00:99", ends=600, state="active"),
     )
     result = judge(replace(record(LEASED), after=None), range(181, 999), *leases)
     assert result.startswith("fail [pi] pi lost 192.0.2.21 80s into the outage")
@@ -124,7 +131,7 @@ def test_host_that_stays_without_an_address_fails() -> None:
 
 
 def test_host_that_stays_silent_for_an_unknown_reason_is_unproven() -> None:
-    assert judge(ClientRecord(), range(181, 999)).startswith("unproven [pi]")
+    assert judge(DhcpClientRecord(), range(181, 999)).startswith("unproven [pi]")
 
 
 def test_broken_probe_is_unproven_unless_the_log_shows_the_loss() -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drills.invariants import boot_order_as_predicted
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.outages.boot_schedule import BootPrediction
+from blackstart.model.outages.boot_schedule import BootPredictionInputs
 from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.invariants.boot_order_as_predicted import (
     BACK_S,
@@ -26,7 +26,7 @@ STAGES = [f"stage {number}" for number in (1, 2, 3, 4, 5)]
 
 
 def judged(
-    evidence: DrillEvidence, predicted: BootPrediction | None = None
+    evidence: DrillEvidence, predicted: BootPredictionInputs | None = None
 ) -> dict[str, Judgement]:
     found = boot_order_as_predicted(predicted or prediction()).judge(evidence)
     return {item.target: item for item in found}

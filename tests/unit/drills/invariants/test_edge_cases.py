@@ -18,9 +18,9 @@ from blackstart.drills.invariants import (
     reservations_kept,
     services_answer,
 )
-from blackstart.drills.invariants.findings import Findings, explain_missing_targets
+from blackstart.drills.invariants.findings import TargetFindings, explain_missing_targets
 from blackstart.drills.invariants.host_facts import host_differences
-from blackstart.model.outages.samples import Sample
+from blackstart.model.outages.samples import ProbeSample
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.differences import NOTHING
 from blackstart.model.snapshots.facts import NEIGHBOURS, Mount
@@ -52,7 +52,7 @@ def test_pass_fail_and_unproven_have_exit_codes_0_1_and_3():
 
 @pytest.mark.parametrize(("reasons", "text"), [("abc", "a; b; c"), ("abcd", "a; b; c; and 1 more")])
 def test_failed_invariant_shows_three_reasons_and_keeps_all_as_evidence(reasons, text):
-    findings = Findings("name", "target")
+    findings = TargetFindings("name", "target")
     for reason in reasons:
         findings.failed(reason)
     judgement = findings.judgement("fine")
@@ -134,7 +134,7 @@ def test_sampling_gap_next_to_an_outage_is_counted_as_part_of_one_possible_outag
 ):
     times = (it for it in range(90, 201) if it not in unsampled)
     samples = tuple(
-        Sample(at=it, ok=it not in failed, latency_s=0.5 * (it == slow)) for it in times
+        ProbeSample(at=it, ok=it not in failed, latency_s=0.5 * (it == slow)) for it in times
     )
     box = series("guest/box").model_copy(update={"samples": samples, "asked": None})
     found = never.judged(never.evidence(box, series("guest/far", (90.0, 150.0))))

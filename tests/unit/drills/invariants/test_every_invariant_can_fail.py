@@ -12,7 +12,11 @@ import pytest
 
 import blackstart.drills.invariants as package
 from blackstart.copies.rehearsal.file_invariants import FilesRestored
-from blackstart.copies.rehearsal.invariants import CopiesCameBack, CopiesCutOff, CopiesWell
+from blackstart.copies.rehearsal.invariants import (
+    RestoredGuestsHealthy,
+    RestoredGuestsIsolated,
+    RestoredGuestsSurviveUpgrade,
+)
 from blackstart.drills.invariants import (
     addresses_stable,
     boot_order_as_predicted,
@@ -33,11 +37,11 @@ from blackstart.drills.invariants import (
 )
 from blackstart.drills.invariants.alert_fires import AlertFires
 from blackstart.drills.invariants.base import DrillEvidence, Invariant
-from blackstart.drills.invariants.findings import ForEachDeclared
+from blackstart.drills.invariants.findings import PerTargetInvariant
 from blackstart.drills.invariants.never_down import never_all_down
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots import differences
-from blackstart.model.snapshots.differences import Reading
+from blackstart.model.snapshots.differences import ComparableFact
 from blackstart.model.snapshots.facts import SiteFacts
 from tests.support.checks.missing_facts import blinded, lessened
 from tests.support.invariants import addresses_stable as addresses
@@ -134,9 +138,9 @@ CASES = {
 @pytest.fixture(autouse=True)
 def flattened_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """A snapshot is flattened once, not again for each single thing less in the other one."""
-    real, last = differences.flatten_facts, list[tuple[SiteFacts, dict[str, Reading]]]()
+    real, last = differences.flatten_facts, list[tuple[SiteFacts, dict[str, ComparableFact]]]()
 
-    def fingerprint(facts: SiteFacts) -> dict[str, Reading]:
+    def fingerprint(facts: SiteFacts) -> dict[str, ComparableFact]:
         found = next((it for it in last if it[0] is facts), None)
         if found is None:
             found = (facts, real(facts))
@@ -173,7 +177,14 @@ def test_every_post_fault_check_class_has_a_test_case() -> None:
     }
     # What was restored has answers of its own, and no evidence of the running site:
     # test_copies_well, test_files_restored, simulation/test_upgrade.
-    own = {Invariant, ForEachDeclared, CopiesCameBack, CopiesCutOff, CopiesWell, FilesRestored}
+    own = {
+        Invariant,
+        PerTargetInvariant,
+        RestoredGuestsSurviveUpgrade,
+        RestoredGuestsIsolated,
+        RestoredGuestsHealthy,
+        FilesRestored,
+    }
     own.add(AlertFires)  # it judges only the monitors: see observe/monitors/test_alerting.py
     assert {type(item.invariant) for item in CASES.values()} == written - own
 

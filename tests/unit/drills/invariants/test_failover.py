@@ -2,9 +2,14 @@
 
 import pytest
 
-from blackstart.drills.invariants.failover import Failover, Service, Sighting, judge_failover
-from blackstart.model.outages.samples import Sample, Series
-from blackstart.model.snapshots.cluster import Health
+from blackstart.drills.invariants.failover import (
+    ClusterObservation,
+    FailoverRecord,
+    FloatingPortSamples,
+    judge_failover,
+)
+from blackstart.model.outages.samples import ProbeSample, ProbeSeries
+from blackstart.model.snapshots.cluster import MemberHealth
 from blackstart.observe.clusters.rules import MemberLossOutcome
 from tests.support.states.cluster_views import cluster, keepalived, member, only_cluster
 
@@ -14,19 +19,19 @@ WAITING, TAKEN = (only_cluster([BEFORE], b=keepalived(state)) for state in ("BAC
 
 def dns(*outages, standbys="b"):
     samples = (
-        Sample(at=at, ok=not any(at in outage for outage in outages), detail="refused")
+        ProbeSample(at=at, ok=not any(at in outage for outage in outages), detail="refused")
         for at in range(80)
     )
-    series = Series(probe="dns", kind="dns", subject="x", period_s=1.0, samples=tuple(samples))
-    return Service("DNS", series, frozenset(standbys))
+    series = ProbeSeries(probe="dns", kind="dns", subject="x", period_s=1.0, samples=tuple(samples))
+    return FloatingPortSamples("DNS", series, frozenset(standbys))
 
 
 def judge(*services, back_at=50, taken_at=16, expected=MemberLossOutcome.SAFE):
     sightings = (
-        Sighting(at, TAKEN if taken_at <= at < back_at else WAITING, 10 <= at < back_at)
+        ClusterObservation(at, TAKEN if taken_at <= at < back_at else WAITING, 10 <= at < back_at)
         for at in range(0, 80, 2)
     )
-    failover = Failover(BEFORE, BEFORE.members[:1], expected, tuple(sightings), services)
+    failover = FailoverRecord(BEFORE, BEFORE.members[:1], expected, tuple(sightings), services)
     (result,) = judge_failover(failover)
     return result.verdict, result.reason
 
@@ -87,16 +92,18 @@ def test_standby_that_is_not_read_may_serve():
     ids=["unaffected", "an election", "lost"],
 )
 def test_remaining_members_must_keep_their_quorum(down_s, verdict, text):
-    before, away = cluster("a", "b", "c", needs_quorum=True), member("a", Health.UNHEALTHY)
+    before, away = cluster("a", "b", "c", needs_quorum=True), member("a", MemberHealth.UNHEALTHY)
     sightings = (
-        Sighting(
-            at, cluster(away, "b", member("c", Health.UNHEALTHY) if at < down_s else "c"), True
+        ClusterObservation(
+            at,
+            cluster(away, "b", member("c", MemberHealth.UNHEALTHY) if at < down_s else "c"),
+            True,
         )
         for at in range(0, 60, 2)
     )
 
     (result,) = judge_failover(
-        Failover(before, before.members[:1], MemberLossOutcome.SAFE, (*sightings,))
+        FailoverRecord(before, before.members[:1], MemberLossOutcome.SAFE, (*sightings,))
     )
 
     assert result.verdict == verdict

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.drills.invariants import guests_boot
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.outages.samples import ProbeSample, ProbeSeries
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.differences import compare, unexpected_differences
 from tests.support.invariants.drill_evidence import (
@@ -74,7 +74,7 @@ def test_guest_boot_check_fails_when_a_guest_does_not_recover(name: str) -> None
     assert reason.startswith(said)
 
 
-def without(at: float, series: Series) -> Series:
+def without(at: float, series: ProbeSeries) -> ProbeSeries:
     kept = tuple(sample for sample in series.samples if sample.at != at)
     return series.model_copy(update={"samples": kept})
 
@@ -141,9 +141,9 @@ UNKNOWN = {
             series("guest/box", (101.0, 159.0)).model_copy(
                 update={
                     "samples": (
-                        Sample(at=BEGAN + 1, ok=True),
-                        *(Sample(at=BEGAN + turn, ok=False) for turn in range(2, 60)),
-                        *(Sample(at=BEGAN + turn, ok=True) for turn in range(61, 101)),
+                        ProbeSample(at=BEGAN + 1, ok=True),
+                        *(ProbeSample(at=BEGAN + turn, ok=False) for turn in range(2, 60)),
+                        *(ProbeSample(at=BEGAN + turn, ok=True) for turn in range(61, 101)),
                     ),
                     "asked": None,
                 }

@@ -25,7 +25,7 @@ from blackstart.drills.invariants import (
     services_answer,
 )
 from blackstart.drills.invariants.base import DrillEvidence, Invariant
-from blackstart.model.outages.samples import Series
+from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.facts import Observed, ProxmoxClusterFacts
 from tests.support.invariants.drill_evidence import (
@@ -129,7 +129,7 @@ def loss(draw: st.DrawFn) -> Callable[[DrillEvidence], DrillEvidence]:
 
 
 @st.composite
-def flaky_series(draw: st.DrawFn, subject: str) -> Series:
+def flaky_series(draw: st.DrawFn, subject: str) -> ProbeSeries:
     """An outage, and a few single failures anywhere."""
     began = draw(st.integers(95, 120))
     whole = series(subject, (began, began + draw(st.integers(0, 110))))

@@ -11,7 +11,7 @@ from blackstart.drills.invariants.never_down import (
     _possible_outages,
     never_all_down,
 )
-from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.outages.samples import ProbeSample, ProbeSeries
 from blackstart.model.results.verdict import Verdict
 from tests.support.invariants.drill_evidence import BEGAN, ENDED, series
 from tests.support.invariants.never_down import MEMBERS, evidence, judged
@@ -47,7 +47,7 @@ def test_redundant_group_outage_message_states_the_downtime_and_the_allowed_limi
     )
 
 
-def answering(whole: Series, at: float, *, ok: bool) -> Series:
+def answering(whole: ProbeSeries, at: float, *, ok: bool) -> ProbeSeries:
     """The same with another answer at one instant."""
     samples = tuple(
         sample.model_copy(update={"ok": ok}) if sample.at == at else sample
@@ -62,7 +62,7 @@ def test_redundant_group_passes_when_a_successful_probe_splits_an_outage_into_sh
     assert judged(evidence(series("guest/box", (110.0, 118.0)), far)).verdict is Verdict.PASS
 
 
-def silent(subject: str, began: float, ended: float) -> Series:
+def silent(subject: str, began: float, ended: float) -> ProbeSeries:
     """Nobody asked in between."""
     whole = series(subject)
     kept = tuple(sample for sample in whole.samples if not began < sample.at < ended)
@@ -124,6 +124,8 @@ def test_short_interval_inside_a_later_outage_does_not_shorten_that_outage() -> 
 
 def test_only_the_first_of_two_outages_is_extended_to_the_start_of_the_drill() -> None:
     results = [False, True, True, False, True]
-    samples = tuple(Sample(at=at, ok=ok, latency_s=0) for at, ok in enumerate(results, start=1))
-    probe = Series(probe="box", kind="tcp", subject="guest/box", period_s=1.0, samples=samples)
+    samples = tuple(
+        ProbeSample(at=at, ok=ok, latency_s=0) for at, ok in enumerate(results, start=1)
+    )
+    probe = ProbeSeries(probe="box", kind="tcp", subject="guest/box", period_s=1.0, samples=samples)
     assert _possible_outages(probe, samples, 0.5, 5.0) == [(0.5, 2), (3, 5)]

@@ -8,14 +8,14 @@ from blackstart.drills.invariants.blast_radius import (
     longest_outage,
     outages_outside_radius,
 )
-from blackstart.drills.invariants.findings import Findings
+from blackstart.drills.invariants.findings import TargetFindings
 from blackstart.drills.invariants.recovering import (
-    Recovery,
+    ProbeRecoveryTime,
     check_recovery_budget,
     describe_slowest_recovery,
     measure_recovery,
 )
-from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.outages.samples import ProbeSample, ProbeSeries
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import good, series, site, with_series
 
@@ -23,30 +23,30 @@ from tests.support.invariants.drill_evidence import good, series, site, with_ser
 def sampled(pattern, latency_s=0.0):
     """Return one sample for each second from 0: ``+`` succeeds, ``-`` fails, a space is a gap."""
     samples = (
-        Sample(at=at, ok=it == "+", latency_s=latency_s)
+        ProbeSample(at=at, ok=it == "+", latency_s=latency_s)
         for at, it in enumerate(pattern)
         if it != " "
     )
-    return Series(probe="p", kind="icmp", subject="a", period_s=1, samples=tuple(samples))
+    return ProbeSeries(probe="p", kind="icmp", subject="a", period_s=1, samples=tuple(samples))
 
 
 @pytest.mark.parametrize(
     ("pattern", "fault_duration_s", "expected"),
     [
-        ("+++++++++++", 0, Recovery(0, 0, 10, fell=False)),
-        ("+-+++++++++", 0, Recovery(0, 0, 8, fell=False)),
-        ("++-++++++++", 0, Recovery(0, 1.5, 7, fell=True)),
-        ("+++---+++++", 0, Recovery(3, 4.5, 4, fell=True)),
-        ("+++---+++++", 2, Recovery(1, 2.5, 4, fell=True)),
-        ("+++---+++++", 9, Recovery(0, 0, 4, fell=True)),
-        ("+++----++++", 0, Recovery(4, 5.5, 3, fell=True)),
-        ("+++-----+++", 0, Recovery(5, None, 2, fell=True)),
-        ("+++-+-+++++-", 0, Recovery(3, 4.5, 4, fell=True)),
-        ("+++--------", 0, Recovery(8, None, None, fell=True)),
-        ("+++--------", 9, Recovery(0, None, None, fell=True)),
-        ("++++++++", 0, Recovery(0, 0, 10, fell=False)),
-        ("+++++++", 0, Recovery(0, None, None, fell=False)),
-        ("+++    ++++", 0, Recovery(0, 5.5, 3, fell=False)),
+        ("+++++++++++", 0, ProbeRecoveryTime(0, 0, 10, fell=False)),
+        ("+-+++++++++", 0, ProbeRecoveryTime(0, 0, 8, fell=False)),
+        ("++-++++++++", 0, ProbeRecoveryTime(0, 1.5, 7, fell=True)),
+        ("+++---+++++", 0, ProbeRecoveryTime(3, 4.5, 4, fell=True)),
+        ("+++---+++++", 2, ProbeRecoveryTime(1, 2.5, 4, fell=True)),
+        ("+++---+++++", 9, ProbeRecoveryTime(0, 0, 4, fell=True)),
+        ("+++----++++", 0, ProbeRecoveryTime(4, 5.5, 3, fell=True)),
+        ("+++-----+++", 0, ProbeRecoveryTime(5, None, 2, fell=True)),
+        ("+++-+-+++++-", 0, ProbeRecoveryTime(3, 4.5, 4, fell=True)),
+        ("+++--------", 0, ProbeRecoveryTime(8, None, None, fell=True)),
+        ("+++--------", 9, ProbeRecoveryTime(0, None, None, fell=True)),
+        ("++++++++", 0, ProbeRecoveryTime(0, 0, 10, fell=False)),
+        ("+++++++", 0, ProbeRecoveryTime(0, None, None, fell=False)),
+        ("+++    ++++", 0, ProbeRecoveryTime(0, 5.5, 3, fell=False)),
     ],
 )
 def test_recovery_time_is_bounded_by_the_last_failed_probe_and_the_start_of_stable_uptime(
@@ -56,7 +56,7 @@ def test_recovery_time_is_bounded_by_the_last_failed_probe_and_the_start_of_stab
 
 
 def judged(*probes, budget_s=30, **changes):
-    findings, subject = Findings("a", "b"), probes[0].subject
+    findings, subject = TargetFindings("a", "b"), probes[0].subject
     seen = check_recovery_budget(findings, good(probe_series=probes, **changes), subject, budget_s)
     return findings.judgement(describe_slowest_recovery(seen, budget_s))
 
@@ -115,7 +115,7 @@ def test_evidence_for_an_unrecovered_target_includes_the_last_probe_error():
 
 
 def test_recovery_budget_of_an_unprobed_target_is_unproven():
-    findings = Findings("a", "b")
+    findings = TargetFindings("a", "b")
     assert check_recovery_budget(findings, good(), "guest/lab", 30) == ()
     assert findings.judgement("").verdict == "unproven"
 
@@ -198,5 +198,8 @@ def test_recovery_time_includes_the_latency_of_the_first_stable_successful_probe
 
 
 def test_recovery_within_a_second_is_reported_rather_than_a_probe_that_never_failed():
-    recoveries = (Recovery(0, 0, 10, fell=False), Recovery(0.2, 0.4, 10, fell=True))
+    recoveries = (
+        ProbeRecoveryTime(0, 0, 10, fell=False),
+        ProbeRecoveryTime(0.2, 0.4, 10, fell=True),
+    )
     assert describe_slowest_recovery(recoveries, 30) == Ending("0.2s to 0.4s...")

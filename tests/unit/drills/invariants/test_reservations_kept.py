@@ -7,7 +7,7 @@ from datetime import date
 import pytest
 
 from blackstart.drills.invariants import addresses_stable, nothing_else_changed, reservations_kept
-from blackstart.model.network.dhcp_facts import DhcpFacts, HostEntry
+from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpHostEntry
 from blackstart.model.snapshots.differences import compare
 from tests.support.invariants.drill_evidence import MACS
 from tests.support.invariants.reservations_kept import (
@@ -33,7 +33,7 @@ def test_dhcp_reservation_check_passes_when_only_a_duplicate_omapi_entry_disappe
         (server((CONFIGURED,)), server(), "dhcpd.conf line 7"),
         (
             server((CONFIGURED,)),
-            server((CONFIGURED,), (HostEntry(name="box-eth0", deleted=True, line=1),)),
+            server((CONFIGURED,), (DhcpHostEntry(name="box-eth0", deleted=True, line=1),)),
             "reserves none",
         ),
         (

@@ -7,14 +7,14 @@ import pytest
 
 from blackstart import addresses_stable, containers_run, guests_boot, names_resolve
 from blackstart.drills.engine.judging import InvariantEvaluator
-from blackstart.drills.invariants.came_back import HostRecord
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.invariants.rows import explain_nothing_to_judge
 from blackstart.model.results.questions import ROW_INVARIANTS, repeats_comparison
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_fact
-from blackstart.observe.hoststate.model import Container, Ports
+from blackstart.observe.hoststate.model import ContainerState, ListeningPorts
 from tests.support.invariants.drill_evidence import good
 from tests.support.states.host_states import LISTENER, address, answer, nginx, state
 from tests.support.states.hypervisor_states import node, vm
@@ -32,12 +32,12 @@ PASSED = dict.fromkeys(ROW_INVARIANTS, "pass")
 
 
 def container(status="running"):
-    return {"containers": {"web": Container(name="web", image="", image_id="", status=status)}}
+    return {"containers": {"web": ContainerState(name="web", image="", image_id="", status=status)}}
 
 
 def empty_host(**changed):
     parts = {**nginx("active"), **address("192.0.2.11/24"), "containers": {}, "guests": ()}
-    return state(**parts | {"ports": Ports(listeners={})} | changed)
+    return state(**parts | {"ports": ListeningPorts(listeners={})} | changed)
 
 
 def host(**changed):
@@ -60,7 +60,9 @@ def judge(before, after, invariants=FOUR, inventory=BARE):
     )
     site = SimpleNamespace(clock=SimpleNamespace(wall=lambda: 0))
     evidence = replace(good(), inventory=inventory)
-    InvariantEvaluator(site, log).judge(invariants, evidence, {"a1": HostRecord(before, after)})
+    InvariantEvaluator(site, log).judge(
+        invariants, evidence, {"a1": HostStatesAroundFault(before, after)}
+    )
     return judgements, reasons
 
 
@@ -78,7 +80,7 @@ def test_healthy_host_passes_with_the_counts_of_its_rows():
         ("pass", f"1 of 1 {noun} came back")
         for noun in ("guest", "DNS server", "container", "address")
     ]
-    assert Reason.NO_INVARIANTS not in reasons
+    assert EngineVerdictReason.NO_INVARIANTS not in reasons
 
 
 @pytest.mark.parametrize("inventory", [BARE, good().inventory], ids=["bare", "declared"])
@@ -108,15 +110,15 @@ def test_what_was_not_observed_is_unproven():
     unread = host().model_copy(update={"containers": unknown_fact("ssh", "timed out")})
     for before in (host(), unread):
         assert verdicts(before, unread) == PASSED | {"containers-run": "unproven"}
-    unqueried = empty_host(ports=Ports(listeners={"53/udp": LISTENER}))
+    unqueried = empty_host(ports=ListeningPorts(listeners={"53/udp": LISTENER}))
     assert verdicts(unqueried, unqueried) == PASSED | {"names-resolve": "unproven"}
     assert set(verdicts(host(), None).values()) == {"unproven"}
 
 
 def test_scenario_without_any_item_is_refused_or_unproven():
     def refusal(before):
-        return explain_nothing_to_judge(FOUR[:3], BARE, "a1", {"a1": HostRecord(before)})
+        return explain_nothing_to_judge(FOUR[:3], BARE, "a1", {"a1": HostStatesAroundFault(before)})
 
     assert refusal(empty_host()).endswith("none was found on the hosts either")
     assert not refusal(empty_host(**container()))
-    assert Reason.NO_INVARIANTS in judge(empty_host(), empty_host(), FOUR[:3])[1]
+    assert EngineVerdictReason.NO_INVARIANTS in judge(empty_host(), empty_host(), FOUR[:3])[1]

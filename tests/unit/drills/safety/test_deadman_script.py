@@ -15,12 +15,17 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.safety import deadman as safety
-from blackstart.drills.safety.deadman import DeadMen, deadman_files
+from blackstart.drills.safety.deadman import DeadManTimers, deadman_files
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected
 from blackstart.model.faults import deadman as model
-from blackstart.model.faults.deadman import FIRED, DeadMan
-from blackstart.model.faults.undo import EndOwnUnit, Redeploy, StartUnit, Undo
+from blackstart.model.faults.deadman import FIRED, DeadManTimer
+from blackstart.model.faults.undo import (
+    RedeployComposeProject,
+    StartUnit,
+    StopTransientUnit,
+    UndoStep,
+)
 
 LEASE_S = 60
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
@@ -44,7 +49,7 @@ class Host:
     """A host's directories and shell, and whose dead-man is on it."""
 
     root: Path
-    deadman: DeadMan
+    deadman: DeadManTimer
 
     @property
     def calls(self) -> list[str]:
@@ -129,15 +134,15 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
     monkeypatch.setattr(safety, "WANTS", str(tmp_path / "units" / "timers.target.wants"))
     (tmp_path / "units").mkdir()
     (tmp_path / "bin").mkdir()
-    found = Host(tmp_path, DeadMan("drill-1", "pve1", LEASE_S))
+    found = Host(tmp_path, DeadManTimer("drill-1", "pve1", LEASE_S))
     found.program("systemctl", SYSTEMCTL)
     found.program("logger", WRITES_DOWN)
     arm(found)
     return found
 
 
-def arm(host: Host, *actions: Undo) -> None:
-    DeadMen(host).arm(host.deadman, actions or (StartUnit(unit="maas.service"),))
+def arm(host: Host, *actions: UndoStep) -> None:
+    DeadManTimers(host).arm(host.deadman, actions or (StartUnit(unit="maas.service"),))
 
 
 def uptime() -> int:
@@ -231,7 +236,7 @@ def test_late_lease_renewal_does_not_stop_a_fired_deadman_from_retrying_its_undo
 
 
 def test_deadman_runs_the_next_undo_action_after_one_fails(host: Host) -> None:
-    arm(host, EndOwnUnit(unit="blackstart-x.service"), StartUnit(unit="maas.service"))
+    arm(host, StopTransientUnit(unit="blackstart-x.service"), StartUnit(unit="maas.service"))
     host.lease("")
     host.tick()  # the unit is not shown inactive, so the first proof does not hold
     assert host.undone
@@ -299,7 +304,7 @@ class TestGuarding:
         assert host.sh(host.deadman.guarding(f"touch {host.root}/changed")) == FIRED
         assert not host.has("changed")
         with pytest.raises(Rejected, match="has fired"):
-            DeadMen(host).renew(host.deadman)
+            DeadManTimers(host).renew(host.deadman)
 
     def test_fault_command_exits_with_the_fired_code_when_the_deadman_fires_while_it_runs(
         self, host: Host
@@ -317,7 +322,7 @@ class TestGuarding:
     def test_lease_renewal_after_the_deadman_is_disarmed_recreates_no_files(
         self, host: Host
     ) -> None:
-        DeadMen(host).disarm(host.deadman)
+        DeadManTimers(host).disarm(host.deadman)
         assert host.sh(host.deadman.guarding("true")) == FIRED
         host.sh(host.deadman.renewal_command())
         assert host.left == []
@@ -333,13 +338,13 @@ class TestGuarding:
             'for path; do [ -d "$path" ] && rmdir "$path" || /bin/rm -f -- "$path"; done',
         ]
         host.program("rm", "\n".join([*lines, ""]))
-        DeadMen(host).disarm(host.deadman)
+        DeadManTimers(host).disarm(host.deadman)
         assert host.left == []
 
 
 def test_disarming_the_deadman_removes_all_its_files_and_is_idempotent(host: Host) -> None:
     for _ in range(2):
-        DeadMen(host).disarm(host.deadman)
+        DeadManTimers(host).disarm(host.deadman)
         assert host.left == []
         assert not (host.root / "var/blackstart").exists()
 
@@ -347,21 +352,21 @@ def test_disarming_the_deadman_removes_all_its_files_and_is_idempotent(host: Hos
 def test_disarming_one_deadman_timer_keeps_the_timer_of_another_drill(host: Host) -> None:
     other = replace(host, deadman=replace(host.deadman, id="drill-2"))
     arm(other)
-    DeadMen(host).disarm(host.deadman)
+    DeadManTimers(host).disarm(host.deadman)
     assert {"check.sh", "undo.sh", "lease", "drill-2"} < set(host.left)
     assert not any("drill-1" in name for name in host.left)
 
 
 def test_search_for_deadman_leftovers_lists_their_directories_and_systemd_units(host: Host) -> None:
     (host.root / "var/blackstart/drill-9.gone").mkdir()
-    found = DeadMen(host).traces("pve1")
+    found = DeadManTimers(host).traces("pve1")
     unit = host.deadman.unit
     names = {Path(path).name for path in found}
     assert names == {"drill-1", "drill-9.gone", f"{unit}.service", f"{unit}.timer"}
 
 
 def test_deadman_undo_script_omits_actions_that_belong_on_another_host(host: Host) -> None:
-    elsewhere = Redeploy(guest="docker1", directory="/opt/web", services=("web",))
+    elsewhere = RedeployComposeProject(guest="docker1", directory="/opt/web", services=("web",))
     arm(host, StartUnit(unit="maas.service"), elsewhere)
     assert "docker" not in (host.home / "undo.sh").read_text()
     with pytest.raises(ValueError, match="at least one undo action"):
@@ -369,7 +374,9 @@ def test_deadman_undo_script_omits_actions_that_belong_on_another_host(host: Hos
 
 
 def test_deadman_service_is_exempt_from_the_oom_killer() -> None:
-    texts = deadman_files(DeadMan("drill-1", "pve1", LEASE_S), (StartUnit(unit="maas.service"),))
+    texts = deadman_files(
+        DeadManTimer("drill-1", "pve1", LEASE_S), (StartUnit(unit="maas.service"),)
+    )
     (service,) = (text for path, text in texts.items() if path.endswith(".service"))
     assert "OOMScoreAdjust=-1000" in service
 

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.safety import etc_pve
-from blackstart.drills.safety.guards.base import Pass, Request
+from blackstart.drills.safety.guards.base import GuardApproval, GuardContext
 from blackstart.drills.safety.guards.etc_pve import EtcPveBackedUp
 from blackstart.errors import Refusal
-from blackstart.observe.collect.precondition_facts import HostCircumstances
+from blackstart.observe.collect.precondition_facts import GuardFactsCollector
 from tests.support.drills.guard_inputs import request_for
 from tests.support.hosts.local_runner import LocalRunner
 from tests.support.sites.inventories import small_site
@@ -43,13 +43,13 @@ def directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return root
 
 
-def real(tmp_path: Path, tools: Path | None = None, **backups: object) -> Request:
+def real(tmp_path: Path, tools: Path | None = None, **backups: object) -> GuardContext:
     """A request to cut a node's power, on a site whose commands run on this machine."""
     request, runner = (
         request_for(tmp_path, inventory=small_site(backups=backups)),
         LocalRunner(tools),
     )
-    circumstances = HostCircumstances(runner)
+    circumstances = GuardFactsCollector(runner)
     site = replace(request.site, runner=runner, circumstances=circumstances, simulated=False)
     return replace(request, site=site)
 
@@ -64,7 +64,7 @@ def program(directory: Path, name: str, text: str) -> Path:
 @pytest.mark.usefixtures("directory")
 def test_etc_pve_copy_contains_the_configuration_without_secrets(tmp_path: Path) -> None:
     request = real(tmp_path)
-    assert isinstance(EtcPveBackedUp().refuse(request), Pass)
+    assert isinstance(EtcPveBackedUp().refuse(request), GuardApproval)
     (file,) = etc_pve.save_copies(request.site, request.members_down, tmp_path / "rescue")
     assert (file.name, file.stat().st_mode & 0o777) == ("etc-pve-a1.tar.gz", 0o600)
     with tarfile.open(file) as tar:
@@ -98,7 +98,7 @@ def test_etc_pve_backup_guard_refuses_on_a_tar_read_error_but_not_on_a_file_chan
     tmp_path: Path, status: int, passes: bool
 ) -> None:
     tools = program(tmp_path / "bin", "tar", f'command -p tar "$@"; exit {status}')
-    assert isinstance(EtcPveBackedUp().refuse(real(tmp_path, tools)), Pass) is passes
+    assert isinstance(EtcPveBackedUp().refuse(real(tmp_path, tools)), GuardApproval) is passes
 
 
 @pytest.mark.parametrize("readable", [True, False])
@@ -112,7 +112,7 @@ def test_command_suggested_for_a_missing_etc_pve_backup_creates_one_that_satisfi
     program(tools, "tar", tar if readable else "exit 2")
     environment = {"PATH": f"{tools}:{os.environ['PATH']}"}
     subprocess.run(["sh", "-c", command], env=environment, capture_output=True, check=readable)
-    assert isinstance(EtcPveBackedUp().refuse(request), Pass) is readable
+    assert isinstance(EtcPveBackedUp().refuse(request), GuardApproval) is readable
     if readable:
         with tarfile.open(next((tmp_path / "backups/pve").iterdir())) as made:
             assert "etc/pve/priv/token.cfg" in made.getnames()

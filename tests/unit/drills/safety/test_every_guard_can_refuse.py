@@ -12,8 +12,8 @@ import pytest
 from blackstart.drills.safety.guard import GUARDS
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.model.snapshots.cluster import Health
-from blackstart.practice.simulation.drivers import SimulatedDeadMen
+from blackstart.model.snapshots.cluster import MemberHealth
+from blackstart.practice.simulation.drivers import SimulatedDeadManTimers
 from blackstart.practice.simulation.snapshot import unavailable
 from blackstart.practice.simulation.world import World
 from tests.support.checks.missing_facts import lessened
@@ -43,7 +43,7 @@ from tests.support.sites.inventories import small_site
 from tests.support.states import cluster_views
 
 
-class Silent(SimulatedDeadMen):
+class Silent(SimulatedDeadManTimers):
     """No host answers."""
 
     def traces(self, host: str) -> tuple[str, ...]:
@@ -57,7 +57,7 @@ UNSEEN: Mapping[str, Asked] = {
     "alerts": monitored(error="no answer within 5 s"),
     "redundancy": clustered(
         cluster_views.cluster(
-            cluster_views.member("a1", Health.UNKNOWN), error="no answer within 5 s"
+            cluster_views.member("a1", MemberHealth.UNKNOWN), error="no answer within 5 s"
         )
     ),
     "survivor-memory": told(high_availability=unavailable()),

@@ -12,7 +12,7 @@ from blackstart.drills.safety import halt
 from blackstart.errors import Unreachable
 from blackstart.model.snapshots.facts import Observed
 from blackstart.practice.simulation.drivers import SimulatedPower
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.guard_inputs import damaged, refusal, refusals, request_for, unreverted
 from tests.support.guards.consent import without_consent
 from tests.support.sites.inventories import small_site
@@ -124,7 +124,7 @@ def test_drill_is_refused_when_a_host_does_not_respond(tmp_path: Path) -> None:
 
 
 def test_drill_is_refused_when_the_cluster_has_already_lost_quorum(tmp_path: Path) -> None:
-    said = refusals(request_for(tmp_path, lies=Lies(quorate=False)))
+    said = refusals(request_for(tmp_path, lies=SimulatedFailures(quorate=False)))
     assert said["quorum"] == "the cluster has no quorum now"
 
 
@@ -142,7 +142,7 @@ def test_drill_refusal_quotes_the_api_error_when_quorum_could_not_be_read(tmp_pa
 
 
 def test_drill_is_refused_when_the_fault_would_cost_the_cluster_its_quorum(tmp_path: Path) -> None:
-    said = refusals(request_for(tmp_path, lies=Lies(votes=2)))
+    said = refusals(request_for(tmp_path, lies=SimulatedFailures(votes=2)))
     assert "has 1 of 2 members left and needs 2" in said["quorum"]
     assert said["quorum"].endswith("--waive quorum=REASON")
 
@@ -160,7 +160,7 @@ def test_drill_is_refused_when_the_quorum_votes_are_unreadable(tmp_path: Path) -
 
 
 def test_power_cut_is_refused_when_the_bmc_reports_power_off(tmp_path: Path) -> None:
-    said = refusals(request_for(tmp_path, lies=Lies(controller_state="off")))
+    said = refusals(request_for(tmp_path, lies=SimulatedFailures(controller_state="off")))
     assert said == {"out-of-band": "the BMC of a1 reports that the power is off"}
 
 
@@ -175,7 +175,7 @@ def test_power_cut_is_refused_when_the_bmc_is_unreachable(tmp_path: Path) -> Non
 
 
 def test_graceful_reboot_does_not_require_a_bmc(tmp_path: Path) -> None:
-    request = request_for(tmp_path, lies=Lies(controller_state="off"), cut=False)
+    request = request_for(tmp_path, lies=SimulatedFailures(controller_state="off"), cut=False)
     assert refusals(request) == {}
 
 
@@ -191,6 +191,6 @@ def test_refusal_of_a_drill_on_a_halted_site_prints_the_reason_and_the_resume_co
 def test_drill_is_refused_when_two_affected_nodes_together_hold_the_votes_needed_for_quorum(
     tmp_path: Path,
 ) -> None:
-    request = request_for(tmp_path, lies=Lies(votes=3))
+    request = request_for(tmp_path, lies=SimulatedFailures(votes=3))
     both = replace(request, plan=replace(request.plan, nodes_down=("a1", "a2")))
     assert "without a1 and a2, the Proxmox VE cluster has 1 of 3" in refusal("quorum", both)

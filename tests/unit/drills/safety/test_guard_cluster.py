@@ -12,9 +12,13 @@ import pytest
 from blackstart import lose_packets, reboot, restart_service, step_clock, stop_service
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.model.hypervisors.proxmox_facts import ClusterVotes, QuorumDevice
-from blackstart.model.snapshots.precondition_facts import Capacity, Managed, Memory
+from blackstart.model.snapshots.precondition_facts import (
+    ClusterMemory,
+    HaManagedGuest,
+    MemoryCapacity,
+)
 from blackstart.practice.simulation.snapshot import observed, unavailable
-from blackstart.practice.simulation.world import Lies
+from blackstart.practice.simulation.world import SimulatedFailures
 from tests.support.drills.guard_inputs import (
     answer,
     cluster,
@@ -72,7 +76,7 @@ class TestSurvivorMemory:
     def test_drill_with_failover_is_refused_when_no_surviving_node_reports_its_memory(
         self, tmp_path: Path
     ) -> None:
-        alone = Memory(nodes={"a1": Capacity(total=9, used=0)}, guests={"vm:101": 1})
+        alone = ClusterMemory(nodes={"a1": MemoryCapacity(total=9, used=0)}, guests={"vm:101": 1})
         told = {"high_availability": managing("vm:101"), "memory": observed(alone)}
         assert "no node remains" in refusal(
             "survivor-memory", cluster(request_for(tmp_path), **told)
@@ -103,7 +107,7 @@ class TestSurvivorMemory:
     def test_failover_memory_check_ignores_stopped_and_disabled_ha_guests(
         self, tmp_path: Path, state: str
     ) -> None:
-        off = (Managed(sid="vm:101", node="a1", state=state),)
+        off = (HaManagedGuest(sid="vm:101", node="a1", state=state),)
         told = {"high_availability": managing(managed=off), "memory": unavailable()}
         said = answer("survivor-memory", cluster(request_for(tmp_path), **told))
         assert said.because == "no guest fails over"
@@ -145,7 +149,7 @@ class TestFencing:
     def test_reboot_is_refused_when_other_ha_nodes_would_lose_quorum_and_reset_themselves(
         self, tmp_path: Path, ha: dict[str, object]
     ) -> None:
-        asked = request_for(tmp_path, cut=False, lies=Lies(votes=2))
+        asked = request_for(tmp_path, cut=False, lies=SimulatedFailures(votes=2))
         said = refusal("ha-fencing", cluster(asked, high_availability=managing("vm:103")))
         assert "will reset themselves: without a1, the Proxmox VE cluster has 1 of 2" in said
         harmless = managing("vm:103", **ha)
@@ -216,7 +220,7 @@ class TestMaintenanceMode:
         ids=["guest-remains-corosync", "guest-remains-packets", "vote-is-needed", "master"],
     )
     def test_drill_is_refused_while_a_watchdog_may_expire(self, tmp_path, fault, votes, ha, reason):
-        request = request_for(tmp_path, fault=fault, lies=Lies(votes=votes))
+        request = request_for(tmp_path, fault=fault, lies=SimulatedFailures(votes=votes))
         assert refusals(with_ha(request, **ha)).keys() - {"consent"} == {"ha-fencing"}
         assert reason in refusal("ha-fencing", with_ha(request, a1="maintenance mode", **ha))
 
@@ -263,7 +267,7 @@ class TestVotes:
     """Nodes may have several votes, and the quorum device may go down with a node."""
 
     def test_quorum_guard_counts_both_votes_of_a_two_vote_node(self, tmp_path: Path) -> None:
-        lies = Lies(weights={"a1": 2})
+        lies = SimulatedFailures(weights={"a1": 2})
         text = refusal("quorum", request_for(tmp_path / "1", fault=reboot("a1"), lies=lies))
         assert text.startswith("without a1, the Proxmox VE cluster has 1 of 3 votes left")
         other = request_for(tmp_path / "2", fault=reboot("a2"), lies=lies)
@@ -290,7 +294,9 @@ class TestVotes:
     def test_quorum_guard_names_a_quorum_device_that_provides_no_vote(self, tmp_path: Path) -> None:
         device = QuorumDevice(state="Connect failed", algorithm="", host="10.0.0.250")
         votes = observed(ClusterVotes(nodes={"a1": 1, "a2": 1}, device=device, links={}))
-        request = cluster(request_for(tmp_path, cut=False, lies=Lies(votes=2)), votes=votes)
+        request = cluster(
+            request_for(tmp_path, cut=False, lies=SimulatedFailures(votes=2)), votes=votes
+        )
         assert refusal("quorum", request).startswith("the QDevice on 10.0.0.250 provides no vote")
 
     @pytest.mark.parametrize(
@@ -319,5 +325,5 @@ class TestVotes:
         assert "loses nothing with a1" in answer("quorum", request).because
 
     def test_quorum_guard_passes_for_a_standalone_node(self, tmp_path: Path) -> None:
-        asked = request_for(tmp_path, cut=False, lies=Lies(votes=1))
+        asked = request_for(tmp_path, cut=False, lies=SimulatedFailures(votes=1))
         assert answer("quorum", asked).because == "the cluster has no other voting node"

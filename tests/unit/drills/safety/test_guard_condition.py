@@ -8,13 +8,13 @@ from typing import ClassVar
 
 import pytest
 
-from blackstart.drills.safety.guard import Request
+from blackstart.drills.safety.guard import GuardContext
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.model.snapshots.facts import Mount, Observed
-from blackstart.practice.simulation.drivers import SimulatedDeadMen
+from blackstart.practice.simulation.drivers import SimulatedDeadManTimers
 from blackstart.practice.simulation.snapshot import observed, unavailable
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.guard_inputs import answer, at, drifted, planned, refusal, request_for
 from tests.support.sites.inventories import small_site
 
@@ -25,7 +25,7 @@ class TestMounts:
     MOUNT: ClassVar = {"host": "a1", "path": "/mnt/m", "server": "a2", "export": "/srv/m"}
     SEEN = Mount(source="a2:/srv/m", target="/mnt/m", fstype="nfs4", answers=True)
 
-    def asked(self, drills: Path, told: dict[str, Observed[tuple[Mount, ...]]]) -> Request:
+    def asked(self, drills: Path, told: dict[str, Observed[tuple[Mount, ...]]]) -> GuardContext:
         request = request_for(drills, inventory=small_site(mounts={"m": self.MOUNT}))
         return replace(request, facts=request.facts.model_copy(update={"mounts": told}))
 
@@ -55,7 +55,9 @@ class TestGuestLocks:
     def test_drill_is_refused_when_an_affected_guest_is_locked_by_a_backup(
         self, tmp_path: Path
     ) -> None:
-        said = refusal("guest-locks", request_for(tmp_path, lies=Lies(config={"lock": "backup"})))
+        said = refusal(
+            "guest-locks", request_for(tmp_path, lies=SimulatedFailures(config={"lock": "backup"}))
+        )
         assert said.startswith(
             "guest dns1 is locked (backup); to unlock it, run qm unlock 101 on a1; guest box"
         )
@@ -64,13 +66,13 @@ class TestGuestLocks:
     def test_drill_is_refused_when_the_lock_state_of_an_affected_guest_is_unreadable(
         self, tmp_path: Path
     ) -> None:
-        request = request_for(tmp_path, lies=Lies(unreadable=frozenset({"box"})))
+        request = request_for(tmp_path, lies=SimulatedFailures(unreadable=frozenset({"box"})))
         assert "could not determine whether guest box is locked" in refusal("guest-locks", request)
 
     def test_guest_lock_check_passes_when_only_an_unaffected_guest_is_unreadable(
         self, tmp_path: Path
     ) -> None:
-        request = request_for(tmp_path, lies=Lies(unreadable=frozenset({"dns2"})))
+        request = request_for(tmp_path, lies=SimulatedFailures(unreadable=frozenset({"dns2"})))
         assert answer("guest-locks", request).because == "no affected guest is locked (2 checked)"
 
     def test_guest_lock_check_refuses_the_drill_when_no_guest_data_was_collected(
@@ -84,8 +86,8 @@ class TestGuestLocks:
 class TestLeftovers:
     """Somebody else's undo would undo ours."""
 
-    def armed_on(self, armed: str) -> SimulatedDeadMen:
-        class Left(SimulatedDeadMen):
+    def armed_on(self, armed: str) -> SimulatedDeadManTimers:
+        class Left(SimulatedDeadManTimers):
             def traces(self, host: str) -> tuple[str, ...]:
                 return ("old-drill",) if host == armed else ()
 
@@ -117,7 +119,7 @@ class TestLeftovers:
     def test_drill_is_refused_when_the_host_is_unreachable_for_the_leftover_timer_check(
         self, tmp_path: Path
     ) -> None:
-        class Silent(SimulatedDeadMen):
+        class Silent(SimulatedDeadManTimers):
             def traces(self, host: str) -> tuple[str, ...]:
                 raise Unreachable(f"{host}: no route to host")
 

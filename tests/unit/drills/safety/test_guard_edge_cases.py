@@ -11,7 +11,12 @@ import pytest
 from blackstart.drills.faults.base import ONLY_BY_NAME
 from blackstart.drills.faults.outlets import SWITCHES
 from blackstart.drills.safety.guard import NOT_FOR_TWINS, ON_TWINS, guard_names, run_guards
-from blackstart.drills.safety.guards.base import IN_MEMORY, AsksOwner, GuardRecord, Pass
+from blackstart.drills.safety.guards.base import (
+    IN_MEMORY,
+    GuardApproval,
+    GuardRecord,
+    PermissionRequired,
+)
 from blackstart.drills.safety.guards.consent import TOLERATED_S, clock_is_behind
 from blackstart.drills.safety.guards.etc_pve import CLOCKS_APART_S
 from blackstart.drills.safety.guards.practised import count_watched_passes
@@ -20,16 +25,16 @@ from blackstart.drills.safety.journal import Journal
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drivers.base import CommandResult
 from blackstart.model.results.cause import Cause
-from blackstart.model.results.reasons import Reason
-from blackstart.model.site.census import Census, FoundGuest, HostCensus
+from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.site.census import ActiveUndeclaredGuest, UndeclaredByHost, UndeclaredOnHost
 from blackstart.model.site.inventory import Consent, Tolerance
 from blackstart.model.snapshots.facts import AVAILABLE, Mount
 from blackstart.model.snapshots.precondition_facts import (
-    Capacity,
-    Managed,
-    Memory,
+    ClusterMemory,
+    HaManagedGuest,
+    LocalRoute,
+    MemoryCapacity,
     NewestFile,
-    Route,
     StorageHealth,
 )
 from blackstart.practice.simulation.snapshot import DAY_S, GIB, observed, unavailable
@@ -171,9 +176,9 @@ def test_permission_guard_refuses_just_beyond_what_the_owner_allowed(
 
 
 def high_availability(*sids, free=None, guests=None, **fields):
-    nodes = {name: Capacity(total=gib * GIB, used=0) for name, gib in (free or {}).items()}
+    nodes = {name: MemoryCapacity(total=gib * GIB, used=0) for name, gib in (free or {}).items()}
     sizes = {sid: gib * GIB for sid, gib in (guests or {}).items()}
-    told = {"memory": observed(Memory(nodes=nodes, guests=sizes))}
+    told = {"memory": observed(ClusterMemory(nodes=nodes, guests=sizes))}
     return {"": lambda it: cluster(it, high_availability=managing(*sids, **fields), **told)}
 
 
@@ -182,8 +187,8 @@ def failover(free, **guests):
 
 
 STOPPED = (
-    Managed(sid="a", node="a1", state="stopped"),
-    Managed(sid="b", node="a2", state="started"),
+    HaManagedGuest(sid="a", node="a1", state="stopped"),
+    HaManagedGuest(sid="b", node="a2", state="started"),
 )
 
 
@@ -315,9 +320,9 @@ def test_twin_drill_skips_the_guards_of_the_real_site_and_marks_its_refusals(pow
     ("name", "result", "simulated", "waived"),
     [
         ("armed", "no", True, IN_MEMORY),
-        ("witness", AsksOwner("no"), True, IN_MEMORY),
+        ("witness", PermissionRequired("no"), True, IN_MEMORY),
         ("armed", "no", False, None),
-        ("armed", Pass("yes"), True, None),
+        ("armed", GuardApproval("yes"), True, None),
         ("healthy", "no", True, None),
     ],
 )
@@ -392,7 +397,7 @@ FOLLOW_UP = (PLANNED, {"plan": {"fault": "reboot"}})
         ([drill(FOLLOW_UP)], False),
         ([drill(), drill(switches=OTHER_PLUG)], False),
         ([drill(), drill(("fault.inactive", {}))], False),
-        ([drill(), drill(("judgement", {"name": Reason.NOT_REVERTED}))], False),
+        ([drill(), drill(("judgement", {"name": EngineVerdictReason.NOT_REVERTED}))], False),
         ([drill(), [drill()[0], FOLLOW_UP, drill(switches=OTHER_PLUG)[1]]], False),
     ],
 )
@@ -408,7 +413,7 @@ def test_affected_nodes_include_the_node_of_the_undo_host(power_cut):
 
 
 def route(network, gateway):
-    return Route(network=network, gateway=gateway, metric=0)
+    return LocalRoute(network=network, gateway=gateway, metric=0)
 
 
 def this_machine(*routes, **changes):
@@ -478,26 +483,34 @@ def test_drill_is_refused_when_a_host_or_untimed_switch_is_reached_through_what_
 
 def undeclared(node="a1", **changes):
     """Add the guest 900 to a node, with the facts of a healthy one except for ``changes``."""
-    guest = FoundGuest(id=900, name="extra", kind="qemu", address="10.0.0.90")
+    guest = ActiveUndeclaredGuest(id=900, name="extra", kind="qemu", address="10.0.0.90")
     usual = {"node": observed(node), "config": observed({"net0": "virtio=BC:24:11:00:00:90"})}
 
     def add(request):
         facts = request.facts.guests["box"].model_copy(update=usual | changes)
         return changed(request, "facts.undeclared_guests", {f"{node}/900": facts})
 
-    return {"facts.undeclared_at_start": Census(hosts={node: HostCensus(guests=(guest,))}), "": add}
+    return {
+        "facts.undeclared_at_start": UndeclaredByHost(
+            hosts={node: UndeclaredOnHost(guests=(guest,))}
+        ),
+        "": add,
+    }
 
 
 def census_gap(host, fix=""):
     return {
-        "facts.undeclared_at_start": Census(
-            hosts={host: HostCensus(gaps=(Cause(host, "no list", fix),))}
+        "facts.undeclared_at_start": UndeclaredByHost(
+            hosts={host: UndeclaredOnHost(gaps=(Cause(host, "no list", fix),))}
         )
     }
 
 
 def undeclared_mount(seen):
-    return {"facts.undeclared_at_start": Census(), "facts.undeclared_mounts": {"a1": seen}}
+    return {
+        "facts.undeclared_at_start": UndeclaredByHost(),
+        "facts.undeclared_mounts": {"a1": seen},
+    }
 
 
 LOCKED = observed({"lock": "backup"})

@@ -8,7 +8,7 @@ from ipaddress import IPv4Network
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.model.snapshots.precondition_facts import Route
+from blackstart.model.snapshots.precondition_facts import LocalRoute
 from blackstart.observe.collect.jump_hosts import addresses_hosted_on
 from blackstart.practice.simulation.snapshot import observed, unavailable
 from tests import programs
@@ -49,7 +49,7 @@ def test_drill_is_refused_when_it_is_unknown_which_machine_runs_the_jump_host(tm
 
 def test_drill_through_a_jump_host_is_allowed_without_a_direct_route_to_the_target(tmp_path):
     networks = ("192.0.2.0/24", "10.0.0.208/28")  # the jump host, and the BMCs
-    routes = [Route(network=IPv4Network(it), gateway=None, metric=0) for it in networks]
+    routes = [LocalRoute(network=IPv4Network(it), gateway=None, metric=0) for it in networks]
     request = reboot_of_a1(tmp_path, "192.0.2.1", **machine(routes=tuple(routes)))
     assert answer("own-path", request).refusal is None
 

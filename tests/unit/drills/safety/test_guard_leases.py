@@ -7,7 +7,7 @@ import pytest
 
 from blackstart.drills.faults.service_stop import stop_service
 from blackstart.drills.safety.guards import leases
-from blackstart.drills.safety.guards.base import Request
+from blackstart.drills.safety.guards.base import GuardContext
 from blackstart.drivers.maas.responses import parse_machines
 from blackstart.drivers.sections import shell_section
 from blackstart.loader.inventory import load
@@ -20,11 +20,11 @@ from blackstart.model.network.dhcp_clients import (
 from blackstart.model.network.dhcp_facts import (
     AddressRange,
     DhcpFacts,
+    DhcpHostEntry,
+    DhcpLease,
     FailoverState,
-    HostEntry,
-    Lease,
 )
-from blackstart.model.snapshots.cluster import Health
+from blackstart.model.snapshots.cluster import MemberHealth
 from blackstart.observe.collect.dhcp_clients import READ_MAAS_BACKENDS
 from blackstart.practice.simulation.snapshot import observed, unavailable
 from tests.support.drills.fault_families import CASES
@@ -45,7 +45,7 @@ BOX = "10.0.0.101"
 def server(**fields):
     """Return a server with leases of ten minutes, a dynamic range and a reservation for box."""
     usual = {
-        "configured_host_entries": (HostEntry(name="box", addresses=(BOX,), line=1),),
+        "configured_host_entries": (DhcpHostEntry(name="box", addresses=(BOX,), line=1),),
         "lease_file_host_entries": (),
         "leases": (),
         "ranges": (AddressRange(first="10.0.0.200", last="10.0.0.220"),),
@@ -72,7 +72,12 @@ LEASES = {
     "shorter": ((BOX, 590), 299, {}, None),
     "overdue renewal": ((BOX, 50), 60, {}, ["box"]),
     "static": ((BOX, None), 630, {}, []),
-    "no lifetime": ((BOX, None), 630, {"leases": (Lease(address=BOX, state="active"),)}, ["box"]),
+    "no lifetime": (
+        (BOX, None),
+        630,
+        {"leases": (DhcpLease(address=BOX, state="active"),)},
+        ["box"],
+    ),
     "another server": (("192.0.2.7", 590), 630, {}, []),
     "no login": (None, 630, {}, ["box"]),
     "working partner": ((BOX, 590), 630, partner("normal"), None),
@@ -104,9 +109,9 @@ def test_member_of_a_degraded_cluster_may_not_lose_its_lease(tmp_path, monkeypat
     members = (
         cluster_views.member("box"),
         cluster_views.member("nas1"),
-        cluster_views.member("dns2", Health.UNHEALTHY),
+        cluster_views.member("dns2", MemberHealth.UNHEALTHY),
     )
-    monkeypatch.setattr(Request, "clusters", (cluster_views.cluster(*members),))
+    monkeypatch.setattr(GuardContext, "clusters", (cluster_views.cluster(*members),))
     assert answer("redundancy", outage(tmp_path, "k1")).refusal is None
     assert "dns2" in refusal("redundancy", outage(tmp_path, "box"))
 

@@ -9,17 +9,17 @@ from typing import Any
 import pytest
 
 from blackstart.drills.engine.client_effects import with_client_effects
-from blackstart.drills.engine.strength import BlockHolds, tune
+from blackstart.drills.engine.strength import FaultBlockDuration, tune
 from blackstart.drills.faults.nas import unexport_nas_shares
-from blackstart.drills.safety.guard import Request, run_guards
-from blackstart.model.faults.strength import Strength
+from blackstart.drills.safety.guard import GuardContext, run_guards
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.hosts.open_writes import (
+    ClientOpenFile,
+    ClientTraffic,
     HostWrites,
     NfsExport,
-    ServedFile,
     ServerWrites,
     ShareMount,
-    Traffic,
 )
 from blackstart.model.snapshots.facts import Observed
 from blackstart.practice.simulation.snapshot import observed, unavailable
@@ -49,7 +49,7 @@ def serving(**fields: Any) -> Observed[HostWrites]:
     return observed(HostWrites(served=ServerWrites(**{"exports": EXPORTS, **fields})))
 
 
-def is_refused(request: Request) -> bool:
+def is_refused(request: GuardContext) -> bool:
     return answer(NAME, request).refusal is not None
 
 
@@ -66,12 +66,12 @@ def is_refused(request: Request) -> bool:
         ("nas-block", "hard", lasting(20), True),
         ("nas-block", "hard", lasting(21), True),
         ("nas-stop", "hard", lasting(21), True),
-        ("nas-block", "hard", Strength(open_ended=True), True),
+        ("nas-block", "hard", FaultStrength(open_ended=True), True),
         ("nas-stale", "hard", lasting(1), True),
     ],
 )
 def test_open_disk_is_refused_by_mount_option_and_duration(
-    tmp_path: Path, fault: str, mode: str, strength: Strength, expected: bool
+    tmp_path: Path, fault: str, mode: str, strength: FaultStrength, expected: bool
 ) -> None:
     request = outage(tmp_path, fault, strength, a1=observed(writing(HARD, mode=mode)))
     assert is_refused(request) == expected
@@ -97,10 +97,10 @@ def test_refusal_suggests_a_duration_that_passes(tmp_path, fault, content, secon
 
 def test_no_duration_is_suggested_if_none_would_pass(tmp_path):
     disk = observed(writing(HARD))
-    upload = serving(files=(ServedFile(protocol="nfs", client=LAPTOP, path="vms/a.tar"),))
+    upload = serving(files=(ClientOpenFile(protocol="nfs", client=LAPTOP, path="vms/a.tar"),))
     for request in (
         outage(tmp_path, a1=observed(writing(SOFT))),
-        outage(tmp_path, strength=Strength(open_ended=True), a1=disk),
+        outage(tmp_path, strength=FaultStrength(open_ended=True), a1=disk),
         outage(tmp_path, strength=lasting(20), a1=disk, a2=upload),
         outage(tmp_path, strength=lasting(20), a1=disk, a2=unavailable()),
     ):
@@ -126,7 +126,7 @@ def test_refusal_names_the_writer_the_waiver_and_the_twin_command(tmp_path: Path
 
 
 def test_ordinary_file_on_a_readable_client_passes(tmp_path: Path) -> None:
-    file = ServedFile(protocol="nfs", client="198.51.100.4", path="vms/app.log")
+    file = ClientOpenFile(protocol="nfs", client="198.51.100.4", path="vms/app.log")
     client = writing(SOFT, None).model_copy(update={"addresses": {"198.51.100.4"}})
     assert not is_refused(outage(tmp_path, a1=observed(client), a2=serving(files=(file,))))
 
@@ -156,8 +156,8 @@ def test_smb_writers_count_only_if_smb_is_interrupted(
     tmp_path: Path, protocols: tuple[str, ...]
 ) -> None:
     strength = lasting(20, protocols=protocols)
-    file = ServedFile(protocol="smb", client=LAPTOP, path="/export/media/a.tar")
-    upload = Traffic(protocol="smb", client=LAPTOP, received=900_000, sent=900)
+    file = ClientOpenFile(protocol="smb", client=LAPTOP, path="/export/media/a.tar")
+    upload = ClientTraffic(protocol="smb", client=LAPTOP, received=900_000, sent=900)
     for hosts in (
         {"a1": observed(writing(SMB))},
         {"a2": serving(files=(file,))},
@@ -171,8 +171,8 @@ def test_stale_handles_concern_only_the_removed_exports(
     tmp_path: Path, name: str, device: str
 ) -> None:
     client = writing(SOFT, path="/data", source=f":/export/{name}/app")
-    by_device = ServedFile(protocol="nfs", client=LAPTOP, path="backup/a.tar", device=device)
-    by_path = ServedFile(protocol="nfs", client=LAPTOP, path=f"/export/{name}/a", device="8:1")
+    by_device = ClientOpenFile(protocol="nfs", client=LAPTOP, path="backup/a.tar", device=device)
+    by_path = ClientOpenFile(protocol="nfs", client=LAPTOP, path=f"/export/{name}/a", device="8:1")
     for hosts in (
         {"a1": observed(client), "a2": serving()},
         {"a2": serving(files=(by_device,))},
@@ -203,8 +203,8 @@ def test_nfs3_writer_is_told_from_a_reader_by_its_traffic(
     tmp_path: Path, laptop: tuple[int, int], client: int, written: int, expected: bool
 ) -> None:
     traffic = (
-        Traffic(protocol="nfs", client=LAPTOP, received=laptop[0], sent=laptop[1]),
-        Traffic(protocol="nfs", client=CLIENT, received=client, sent=100),
+        ClientTraffic(protocol="nfs", client=LAPTOP, received=laptop[0], sent=laptop[1]),
+        ClientTraffic(protocol="nfs", client=CLIENT, received=client, sent=100),
     )
     result = answer(NAME, outage(tmp_path, a2=serving(traffic=traffic, nfs_written=written)))
     assert (
@@ -214,13 +214,13 @@ def test_nfs3_writer_is_told_from_a_reader_by_its_traffic(
 
 
 def test_nfs3_lock_counts_unless_a_readable_client_holds_it(tmp_path: Path) -> None:
-    server = serving(locks=(ServedFile(protocol="nfs", client="", path="/export/a", inode=12),))
+    server = serving(locks=(ClientOpenFile(protocol="nfs", client="", path="/export/a", inode=12),))
     assert "NFSv3 write lock on /export/a" in refusal(NAME, outage(tmp_path, a2=server))
     assert not is_refused(outage(tmp_path, a1=observed(writing(HARD)), a2=server))
 
 
 def test_disk_that_only_the_server_lists_is_refused(tmp_path: Path) -> None:
-    file = ServedFile(protocol="nfs", client=CLIENT, path="vms/disk.raw", content="disk image")
+    file = ClientOpenFile(protocol="nfs", client=CLIENT, path="vms/disk.raw", content="disk image")
     server = serving(files=(file,))
     assert f"a1 ({CLIENT}), outside the mounts" in refusal(NAME, outage(tmp_path, a2=server))
     assert not is_refused(outage(tmp_path, a1=observed(writing(HARD)), a2=server))
@@ -273,7 +273,7 @@ def test_waived_stale_drill_spares_an_export_with_an_open_image(
     request = outage(tmp_path, "nas-stale", a1=observed(writing(HARD, content)))
     request = at(request, inventory=small_site(mounts=mounts))
     terms = replace(request.terms, waive=waive)
-    tuned = tune(request.site, terms, unexport_nas_shares("a2"), BlockHolds())
+    tuned = tune(request.site, terms, unexport_nas_shares("a2"), FaultBlockDuration())
     assert list(tuned.fault.mounts(request.site)) == affected
     notes = [text for text in tuned.strength.untested if text.startswith("/export/vms")]
     assert len(notes) == len(exports) - len(affected)

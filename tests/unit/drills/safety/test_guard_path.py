@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.model.network.site_network import HostNetwork, SiteNetwork
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.precondition_facts import Here, LocalMount, Route
+from blackstart.model.snapshots.precondition_facts import LocalMachine, LocalMount, LocalRoute
 from blackstart.practice.simulation.snapshot import unavailable
 from tests.support.drills.guard_inputs import answer, planned, refusal, request_for, under
 from tests.support.guards.network_path import HERE, LAN, machine, through
@@ -65,7 +65,7 @@ def test_drill_is_refused_when_the_route_to_the_target_uses_a_gateway_that_goes_
 def test_drill_is_allowed_when_the_default_gateway_goes_down_but_the_target_is_on_the_lan(
     tmp_path: Path,
 ) -> None:
-    routes = (Route(network=LAN, gateway=None, metric=0), through("10.0.0.101"))
+    routes = (LocalRoute(network=LAN, gateway=None, metric=0), through("10.0.0.101"))
     asked = under(request_for(tmp_path), **machine(routes=routes))
     assert answer("own-path", asked).refusal is None
 
@@ -76,7 +76,7 @@ def test_drill_is_refused_when_this_machine_has_no_route_to_the_target(tmp_path:
 
 
 def test_gateway_lookup_for_loopback_returns_none_even_with_an_empty_routing_table() -> None:
-    here = Here(boot_id="one", addresses=(), routes=(), resolvers=(), mounts=())
+    here = LocalMachine(boot_id="one", addresses=(), routes=(), resolvers=(), mounts=())
     assert here.gateway_to(IPv4Address("127.0.0.1")) is None
 
 
@@ -127,11 +127,11 @@ class TestNames:
 class TestTheFirstHop:
     """The longest prefix decides, then the lowest metric (ip-route(8))."""
 
-    def here(self, *routes: Route) -> Here:
+    def here(self, *routes: LocalRoute) -> LocalMachine:
         return HERE.model_copy(update={"routes": routes})
 
     def test_gateway_lookup_prefers_the_longest_prefix(self) -> None:
-        here = self.here(through("10.0.0.1"), Route(network=LAN, gateway=None, metric=9))
+        here = self.here(through("10.0.0.1"), LocalRoute(network=LAN, gateway=None, metric=9))
         assert here.gateway_to(IPv4Address("10.0.0.11")) is None
         assert here.gateway_to(IPv4Address("10.9.0.1")) == IPv4Address("10.0.0.1")
 

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.snapshots.precondition_facts import (
+    JobInterruptionEffect,
     NewestFile,
+    NodeStorage,
+    RunningJob,
     StorageHealth,
-    Store,
-    Work,
-    WorkKind,
 )
 from blackstart.practice.simulation.snapshot import DAY_S, observed, unavailable
 from tests.support.drills.guard_inputs import answer, cluster, planned, refusal, request_for, under
@@ -60,7 +60,7 @@ class TestEtcPveBackup:
 
 
 def working(text: str) -> object:
-    return observed((Work(name="work", text=text, kind=WorkKind.RESUMABLE),))
+    return observed((RunningJob(name="work", text=text, kind=JobInterruptionEffect.RESUMABLE),))
 
 
 class TestBusy:
@@ -135,7 +135,7 @@ class TestStorage:
         assert said == "storage is degraded: a2: md0 has 1 of 2 disks; repair that first"
 
     def test_drill_is_refused_when_a_proxmox_storage_is_inactive(self, tmp_path: Path) -> None:
-        stores = observed((Store(node="a2", name="nas", active=False),))
+        stores = observed((NodeStorage(node="a2", name="nas", active=False),))
         said = refusal("storage", cluster(request_for(tmp_path), stores=stores))
         assert "storage nas is not active on a2" in said
 

@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster, parse_ha_status
 from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
-from blackstart.practice.simulation.world import Lies
+from blackstart.practice.simulation.world import SimulatedFailures
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.proxmox_cases import assert_red, counted, site
 from tests.support.drills import guard_inputs
@@ -46,7 +46,7 @@ def test_two_node_reboot_check_fails_only_if_ha_would_reset_the_surviving_node(
         ],
     }
     ha = ProxmoxCluster(SimpleNamespace(get=answers.get)).high_availability()
-    asked = guard_inputs.request_for(tmp_path, cut=False, lies=Lies(votes=2))
+    asked = guard_inputs.request_for(tmp_path, cut=False, lies=SimulatedFailures(votes=2))
     said = guard_inputs.answer("ha-fencing", guard_inputs.cluster(asked, high_availability=ha))
     assert (said.refusal is not None) is resets
     pair = cluster(high_availability=ha, ha_shutdown_policy=seen(policy), votes=PAIR)
@@ -59,7 +59,7 @@ def test_two_node_reboot_check_fails_only_if_ha_would_reset_the_surviving_node(
 
 
 def test_two_node_reboot_is_refused_when_the_ha_shutdown_policy_is_unknown(tmp_path: Path) -> None:
-    asked = guard_inputs.request_for(tmp_path, cut=False, lies=Lies(votes=2))
+    asked = guard_inputs.request_for(tmp_path, cut=False, lies=SimulatedFailures(votes=2))
     ha = guard_inputs.managing("vm:101", idle=("a2",))
     assert guard_inputs.refusal("ha-fencing", guard_inputs.cluster(asked, high_availability=ha))
 

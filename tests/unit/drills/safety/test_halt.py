@@ -11,9 +11,9 @@ from blackstart.drills.engine import Drill
 from blackstart.drills.engine.clock import DrillAborted
 from blackstart.drills.safety.halt import halt, halt_reason, resume
 from blackstart.errors import Refusal, UsageError
-from blackstart.model.faults.deadman import DeadMan
-from blackstart.model.faults.undo import Undo
-from blackstart.practice.simulation.drivers import SimulatedDeadMen
+from blackstart.model.faults.deadman import DeadManTimer
+from blackstart.model.faults.undo import UndoStep
+from blackstart.practice.simulation.drivers import SimulatedDeadManTimers
 from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
@@ -74,13 +74,15 @@ def test_halt_command_while_the_deadman_is_being_armed_prevents_fault_injection(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Arming takes many seconds on a busy host; the last word before the fault is asked then."""
-    arm = SimulatedDeadMen.arm
+    arm = SimulatedDeadManTimers.arm
 
-    def arms(self: SimulatedDeadMen, deadman: DeadMan, actions: Sequence[Undo]) -> None:
+    def arms(
+        self: SimulatedDeadManTimers, deadman: DeadManTimer, actions: Sequence[UndoStep]
+    ) -> None:
         arm(self, deadman, actions)
         halt(harness.leases, "lab", "stop")
 
-    monkeypatch.setattr(SimulatedDeadMen, "arm", arms)
+    monkeypatch.setattr(SimulatedDeadManTimers, "arm", arms)
     assert harness.run(fault_of("nas-block")) == "unproven"
     assert "deadman.armed" in harness.steps()
     assert "fault.injecting" not in harness.steps()

@@ -19,7 +19,7 @@ from blackstart.drills.safety.halt import halt
 from blackstart.drills.safety.open_faults import find_open_faults
 from blackstart.drills.safety.site_lock import lease_directory
 from blackstart.errors import Refusal, Rejected, UsageError
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.common.unprivileged_user import STRANGER, as_stranger, needs_root, shared
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
@@ -41,7 +41,7 @@ class Elsewhere(Harness):
 
 @pytest.fixture
 def world() -> World:
-    return World(shared_site(), Lies(deadman_idle=True))
+    return World(shared_site(), SimulatedFailures(deadman_idle=True))
 
 
 @pytest.fixture
@@ -287,7 +287,7 @@ def test_unreverted_fault_no_longer_blocks_drills_after_the_test_lab_is_recreate
     left_broken(here, monkeypatch)
     if how:
         LOST[how][0](here.drills / "one")
-    anew = World(there.world.inventory, Lies(deadman_idle=True))
+    anew = World(there.world.inventory, SimulatedFailures(deadman_idle=True))
     there.given = replace(site_of(anew), made_at=time.time() + 1.0)
     assert there.recover() == ()
     assert not entries(here)

@@ -20,14 +20,14 @@ from blackstart.drills.engine.undeclared import (
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.memory import fill_memory_until_oom
 from blackstart.drills.faults.reboot import reboot
-from blackstart.drivers.base import CommandResult, Site
+from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.practice.simulation.drivers import SimulatedProbes, SimulatedRunner
 from blackstart.practice.simulation.snapshot import snapshot
-from blackstart.practice.simulation.world import Lies, World
-from blackstart.reports.drill.terminal import Headlines
+from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.reports.drill.terminal import BriefProgressPrinter
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.sites.simulated import site_of
@@ -45,7 +45,7 @@ def without_k1(**changes: Any) -> Inventory:
     return whole.model_copy(update={"guests": guests, "dns": dns, **changes})
 
 
-def seen_by(world: World, inventory: Inventory) -> Site:
+def seen_by(world: World, inventory: Inventory) -> SiteDrivers:
     """A site that knows of a world what its inventory declares."""
 
     def facts() -> SiteFacts:
@@ -63,7 +63,9 @@ def seen_by(world: World, inventory: Inventory) -> Site:
 def test_drill_fails_when_an_undeclared_guest_does_not_restart(
     tmp_path: Path, family: str, *, returns: bool
 ) -> None:
-    world = World(shared_site(), Lies(never_returns=frozenset() if returns else {"k1"}))
+    world = World(
+        shared_site(), SimulatedFailures(never_returns=frozenset() if returns else {"k1"})
+    )
     harness = Harness(tmp_path, world, seen_by(world, without_k1()))
     verdict = harness.run(fault_of(family, "lab" if family == "cold-start" else "a2"))
     assert verdict == ("pass" if returns else "fail"), harness.watcher.notes
@@ -95,13 +97,13 @@ def test_drill_passes_when_an_undeclared_guest_on_the_tolerate_list_stays_down(
         )
         .tolerate
     )
-    world = World(shared_site(), Lies(never_returns=frozenset({"k1"})))
+    world = World(shared_site(), SimulatedFailures(never_returns=frozenset({"k1"})))
     harness = Harness(tmp_path, world, seen_by(world, without_k1(tolerate=tolerate)))
     assert harness.run(fault_of("reboot", "a2")) == "pass"
 
 
 def test_drill_waits_for_a_slow_undeclared_guest_and_passes(tmp_path: Path) -> None:
-    world = World(shared_site(), Lies(slow={"k1": 60.0}))
+    world = World(shared_site(), SimulatedFailures(slow={"k1": 60.0}))
     harness = Harness(tmp_path, world, seen_by(world, without_k1()))
     assert harness.run(fault_of("reboot", "a2")) == "pass"
 
@@ -121,12 +123,12 @@ class Nodes(SimulatedRunner):
         return CommandResult(0, said, "")
 
 
-def told(**lists: str | DriverError) -> Site:
+def told(**lists: str | DriverError) -> SiteDrivers:
     world = World(shared_site())
     return replace(seen_by(world, without_k1()), runner=Nodes(lists))
 
 
-def plan_of(site: Site, *nodes: str, **changes: Any) -> FaultPlan:
+def plan_of(site: SiteDrivers, *nodes: str, **changes: Any) -> FaultPlan:
     plan = reboot("a2").plan(site_of(World(shared_site())))
     return add_running_guests_to_plan(site, replace(plan, nodes_down=nodes, **changes))
 
@@ -183,7 +185,7 @@ class TestAfterwards:
         site, said = told(a1="", a2="qm 999\n"), []
         site = replace(site, guests=still_starting, facts=lambda: SiteFacts(taken_at=9.0))
         InvariantEvaluator(
-            site, Headlines(site.clock.monotonic, said.append)
+            site, BriefProgressPrinter(site.clock.monotonic, said.append)
         ).wait_for_settled_facts(self.BEFORE)
         assert said[0].endswith("undeclared guests to start again (not in the inventory): a2/998")
         assert 10 <= len(said) <= 13, "a line every 30 s"

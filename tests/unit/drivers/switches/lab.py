@@ -6,16 +6,16 @@ from dataclasses import replace
 from itertools import count
 
 from blackstart.drills.engine import Drill
-from blackstart.drills.engine.recover import Recovering
+from blackstart.drills.engine.recover import OpenFaultReverter
 from blackstart.drills.invariants import default_invariants
 from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import open_faults
-from blackstart.drills.safety.options import Terms
-from blackstart.drivers.power import PreferredPower
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drivers.power import PowerDriverSelector
 from blackstart.model.site.inventory import Consent
 from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.practice.simulation.drivers import SimulatedPower
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.switches import SimulatedSwitch
 from blackstart.practice.simulation.world import World
 from tests.support.sites.power_outage_site import whole
@@ -48,13 +48,13 @@ class Lab:
 
     def __init__(self, root, switch=SHELLY, *, inventory=None, **lies):
         self.root, self.notes, self._numbers = root, [], count(1)
-        self.world = World(inventory or switched_inventory(switch), Lies(**lies))
+        self.world = World(inventory or switched_inventory(switch), SimulatedFailures(**lies))
         self.site = site_of(self.world)
 
     def use_switch(self, driver):
         """Replace the simulated switch of one node."""
         others = (SimulatedSwitch(self.world, it) for it in self.world.nodes if it != driver.node)
-        power = PreferredPower([SimulatedPower(self.world)], [driver, *others])
+        power = PowerDriverSelector([SimulatedPower(self.world)], [driver, *others])
         self.site = replace(self.site, power=power)
 
     def note(self, text):
@@ -68,7 +68,7 @@ class Lab:
     def run(self, fault, *, attended=True):
         drills = self.root / "drills"
         self.directory = drills / f"{next(self._numbers):02}"
-        terms = Terms(
+        terms = DrillOptions(
             "test", 600.0, "lab", self.directory, drills, self.root / "leases", attended=attended
         )
         drill = Drill(self.site, terms, self)
@@ -76,7 +76,9 @@ class Lab:
             drill.recovers(*default_invariants(drill.inventory))
 
     def recover(self):
-        return Recovering(self.site, self.root / "drills", self.root / "leases", self.note).run()
+        return OpenFaultReverter(
+            self.site, self.root / "drills", self.root / "leases", self.note
+        ).run()
 
     def step(self, name):
         return read(self.directory / "journal.jsonl").of(name)[-1].data

@@ -12,7 +12,7 @@ from blackstart.drills.faults.cold_start import cold_start
 from blackstart.drills.faults.packet_loss import lose_packets
 from blackstart.drills.faults.reboot import power_cut
 from blackstart.errors import Refusal
-from blackstart.model.snapshots.precondition_facts import Route
+from blackstart.model.snapshots.precondition_facts import LocalRoute
 from blackstart.practice.simulation.snapshot import observed
 from blackstart.practice.simulation.switches import SimulatedSwitch
 from tests.support.drills.guard_inputs import refusals, request_for
@@ -97,7 +97,9 @@ def path_refusal(tmp_path, switch, **here):
     ],
 )
 def test_a_switch_without_a_timer_must_stay_reachable(tmp_path, switch, lost):
-    route = Route(network=IPv4Network("10.9.0.0/24"), gateway=IPv4Address("10.0.0.102"), metric=0)
+    route = LocalRoute(
+        network=IPv4Network("10.9.0.0/24"), gateway=IPv4Address("10.0.0.102"), metric=0
+    )
     refusal = path_refusal(tmp_path, switch, routes=[route], resolvers=("10.0.0.101",))
     assert f"reached through {lost}" in refusal if lost else refusal is None
 

@@ -12,7 +12,7 @@ from blackstart.drills.faults.hard_reset import FIND_OBSTACLE, FIND_UNCLEAN_STOP
 from blackstart.drills.faults.reboot import power_cut
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Refusal, Rejected, TimedOut
-from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.snapshot import observed
 from tests.support.drills.guard_inputs import refusals, request_for
 from tests.support.sites.power_outage_site import whole
@@ -85,7 +85,7 @@ def test_it_never_resets_the_machine_that_runs_blackstart(tmp_path):
 
 def test_it_has_its_own_consent_and_the_guards_of_a_power_cut(tmp_path):
     def refusing_guards(fault):
-        lies = Lies(votes=2)
+        lies = SimulatedFailures(votes=2)
         return set(refusals(request_for(tmp_path, inventory=whole(), fault=fault, lies=lies)))
 
     assert "quorum" in refusing_guards(power_cut("a1"))

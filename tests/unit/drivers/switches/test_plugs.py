@@ -7,10 +7,10 @@ import subprocess
 
 import pytest
 
-from blackstart.drivers.power import PreferredPower
+from blackstart.drivers.power import PowerDriverSelector
 from blackstart.drivers.switches.factory import create_switch
 from blackstart.errors import NotOffered, Rejected, Unreachable
-from blackstart.model.results.reachability import State
+from blackstart.model.results.reachability import ConnectivityState
 from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.observe.doctor.run import check_power_switch
 from tests.programs import needs
@@ -131,17 +131,17 @@ def test_the_printed_rescue_command_switches_the_plug_on(model, tmp_path):
 
 def doctor_row(plug):
     inventory = declared(nodes={"pve1": {"address": "127.0.0.1", "power_switch": declare(plug)}})
-    power = PreferredPower([], [switch_for(plug)])
+    power = PowerDriverSelector([], [switch_for(plug)])
     return only(check_power_switch(contacts(inventory, power=power), "pve1"))
 
 
 @pytest.mark.parametrize(
     ("plug", "state", "text"),
     [
-        (ShellyGen2(), State.REACHED, "has a timer"),
-        (OldTasmota(), State.REACHED, "--attended"),
-        (ShellyGen1(is_on=False), State.WRONG, "is off"),
-        (Tasmota(PASSWORD), State.WRONG, "refused the login"),
+        (ShellyGen2(), ConnectivityState.REACHED, "has a timer"),
+        (OldTasmota(), ConnectivityState.REACHED, "--attended"),
+        (ShellyGen1(is_on=False), ConnectivityState.WRONG, "is off"),
+        (Tasmota(PASSWORD), ConnectivityState.WRONG, "refused the login"),
     ],
 )
 def test_doctor_reports_a_plug_without_switching_it(plug, state, text):
@@ -151,4 +151,4 @@ def test_doctor_reports_a_plug_without_switching_it(plug, state, text):
         row = doctor_row(plug)
     assert (row.state, changes) == (state, [])
     assert text in row.said
-    assert doctor_row(plug).state is State.AWAY
+    assert doctor_row(plug).state is ConnectivityState.AWAY

@@ -10,9 +10,9 @@ import pytest
 from blackstart.drills.engine import DrillFailed, DrillUnproven
 from blackstart.drills.faults.cold_start import cold_start
 from blackstart.drills.faults.reboot import power_cut
-from blackstart.drivers.power import PreferredPower
+from blackstart.drivers.power import PowerDriverSelector
 from blackstart.drivers.switches.factory import create_switch
-from blackstart.model.results.reachability import State
+from blackstart.model.results.reachability import ConnectivityState
 from blackstart.model.site.inventory import Attestation
 from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.observe.doctor.run import check_power_switch
@@ -133,7 +133,7 @@ def site_behind(plug):
         "power_returns": Attestation.model_validate({"until": "2099-12-31", "seen": "firmware"}),
     }
     nodes = base.nodes | {"a1": base.nodes["a1"].model_copy(update=changes)}
-    return base.model_copy(update={"nodes": nodes}), PreferredPower([], [switch_for(plug)])
+    return base.model_copy(update={"nodes": nodes}), PowerDriverSelector([], [switch_for(plug)])
 
 
 def check_arguments(plug):
@@ -147,7 +147,7 @@ def test_verify_and_doctor_report_a_plug_that_stays_off(model, settings):
         assert_red(FILES, CHECK, check_arguments(plug), "the plug of a1 stays off after an outage")
         declared, power = site_behind(plug)
         row = only(check_power_switch(contacts(declared, power=power), "a1"))
-    assert row.state is State.WRONG
+    assert row.state is ConnectivityState.WRONG
     assert "stays off after an outage" in row.said
 
 

@@ -9,7 +9,7 @@ from blackstart.errors import InventoryError
 from blackstart.loader.inventory import parse
 from blackstart.model.faults.parameters import BY_NAME
 from blackstart.model.faults.settings import check_settings_apply, parse_settings
-from blackstart.model.faults.strength import Strength
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.site.consent_hint import consent_hint
 
 TODAY = date(2027, 1, 1)
@@ -110,7 +110,7 @@ def test_suggested_line_keeps_present_consents_and_can_be_pasted():
 
 def nas(duration, *protocols):
     defaults = {"duration": 20, "protocols": ("nfs",)}
-    return Strength(values={"duration": duration, "protocols": protocols}, defaults=defaults)
+    return FaultStrength(values={"duration": duration, "protocols": protocols}, defaults=defaults)
 
 
 @pytest.mark.parametrize(
@@ -120,11 +120,11 @@ def nas(duration, *protocols):
         (nas(20, "nfs"), nas(300, "nfs"), False),
         (nas(300, "nfs"), nas(20, "nfs", "smb"), False),
         (nas(300, "nfs", "smb"), nas(20, "smb"), True),
-        (Strength(), nas(20, "nfs"), True),
-        (Strength(), nas(120, "nfs"), False),
-        (nas(20, "nfs"), Strength(), True),
-        (nas(5, "nfs"), Strength(), False),
-        (Strength(), Strength(values={"duration": 5}), False),
+        (FaultStrength(), nas(20, "nfs"), True),
+        (FaultStrength(), nas(120, "nfs"), False),
+        (nas(20, "nfs"), FaultStrength(), True),
+        (nas(5, "nfs"), FaultStrength(), False),
+        (FaultStrength(), FaultStrength(values={"duration": 5}), False),
     ],
 )
 def test_strength_covers_only_what_is_weaker_in_every_parameter(one, other, expected):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.model.hosts import fstab
-from blackstart.model.hosts.boot import FstabLine, Kernels
+from blackstart.model.hosts.boot import FstabLine, KernelReleases
 from blackstart.model.hosts.next_kernel import next_kernel
 from blackstart.model.hosts.storage import MountedFilesystem
 from blackstart.model.network.vlans import format_vlan_ranges, parse_vlans
@@ -120,7 +120,7 @@ def test_mounts_managed_by_other_programs_need_no_fstab_entry(path: str) -> None
 
 def test_kernel_for_the_next_boot_is_the_pinned_one_or_else_the_newest() -> None:
     images = ("6.8.12-4-pve", "6.8.12-15-pve", "6.9.0", "6.10.0-rc1", "6.10.0")
-    kernels = Kernels(running="", images=images, initrds=(), modules=(), pinned="")
+    kernels = KernelReleases(running="", images=images, initrds=(), modules=(), pinned="")
     assert next_kernel(kernels) == "6.10.0"
     assert next_kernel(kernels.model_copy(update={"images": images[:2]})) == "6.8.12-15-pve"
     assert next_kernel(kernels.model_copy(update={"pinned": "6.9.0"})) == "6.9.0"

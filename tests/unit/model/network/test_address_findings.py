@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.network.address_findings import Judged
+from blackstart.model.network.address_findings import AddressCheckResults
 from blackstart.model.network.dhcp_facts import AddressRange, FailoverState
 from blackstart.model.network.maas_facts import DynamicRange, RackController, Subnet
 from blackstart.model.results.verdict import Verdict
@@ -33,11 +33,11 @@ from tests.support.sites.guest_addresses import (
 NOWHERE: dict[str, Any] = {"reservations": seen(())}
 
 
-def texts(found: Judged, kind: str) -> list[str]:
+def texts(found: AddressCheckResults, kind: str) -> list[str]:
     return [str(item) for item in found.findings if item.kind == kind]
 
 
-def gaps(found: Judged, kind: str) -> list[str]:
+def gaps(found: AddressCheckResults, kind: str) -> list[str]:
     return [item.text for item in found.gaps if item.kind == kind]
 
 
@@ -503,7 +503,7 @@ LEAVE = {
 """The facts are of that day."""
 
 
-def with_leave(facts: SiteFacts, **changes: str) -> Judged:
+def with_leave(facts: SiteFacts, **changes: str) -> AddressCheckResults:
     return judged(facts, accept=[{**LEAVE, **changes}])
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.dhcpd.leases import read_leases
-from blackstart.model.network.address_findings import Judged, evaluate_address_book
+from blackstart.model.network.address_findings import AddressCheckResults, evaluate_address_book
 from blackstart.model.network.address_rows import address_book
 from blackstart.model.network.dhcp_facts import DhcpFacts
 from blackstart.model.network.maas_facts import DynamicRange
@@ -39,7 +39,7 @@ def inventory() -> Inventory:
     )
 
 
-def judged(lease_file: str) -> Judged:
+def judged(lease_file: str) -> AddressCheckResults:
     """What the address book says, with everything as recorded and this lease file."""
     conf = read_configuration(recorded("dhcpd.conf.from-api-state"))
     log = read_leases(recorded(lease_file))
@@ -71,7 +71,7 @@ def judged(lease_file: str) -> Judged:
     return evaluate_address_book(address_book(inventory(), facts))
 
 
-def moving(found: Judged) -> dict[str, str]:
+def moving(found: AddressCheckResults) -> dict[str, str]:
     return {item.subject: item.text for item in found.findings if item.kind == "moves"}
 
 

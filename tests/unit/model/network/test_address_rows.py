@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.network.address_book import Cell, Row
+from blackstart.model.network.address_book import AddressCell, GuestAddressRow
 from blackstart.model.network.address_rows import guest_address_book_row
 from blackstart.model.snapshots.facts import SiteFacts
 from tests.support.invariants.drill_evidence import lost, seen
@@ -32,7 +32,7 @@ from tests.support.sites.maas_site import BOX as NODE
 MACHINE = NODE.model_copy(update={"hostname": "machine", "fqdn": "machine.lab.test"})
 
 
-def row(facts: SiteFacts | None = None, guest: str = "box", **changes: Any) -> Row:
+def row(facts: SiteFacts | None = None, guest: str = "box", **changes: Any) -> GuestAddressRow:
     (found,) = (item for item in book(facts, **changes).rows if item.guest == guest)
     return found
 
@@ -204,7 +204,7 @@ def test_host_name_in_a_dhcp_host_entry_is_resolved_through_dns() -> None:
     assert cell.agrees is True
 
 
-def unknown(found: Row) -> dict[str, Cell]:
+def unknown(found: GuestAddressRow) -> dict[str, AddressCell]:
     return {cell.column: cell for cell in found.cells if cell.error is not None}
 
 

@@ -13,11 +13,11 @@ from blackstart.drills.faults.service import restart_service
 from blackstart.drills.safety.halt import halt
 from blackstart.errors import Refusal
 from blackstart.loader.inventory import load
-from blackstart.model.network.dhcp_facts import LeaseTrial
+from blackstart.model.network.dhcp_facts import LeaseTestResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.observed import Observed
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.fault_families import CASES, promises
 from tests.support.drills.harness import Harness
 from tests.support.sites.simulated import site_of
@@ -25,7 +25,7 @@ from tests.support.sites.simulated import site_of
 ALLOWED, FORBIDDEN = "dhcp-lease-renewed", "dhcp-restart"
 """Cases whose inventories allow leases to be tried, and forbid it."""
 FAULT = restart_service("dns2", "isc-dhcp-server.service")
-GIVEN = Observed(source="dhcp eno1", value=LeaseTrial(address="10.0.0.200", lease_s=600))
+GIVEN = Observed(source="dhcp eno1", value=LeaseTestResult(address="10.0.0.200", lease_s=600))
 
 
 @cache
@@ -37,12 +37,14 @@ def inventory_of(case: str) -> Inventory:
 class Bench:
     """One drill on a site that counts how often leases were tried."""
 
-    def __init__(self, root: Path, case: str = ALLOWED, *, lies: Lies | None = None) -> None:
+    def __init__(
+        self, root: Path, case: str = ALLOWED, *, lies: SimulatedFailures | None = None
+    ) -> None:
         self.tried = 0
-        world = World(inventory_of(case), lies or Lies())
+        world = World(inventory_of(case), lies or SimulatedFailures())
         self.harness = Harness(root, world, replace(site_of(world), leases=self._try))
 
-    def _try(self) -> dict[str, Observed[LeaseTrial]]:
+    def _try(self) -> dict[str, Observed[LeaseTestResult]]:
         self.tried += 1
         return {"lan": GIVEN}
 
@@ -92,7 +94,7 @@ def test_refused_drill_requests_no_test_dhcp_lease(tmp_path: Path) -> None:
 def test_drill_requests_no_second_test_dhcp_lease_when_the_fault_had_no_effect(
     tmp_path: Path,
 ) -> None:
-    bench = Bench(tmp_path, lies=Lies(swallowed=frozenset({"restart-unit"})))
+    bench = Bench(tmp_path, lies=SimulatedFailures(swallowed=frozenset({"restart-unit"})))
     with pytest.raises(DrillUnproven):
         bench.drill()
     assert bench.tried == 1

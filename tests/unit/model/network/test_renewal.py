@@ -9,11 +9,11 @@ import pytest
 
 from blackstart.drills.engine import Drill
 from blackstart.drills.engine.clock import STEP_S
-from blackstart.drills.safety.deadman import Renewal
+from blackstart.drills.safety.deadman import DeadManRenewer
 from blackstart.errors import Rejected, TimedOut, Unreachable
-from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.practice.simulation.drivers import SimulatedGuests
-from blackstart.practice.simulation.world import Lies, SimulatedClock, World
+from blackstart.practice.simulation.world import SimulatedClock, SimulatedFailures, World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 
@@ -26,7 +26,7 @@ class Answers:
         self.hangs = False
         self.asked = 0
 
-    def renew(self, deadman: DeadMan) -> None:
+    def renew(self, deadman: DeadManTimer) -> None:
         self.asked += 1
         if self.error is not None:
             raise self.error
@@ -34,7 +34,7 @@ class Answers:
 
 @pytest.fixture
 def clock() -> SimulatedClock:
-    return SimulatedClock(Lies())
+    return SimulatedClock(SimulatedFailures())
 
 
 @pytest.fixture
@@ -43,17 +43,17 @@ def answers() -> Answers:
 
 
 @pytest.fixture
-def renewal(clock: SimulatedClock, answers: Answers) -> Renewal:
-    return Renewal(answers, DeadMan("x", "nas1", 12), clock, lambda: answers.hangs)  # type: ignore[arg-type]
+def renewal(clock: SimulatedClock, answers: Answers) -> DeadManRenewer:
+    return DeadManRenewer(answers, DeadManTimer("x", "nas1", 12), clock, lambda: answers.hangs)  # type: ignore[arg-type]
 
 
-def test_deadman_lease_is_renewed_at_a_quarter_of_its_duration(renewal: Renewal) -> None:
+def test_deadman_lease_is_renewed_at_a_quarter_of_its_duration(renewal: DeadManRenewer) -> None:
     assert renewal.period_s == 3.0
 
 
 @pytest.mark.parametrize("error", [Unreachable("gone"), TimedOut("late")])
 def test_failed_deadman_renewals_are_reported_only_after_the_lease_expires(
-    renewal: Renewal, clock: SimulatedClock, answers: Answers, error: Exception
+    renewal: DeadManRenewer, clock: SimulatedClock, answers: Answers, error: Exception
 ) -> None:
     answers.error = error
     for _ in range(12):
@@ -65,7 +65,7 @@ def test_failed_deadman_renewals_are_reported_only_after_the_lease_expires(
 
 
 def test_successful_deadman_renewal_after_a_failed_one_resets_the_expiry_time(
-    renewal: Renewal, clock: SimulatedClock, answers: Answers
+    renewal: DeadManRenewer, clock: SimulatedClock, answers: Answers
 ) -> None:
     answers.error = Unreachable("gone")
     clock.sleep(11.0)
@@ -77,7 +77,7 @@ def test_successful_deadman_renewal_after_a_failed_one_resets_the_expiry_time(
 
 
 def test_fired_deadman_is_reported_immediately_and_permanently(
-    renewal: Renewal, answers: Answers
+    renewal: DeadManRenewer, answers: Answers
 ) -> None:
     answers.error = Rejected("nas1: the dead-man x has fired")
     renewal.renew()
@@ -87,7 +87,7 @@ def test_fired_deadman_is_reported_immediately_and_permanently(
 
 
 def test_deadman_lease_is_not_renewed_while_the_drill_hangs(
-    renewal: Renewal, clock: SimulatedClock, answers: Answers
+    renewal: DeadManRenewer, clock: SimulatedClock, answers: Answers
 ) -> None:
     answers.hangs = True
     clock.sleep(12.5)
@@ -164,7 +164,7 @@ def test_fault_is_not_injected_when_the_deadman_fired_while_blackstart_was_suspe
     tmp_path: Path,
 ) -> None:
     """Suspended between arming (second 7.5) and the command (8.0): exit 75."""
-    world = World(shared_site(), Lies(suspended=(8.0, 100.0)))
+    world = World(shared_site(), SimulatedFailures(suspended=(8.0, 100.0)))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=30.0) == "unproven"
     assert list(world.fired) == ["one"]
@@ -177,7 +177,7 @@ def test_fault_is_not_injected_when_the_deadman_fired_while_blackstart_was_suspe
 def test_drill_is_unproven_when_blackstart_is_suspended_until_the_deadman_fires(
     tmp_path: Path,
 ) -> None:
-    world = World(shared_site(), Lies(suspended=(20.0, 100.0)))
+    world = World(shared_site(), SimulatedFailures(suspended=(20.0, 100.0)))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "unproven"
     assert list(world.fired) == ["one"]
@@ -189,7 +189,7 @@ def test_drill_is_unproven_when_blackstart_is_suspended_just_before_reverting_th
     tmp_path: Path,
 ) -> None:
     """Nothing is waited for any more when it wakes up, and the fault is not its own."""
-    world = World(shared_site(), Lies(suspended=(11.5, 20.0)))
+    world = World(shared_site(), SimulatedFailures(suspended=(11.5, 20.0)))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-stop")) == "unproven"
     assert [it.data["name"] for it in harness.journal().of("judgement")] == ["dead-man"]
@@ -198,7 +198,7 @@ def test_drill_is_unproven_when_blackstart_is_suspended_just_before_reverting_th
 
 
 def test_drill_passes_when_blackstart_is_suspended_for_two_seconds(tmp_path: Path) -> None:
-    world = World(shared_site(), Lies(suspended=(20.0, 2.0)))
+    world = World(shared_site(), SimulatedFailures(suspended=(20.0, 2.0)))
     assert Harness(tmp_path, world).run(fault_of("nas-block"), hold_s=30.0) == "pass"
     assert not world.fired
 
@@ -207,7 +207,7 @@ def test_five_second_suspend_fires_no_deadman_but_leaves_dns_availability_unprov
     tmp_path: Path,
 ) -> None:
     """Its dead-man waits; but nobody asked the name servers for longer than they may be down."""
-    world = World(shared_site(), Lies(suspended=(20.0, 5.0)))
+    world = World(shared_site(), SimulatedFailures(suspended=(20.0, 5.0)))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=30.0) == "unproven"
     judged = [it.data for it in harness.journal().of("judgement") if it.data["verdict"] != "pass"]
@@ -219,7 +219,7 @@ def test_drill_is_unproven_when_the_nas_serves_clients_but_stays_unreachable_to_
     tmp_path: Path,
 ) -> None:
     """The NAS answers its clients, and the harness has not seen it hold since it was away."""
-    world = World(shared_site(), Lies(partitions={"nas1": (9.7, 129.7)}))
+    world = World(shared_site(), SimulatedFailures(partitions={"nas1": (9.7, 129.7)}))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-stop")) == "unproven"
     judged = [it.data for it in harness.journal().of("judgement") if it.data["verdict"] != "pass"]
@@ -227,8 +227,12 @@ def test_drill_is_unproven_when_the_nas_serves_clients_but_stays_unreachable_to_
     assert not world.differences_from_initial_state()
 
 
-@pytest.mark.parametrize("lies", [Lies(arm_refused=True), Lies(arm_swallowed=True)])
-def test_no_fault_is_injected_when_the_deadman_cannot_be_armed(tmp_path: Path, lies: Lies) -> None:
+@pytest.mark.parametrize(
+    "lies", [SimulatedFailures(arm_refused=True), SimulatedFailures(arm_swallowed=True)]
+)
+def test_no_fault_is_injected_when_the_deadman_cannot_be_armed(
+    tmp_path: Path, lies: SimulatedFailures
+) -> None:
     world = World(shared_site(), lies)
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-stop")) == "unproven"
@@ -238,7 +242,7 @@ def test_no_fault_is_injected_when_the_deadman_cannot_be_armed(tmp_path: Path, l
 
 def test_deadman_reverts_the_fault_when_a_network_outage_outlasts_its_lease(tmp_path: Path) -> None:
     """The target is healed on time by its dead-man; the drill proves nothing; nothing is left."""
-    world = World(shared_site(), Lies(partitions={"nas1": (14.0, 60.0)}))
+    world = World(shared_site(), SimulatedFailures(partitions={"nas1": (14.0, 60.0)}))
     harness = Harness(tmp_path, world)
     healed_at: list[float] = []
 
@@ -260,7 +264,7 @@ def test_outage_of_all_dns_servers_is_reported_as_a_failure_even_when_the_deadma
 ) -> None:
     """Both name servers go away once the drill is broken off, while the fault is undone."""
     away = {"nas1": (14.0, 60.0), "dns1": (28.0, 58.0), "dns2": (28.0, 58.0)}
-    harness = Harness(tmp_path, World(shared_site(), Lies(partitions=away)))
+    harness = Harness(tmp_path, World(shared_site(), SimulatedFailures(partitions=away)))
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "fail"
     judged = {it.data["name"]: it.data for it in harness.journal().of("judgement")}
     assert {name: it["verdict"] for name, it in judged.items()} == {
@@ -274,7 +278,7 @@ def test_oom_kill_is_reported_even_when_the_deadman_fired(
     tmp_path: Path,
 ) -> None:
     """As a hypervisor without memory is, before its kernel kills."""
-    deaf = Lies(import_kills=True, partitions={"a1": (14.0, 114.0)})
+    deaf = SimulatedFailures(import_kills=True, partitions={"a1": (14.0, 114.0)})
     harness = Harness(tmp_path, World(shared_site(), deaf))
     assert harness.run(fault_of("image-sync"), hold_s=120.0) == "fail"
     judged = [it.data for it in harness.journal().of("judgement")]
@@ -289,7 +293,7 @@ def test_fault_stays_listed_as_unreverted_until_recover_can_reach_the_host_again
     tmp_path: Path,
 ) -> None:
     """The same, and nobody can look: it stays open until recover can."""
-    world = World(shared_site(), Lies(partitions={"nas1": (14.0, 1000.0)}))
+    world = World(shared_site(), SimulatedFailures(partitions={"nas1": (14.0, 1000.0)}))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "fail"
     assert len(harness.open()) == 1
@@ -302,7 +306,7 @@ def test_fault_stays_listed_as_unreverted_until_recover_can_reach_the_host_again
 
 
 def test_deadman_renewal_is_retried_only_when_the_last_attempt_failed(
-    renewal: Renewal, clock: SimulatedClock, answers: Answers
+    renewal: DeadManRenewer, clock: SimulatedClock, answers: Answers
 ) -> None:
     answers.error = TimedOut("late")
     renewal.renew()

@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.loader.inventory import parse
 from blackstart.model.outages.impact import Disruption, impact, scope_of
-from blackstart.model.outages.operation import Act
+from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.site.placement import declared_node, with_placement
 from blackstart.model.snapshots.facts import GuestFacts, Observed, SiteFacts, unknown_record
 
@@ -27,7 +27,7 @@ mounts:
 """,
     "the test's inventory",
 )
-REBOOT_A, REBOOT_B = (Act(kind="reboot", node=node) for node in "ab")
+REBOOT_A, REBOOT_B = (PlannedOperation(kind="reboot", node=node) for node in "ab")
 
 
 def observed(guest, node):
@@ -44,7 +44,7 @@ def observed(guest, node):
         (REBOOT_A, observed("web", "b"), ("a",)),
         (REBOOT_B, observed("web", "b"), ("b", "web")),
         (REBOOT_A, observed("old", "a"), ("a", "web", "old")),
-        (Act(kind="cold-start"), None, ("a", "b", "web")),
+        (PlannedOperation(kind="cold-start"), None, ("a", "b", "web")),
         (Disruption(("a",), ("a", "web")), observed("web", "b"), ("a",)),
         (Disruption((), ("guest/web",)), observed("web", "b"), ("web",)),
     ],

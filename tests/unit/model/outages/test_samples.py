@@ -9,8 +9,8 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from blackstart.model.outages.samples import (
-    Sample,
-    Series,
+    ProbeSample,
+    ProbeSeries,
     certain_downtime_periods,
     coverage,
     gaps,
@@ -25,8 +25,8 @@ SILENCE_S = longest_silence_s(PERIOD_S)
 GRACE_S = 1e-6
 
 
-def series(samples: list[Sample], *, broken: str | None = None) -> Series:
-    return Series(
+def series(samples: list[ProbeSample], *, broken: str | None = None) -> ProbeSeries:
+    return ProbeSeries(
         probe="icmp a",
         kind="icmp",
         subject="guest/a",
@@ -36,17 +36,17 @@ def series(samples: list[Sample], *, broken: str | None = None) -> Series:
     )
 
 
-def regular(pattern: str, began_at: float = 0.0) -> list[Sample]:
+def regular(pattern: str, began_at: float = 0.0) -> list[ProbeSample]:
     """``+`` good, ``-`` failed, ``.`` nothing asked; one character a period."""
     return [
-        Sample(at=began_at + PERIOD_S * index, ok=mark == "+")
+        ProbeSample(at=began_at + PERIOD_S * index, ok=mark == "+")
         for index, mark in enumerate(pattern)
         if mark != "."
     ]
 
 
 @st.composite
-def truths(draw: st.DrawFn) -> tuple[list[tuple[float, float]], list[Sample]]:
+def truths(draw: st.DrawFn) -> tuple[list[tuple[float, float]], list[ProbeSample]]:
     """Down intervals, and what a prober sees that repeats its question for a second.
 
     A question asked while the target is down succeeds when the target is back at one of
@@ -62,13 +62,13 @@ def truths(draw: st.DrawFn) -> tuple[list[tuple[float, float]], list[Sample]]:
     seen = []
     for at in (tenths / 10 for tenths in asked):
         tries = [at + wait for wait in (0.0, 0.3, 1.0) if not is_down(at + wait)]
-        seen.append(Sample(at=at, ok=bool(tries), latency_s=tries[0] - at if tries else 1.0))
+        seen.append(ProbeSample(at=at, ok=bool(tries), latency_s=tries[0] - at if tries else 1.0))
     return downs, seen
 
 
 @given(truths())
 def test_estimated_maximum_downtime_is_never_shorter_than_the_true_outage(
-    truth: tuple[list[tuple[float, float]], list[Sample]],
+    truth: tuple[list[tuple[float, float]], list[ProbeSample]],
 ) -> None:
     downs, samples = truth
     for outage in outages(samples, SILENCE_S):
@@ -86,7 +86,7 @@ def test_estimated_maximum_downtime_is_never_shorter_than_the_true_outage(
 
 @given(truths())
 def test_estimated_minimum_downtime_is_never_longer_than_the_true_outage(
-    truth: tuple[list[tuple[float, float]], list[Sample]],
+    truth: tuple[list[tuple[float, float]], list[ProbeSample]],
 ) -> None:
     """Whoever comes back stays for longer than the probes may be silent; else none could see it."""
     downs, samples = truth
@@ -105,7 +105,7 @@ def test_estimated_minimum_downtime_is_never_longer_than_the_true_outage(
 def test_sampling_gap_between_two_failed_probes_does_not_count_as_confirmed_downtime() -> None:
     """A harness that was suspended for a minute: one lost answer before, and one after it."""
     samples = [
-        Sample(at=float(at), ok=at not in (100, 160)) for at in (*range(101), *range(160, 201))
+        ProbeSample(at=float(at), ok=at not in (100, 160)) for at in (*range(101), *range(160, 201))
     ]
     (outage,) = outages(samples, longest_silence_s(1.0))
     assert (outage.lower_s, outage.upper_s) == (0.0, 62.0)
@@ -153,9 +153,9 @@ def test_outage_already_under_way_at_the_first_probe_has_no_known_maximum_durati
 
 def test_outage_ends_when_a_slow_probe_reply_arrives_not_when_the_probe_was_sent() -> None:
     samples = [
-        Sample(at=0.0, ok=True),
-        Sample(at=0.1, ok=False, latency_s=1.0),
-        Sample(at=0.2, ok=True, latency_s=1.01),
+        ProbeSample(at=0.0, ok=True),
+        ProbeSample(at=0.1, ok=False, latency_s=1.0),
+        ProbeSample(at=0.2, ok=True, latency_s=1.01),
     ]
     (outage,) = outages(samples, SILENCE_S)
     assert outage.ended_at == pytest.approx(1.21)
@@ -202,10 +202,10 @@ def test_sparse_or_broken_probe_series_is_reported_as_unreliable_with_the_reason
 def test_delay_in_sending_a_probe_does_not_inflate_the_estimated_minimum_downtime() -> None:
     """Asked at 0.1 s, but sent half a second later, when the server had gone for 0.05 s."""
     seen = [
-        Sample(at=0.0, ok=True),
-        Sample(at=0.1, ok=False, latency_s=0.5),
-        *(Sample(at=at, ok=False) for at in (0.61, 0.7, 0.8, 0.9)),
-        Sample(at=1.0, ok=True),
+        ProbeSample(at=0.0, ok=True),
+        ProbeSample(at=0.1, ok=False, latency_s=0.5),
+        *(ProbeSample(at=at, ok=False) for at in (0.61, 0.7, 0.8, 0.9)),
+        ProbeSample(at=1.0, ok=True),
     ]
     (found,) = outages(seen, 1.1)
     went, back = 0.55, 0.95
@@ -215,5 +215,5 @@ def test_delay_in_sending_a_probe_does_not_inflate_the_estimated_minimum_downtim
 
 
 def test_probe_timeouts_shorten_confirmed_downtime_by_at_most_one_probe_interval() -> None:
-    seen = [Sample(at=at, ok=False, latency_s=2.0) for at in (1.0, 2.0, 3.0, 4.0)]
+    seen = [ProbeSample(at=at, ok=False, latency_s=2.0) for at in (1.0, 2.0, 3.0, 4.0)]
     assert certain_downtime_periods(seen, 3.0) == ((2.0, 4.0),)

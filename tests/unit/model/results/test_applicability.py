@@ -11,7 +11,7 @@ from blackstart.model.results.finding import decide
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory, NotApplicable
 from blackstart.model.site.without_ssh import BY_CLIENTS, ssh_none_cause, ssh_none_hint
-from blackstart.reports.verify import Report, lines
+from blackstart.reports.verify import VerifyReport, lines
 from tests.support.invariants.drill_evidence import document, site
 from tests.support.verify.sample_findings import GUEST, INVENTORY, NODE, TODAY, finding
 
@@ -70,7 +70,7 @@ def test_report_lists_checks_skipped_by_the_user_always_and_auto_skipped_ones_on
     inventory = saying(NODE)
     findings = apply_not_applicable([*found, finding("other")], inventory)
     decision = decide(findings, None, inventory, TODAY)
-    told = Report(decision, findings, "lab", None, None)
+    told = VerifyReport(decision, findings, "lab", None, None)
     short = [text for label, text, _ in lines(told) if label == "n/a"]
     whole = [text for label, text, _ in lines(told, everything=True) if label == "n/a"]
     assert short == [f"{CHECK} [{NODE}]: it has no clock of its own"]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.model.results.finding import Finding, Origin
+from blackstart.model.results.finding import Finding, FindingOrigin
 
 STORED = {
     "check": "twin_runs_units",
@@ -18,11 +18,11 @@ STORED = {
 
 def test_old_finding_gets_its_origin_path_and_services_from_its_text():
     finding = Finding.model_validate(STORED)
-    assert finding.origin is Origin.TWIN
+    assert finding.origin is FindingOrigin.TWIN
     assert (finding.path, finding.services) == ("units/app.service", ("app.service",))
 
 
-@pytest.mark.parametrize("fields", [{"origin": Origin.CHECK}, {"own": "checks/test_own.py"}])
+@pytest.mark.parametrize("fields", [{"origin": FindingOrigin.CHECK}, {"own": "checks/test_own.py"}])
 def test_no_fields_are_derived_for_a_current_finding_or_a_custom_check(fields):
     finding = Finding.model_validate(STORED | fields)
-    assert (finding.origin, finding.path, finding.services) == (Origin.CHECK, None, ())
+    assert (finding.origin, finding.path, finding.services) == (FindingOrigin.CHECK, None, ())

@@ -2,14 +2,20 @@
 
 import pytest
 
-from blackstart.model.results.finding import CAME_BACK, LEFT_STOPPED, Breaks, Finding, Severity
+from blackstart.model.results.finding import (
+    CAME_BACK,
+    LEFT_STOPPED,
+    Finding,
+    FindingImpact,
+    Severity,
+)
 from blackstart.model.results.guest_findings import reconcile_guest_findings
 from blackstart.model.results.verdict import Verdict
 from tests.support.checks.proxmox_cases import site
 
 
 def finding(check, target, verdict=Verdict.FAIL, **fields):
-    fields |= {"severity": Severity.CRITICAL, "breaks": Breaks.BOOT, "claim": ""}
+    fields |= {"severity": Severity.CRITICAL, "breaks": FindingImpact.BOOT, "claim": ""}
     return Finding(check=check, target=target, verdict=verdict, **fields)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.model.results.reasons import Reason
+from blackstart.model.results.reasons import EngineVerdictReason
 from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs/reference/faults.md"
@@ -10,7 +10,7 @@ HEAD = "| judgement | verdict | meaning |\n|---|---|---|\n"
 
 
 def test_docs_table_lists_every_reason_for_a_drill_verdict_with_its_meaning() -> None:
-    table = "".join(f"| `{it}` | {it.verdict} | {it.meaning} |\n" for it in Reason)
+    table = "".join(f"| `{it}` | {it.verdict} | {it.meaning} |\n" for it in EngineVerdictReason)
     assert f"{HEAD}{table}\n" in PAGE.read_text(), f"docs/reference/faults.md needs:\n{HEAD}{table}"
 
 
@@ -18,4 +18,4 @@ def test_verdict_reason_names_written_by_earlier_releases_are_still_defined() ->
     assert {
         *("fault-bit", "fault-lasted", "dead-man", "halted", "record", "invariants", "recovered"),
         *("blast-radius", "scenario", "stop-condition", "boot", "reverted"),
-    } <= set(Reason)
+    } <= set(EngineVerdictReason)

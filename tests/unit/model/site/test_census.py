@@ -11,15 +11,15 @@ import pytest
 
 from blackstart.drills.engine.undeclared import BOUND_S, wait_for_undeclared
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.hypervisor import Wires
+from blackstart.drivers.hypervisor import DriverContext
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import InventoryError, Unreachable
 from blackstart.loader.inventory import parse
 from blackstart.model.site.census import (
     NO_ADDRESS,
-    Census,
-    FoundGuest,
-    HostCensus,
+    ActiveUndeclaredGuest,
+    UndeclaredByHost,
+    UndeclaredOnHost,
     undeclared_keys,
     with_census_additions,
 )
@@ -28,7 +28,7 @@ from blackstart.model.snapshots.differences import compare
 from blackstart.model.snapshots.facts import GuestFacts, Observed, SiteFacts
 from blackstart.observe.collect import census as collecting
 from blackstart.observe.collect.host import census as host_census
-from blackstart.observe.collect.host.census import HostContents
+from blackstart.observe.collect.host.census import HostWorkloads
 from blackstart.practice.simulation.world import World
 from tests.support.checks.look_files import shown
 from tests.support.sites.inventories import small_site
@@ -50,9 +50,9 @@ def lab(**changes):
 
 
 def census_of(monkeypatch, runner, inventory, *kinds):
-    contents = HostContents(seen(kinds), seen(()), None)
+    contents = HostWorkloads(seen(kinds), seen(()), None)
     monkeypatch.setattr(collecting, "read_contents", lambda *_, **__: contents)
-    wires = Wires(inventory, runner, None, None, ExitStack())
+    wires = DriverContext(inventory, runner, None, None, ExitStack())
     return collecting.take_census(wires, containers=False)
 
 
@@ -90,11 +90,11 @@ def test_guest_discovery_warns_of_unchecked_libvirt_guests_on_an_incus_node(monk
 def test_unreadable_mounts_of_a_guest_are_reported_as_missing_data_on_its_node(monkeypatch):
     def read(_runner, _inventory, host, **_):
         mounts = Observed(source="test", error="no answer") if host == "web" else seen(())
-        return HostContents(seen(()), mounts, None)
+        return HostWorkloads(seen(()), mounts, None)
 
     web = {"vmid": 100, "kind": "qemu", "node": "kvm1", "address": "192.0.2.31", "mac": MAC}
     monkeypatch.setattr(collecting, "read_contents", read)
-    wires = Wires(lab(guests={"web": {**web, "ssh": True}}), None, None, None, ExitStack())
+    wires = DriverContext(lab(guests={"web": {**web, "ssh": True}}), None, None, None, ExitStack())
     census = collecting.take_census(wires, containers=False)
     assert [it.name for it in census.gaps_on("kvm1")] == ["mounts of web"]
     assert census.gaps_on("nas") == census.gaps_of("kvm1") == ()
@@ -168,7 +168,7 @@ nas:/declared /mnt/declared nfs defaults 0 0
         "/mnt/pve/iso/old": False,
     }
     mounts = with_census_additions(
-        inventory, Census(hosts={"kvm1": HostCensus(mounts=found)})
+        inventory, UndeclaredByHost(hosts={"kvm1": UndeclaredOnHost(mounts=found)})
     ).mounts
     assert {name: (it.server, it.export, it.protocol) for name, it in mounts.items()} == {
         "declared": ("nas", "/declared", "nfs"),
@@ -179,9 +179,11 @@ nas:/declared /mnt/declared nfs defaults 0 0
 
 def test_guest_discovery_gives_guests_with_clashing_or_empty_names_unique_names():
     names = {100: "Web", 101: "web", 102: "", 103: "nas", 104: "\x1b[2J"}
-    guests = tuple(FoundGuest(id=vmid, name=name, kind="qemu") for vmid, name in names.items())
+    guests = tuple(
+        ActiveUndeclaredGuest(id=vmid, name=name, kind="qemu") for vmid, name in names.items()
+    )
     whole = with_census_additions(
-        lab(), Census(hosts={"kvm1": HostCensus(api="proxmox", guests=guests)})
+        lab(), UndeclaredByHost(hosts={"kvm1": UndeclaredOnHost(api="proxmox", guests=guests)})
     )
     assert list(whole.guests) == ["web", "web-101", "qemu-102", "nas-103", "2j"]
     assert whole.guests["web"].address == NO_ADDRESS

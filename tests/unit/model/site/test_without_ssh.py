@@ -20,7 +20,7 @@ from blackstart.model.results.cause import (
 from blackstart.model.results.finding import FINDINGS, Finding, decide
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.without_ssh import LOGIN, WITHOUT_SSH
-from blackstart.reports.verify import Report, document, explain_finding, lines, sort_findings
+from blackstart.reports.verify import VerifyReport, document, explain_finding, lines, sort_findings
 from tests.support.verify.sample_findings import GUEST, INVENTORY, NODE, OTHER, TODAY, finding
 
 
@@ -55,7 +55,7 @@ def told(
 ) -> list[str]:
     """What a person reads, a line each, with its word."""
     decision = decide(found, None, INVENTORY, TODAY)
-    whole = Report(decision, sort_findings(decision, found), "lab", None, new)
+    whole = VerifyReport(decision, sort_findings(decision, found), "lab", None, new)
     return [f"{label} {text}" for label, text, _ in lines(whole, everything=everything)]
 
 

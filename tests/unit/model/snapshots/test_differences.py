@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from blackstart.drills.invariants.nothing_else_changed import differences_after_drill
-from blackstart.model.network.dhcp_facts import AddressRange, DhcpFacts, HostEntry, Lease
+from blackstart.model.network.dhcp_facts import AddressRange, DhcpFacts, DhcpHostEntry, DhcpLease
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.differences import (
-    Difference,
+    FactDifference,
     apply_tolerances,
     compare,
     describe_uncompared_facts,
@@ -22,7 +22,7 @@ from tests.support.invariants.drill_evidence import good, lost, put, seen, site
 from tests.support.sites.snapshot_date import TODAY
 
 
-def found(path: str, was: Any, now: Any) -> list[Difference]:
+def found(path: str, was: Any, now: Any) -> list[FactDifference]:
     evidence = put(put(good(), "before", path, was), "after", path, now)
     differences = differences_after_drill(evidence)
     return [item for item in differences if item.path != "hosts/a1/boot_id"]
@@ -155,7 +155,7 @@ def test_difference_on_the_tolerate_list_is_excused_with_its_reason_until_it_exp
     assert unexpected_differences([item], [known], date(2026, 6, 16)) == (item,)
 
 
-ENTRY = HostEntry(
+ENTRY = DhcpHostEntry(
     name="a", mac="bc:24:11:00:00:01", addresses=("192.0.2.61",), dynamic=True, line=3
 )
 
@@ -183,7 +183,7 @@ ENTRY = HostEntry(
 def test_snapshot_diff_reports_changed_dhcp_host_entries_ranges_and_failover_peers(
     field: str, now: Any, paths: list[str]
 ) -> None:
-    lease = Lease(address="192.0.2.9", state="free")
+    lease = DhcpLease(address="192.0.2.9", state="free")
     server = DhcpFacts(
         configured_host_entries=seen(()),
         lease_file_host_entries=seen((ENTRY,)),

@@ -8,7 +8,7 @@ from itertools import pairwise
 
 import pytest
 
-from blackstart.model.hosts.boot import Kernels
+from blackstart.model.hosts.boot import KernelReleases
 from blackstart.model.hosts.next_kernel import next_kernel
 from blackstart.model.values.observed import Observed
 from blackstart.model.values.versions import (
@@ -18,7 +18,7 @@ from blackstart.model.values.versions import (
     version_sort_key,
 )
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import HostState, System
+from blackstart.observe.hoststate.model import HostState, OsVersion
 
 PACKAGES = [
     *("0.9", "1.0~~", "1.0~rc1", "1.0~rc2", "1.0~rc10", "1.0", "1.0-1~bpo12+1", "1.0-1"),
@@ -65,7 +65,7 @@ def test_version_order_agrees_with_rpm(versions):
 @pytest.mark.parametrize(("older", "newer"), KERNELS)
 def test_newer_of_two_installed_kernels_is_predicted_to_boot_next(older, newer):
     assert kernel_key(older) < kernel_key(newer)
-    kernels = Kernels.model_construct(running=older, images=(older, newer), pinned="")
+    kernels = KernelReleases.model_construct(running=older, images=(older, newer), pinned="")
     assert next_kernel(kernels) == newer
 
 
@@ -74,7 +74,7 @@ def test_installed_kernel_is_reported_as_awaiting_a_reboot_only_if_newer_than_th
     older, newer
 ):
     def state(running, *installed):
-        system = System(kernel=running, boot_id="1", kernels=(running, *installed))
+        system = OsVersion(kernel=running, boot_id="1", kernels=(running, *installed))
         return HostState(system=Observed(source="test", value=system))
 
     assert compare(state(older), state(older, newer)).waiting_kernel == newer

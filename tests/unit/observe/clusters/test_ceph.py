@@ -10,7 +10,7 @@ import pytest
 from blackstart import reboot
 from blackstart.drivers import sections
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import View
+from blackstart.model.snapshots.cluster import MachineClusterReport
 from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds.ceph import KIND
 from blackstart.observe.clusters.merge import merge
@@ -21,7 +21,7 @@ from blackstart.observe.clusters.rules import (
     rulings_for,
 )
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.model import Listener, Ports
+from blackstart.observe.hoststate.model import Listener, ListeningPorts
 from tests.support.drills import guard_inputs
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.states.host_states import state
@@ -49,7 +49,7 @@ INVENTORY = Inventory.model_validate(
 
 
 def view(lines):
-    return View(clusters=tuple(KIND.parse({"ceph": tuple(lines)})))
+    return MachineClusterReport(clusters=tuple(KIND.parse({"ceph": tuple(lines)})))
 
 
 def site(recording="healthy", hosts=HOSTS, overrides=None, **changes):
@@ -249,7 +249,7 @@ class TestAfter:
                 for port, role in ports.items()
             }
             running = units(dict.fromkeys(names.values(), unit()))
-            return state(**boot(boot_id), **running, ports=Ports(listeners=listeners))
+            return state(**boot(boot_id), **running, ports=ListeningPorts(listeners=listeners))
 
         osd = dict.fromkeys(range(6800, 6808), "osd")
         before = node("first", osd | {6808: "mgr", 6809: "mgr", 9283: "mgr", 3300: "mon"})
@@ -262,7 +262,7 @@ class TestStorageGuard:
     def answer(self, tmp_path, *arguments, **changes):
         """Ask the guard about a reboot of a1, while only a2 runs Ceph."""
         request = guard_inputs.request_for(tmp_path, fault=reboot("a1"))
-        views = {"a1": View(), "a2": view(output("pve1", *arguments, **changes))}
+        views = {"a1": MachineClusterReport(), "a2": view(output("pve1", *arguments, **changes))}
         reader = SimpleNamespace(
             inventory=request.site.inventory,
             machines=tuple(views),

@@ -11,13 +11,13 @@ import yaml
 
 from blackstart.drivers import sections
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import View
+from blackstart.model.snapshots.cluster import MachineClusterReport
 from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds import etcd
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, rulings_for
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import Listener, Ports
+from blackstart.observe.hoststate.model import Listener, ListeningPorts
 from tests.programs import needs
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.servers.tls_server import Authority, serving
@@ -36,7 +36,9 @@ def recorded(request):
 
 
 def view(output):
-    return View(clusters=tuple(etcd.KIND.parse({"etcd": tuple(output.splitlines())})))
+    return MachineClusterReport(
+        clusters=tuple(etcd.KIND.parse({"etcd": tuple(output.splitlines())}))
+    )
 
 
 def clusters(known=(), **outputs):
@@ -151,7 +153,9 @@ def test_an_etcd_that_does_not_run_is_unhealthy_if_it_is_enabled_and_has_peers(
 
 def test_the_ports_of_a_member_are_not_listed_as_uncompared(recorded):
     def uncompared(case):
-        ports = Ports(listeners={"2379/tcp": Listener(program="etcd", unit="etcd.service")})
+        ports = ListeningPorts(
+            listeners={"2379/tcp": Listener(program="etcd", unit="etcd.service")}
+        )
         gaps = {"etcd.service: the answer of port 2379/tcp": "no harmless request is known"}
         host = state(ports=ports, cluster_view=view(recorded[case]))
         host = host.model_copy(update={"gaps": gaps})

@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.drivers.sections import ShellFile
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import View
+from blackstart.model.snapshots.cluster import MachineClusterReport
 from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds import floating_address
 from blackstart.observe.clusters.merge import merge
@@ -92,7 +92,9 @@ def test_different_router_ids_are_reported_before_they_are_loaded():
 def test_declared_address_needs_one_holder_without_keepalived(holders, is_damaged):
     declared = {"dns": {"address": FLOATING, "held_by": ["a", "b"]}}
     inventory = Inventory.model_validate(SITE | {"virtual_addresses": declared})
-    views = {host: View(names=(host, *[FLOATING] * (host in holders))) for host in "abc"}
+    views = {
+        host: MachineClusterReport(names=(host, *[FLOATING] * (host in holders))) for host in "abc"
+    }
 
     assert bool(damage(inventory=inventory, **views)) is is_damaged
     assert merge(INVENTORY, views) == ()
@@ -151,7 +153,7 @@ def test_standby_counts_only_if_its_log_shows_that_it_works(tmp_path, weight, lo
     lines = run_section(*floating_address.KIND.sections, tmp_path, files, **programs)
     reports = floating_address.KIND.parse({"keepalived": ("daemon running", *lines)})
 
-    ruling = without_master(View(clusters=tuple(reports)))
+    ruling = without_master(MachineClusterReport(clusters=tuple(reports)))
 
     assert (ruling.outcome, ruling.is_unconfirmed) == (outcome, outcome == "unseen")
 
@@ -176,7 +178,7 @@ def test_master_whose_script_fails_too_is_still_needed():
     [
         (keepalived(), "has 1 of 2 members left and needs 1"),
         (keepalived(""), "has no state in its log"),
-        (View(), f"nothing shows that it would take {FLOATING}"),
+        (MachineClusterReport(), f"nothing shows that it would take {FLOATING}"),
     ],
 )
 def test_declaring_an_address_is_no_evidence_for_its_standby(standby, text):

@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.checking import Found, Unproven
 from blackstart.drivers.sections import SectionOutput
-from blackstart.model.snapshots.cluster import View
+from blackstart.model.snapshots.cluster import MachineClusterReport
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.merge import merge
@@ -18,7 +18,10 @@ from tests.support.states.host_states import state
 
 
 def check(**views):
-    observed = {host: Observed[View](source="ssh", value=view) for host, view in views.items()}
+    observed = {
+        host: Observed[MachineClusterReport](source="ssh", value=view)
+        for host, view in views.items()
+    }
     clusters, facts = merge(INVENTORY, views), SiteFacts(taken_at=0.0)
     checks.test_clusters_outlive_the_host("a", clusters, observed, INVENTORY, facts)
 
@@ -61,7 +64,7 @@ def test_software_is_detected_by_its_process(tmp_path, program, cgroup, software
 
 
 def test_software_that_is_not_judged_is_listed_before_and_after_a_reboot():
-    view = View(software=("Pacemaker", "Sentinel"))
+    view = MachineClusterReport(software=("Pacemaker", "Sentinel"))
     host, gap = state(cluster_view=view), "a runs Pacemaker, whose redundancy is not judged"
 
     assert describe_clusters((), {"a"}, INVENTORY, {"a": host}) == (gap,)

@@ -15,7 +15,7 @@ from blackstart.observe.clusters.kinds.longhorn import KIND
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, rulings_for
 from blackstart.observe.clusters.script import cluster_sections, parse_view
-from blackstart.observe.hoststate.recovery import Status
+from blackstart.observe.hoststate.recovery import PendingReason
 from tests.support.states.cluster_states import compare_site, host
 from tests.support.states.cluster_views import INVENTORY, only_cluster
 from tests.support.vendors.fake_kubectl import below, install
@@ -139,7 +139,11 @@ def test_disk_that_was_not_mounted_is_named():
 
 @pytest.mark.parametrize(
     ("situation", "status"),
-    [("rebuilding", Status.RECOVERING), ("failed", Status.MISSING), ("faulted", Status.MISSING)],
+    [
+        ("rebuilding", PendingReason.RECOVERING),
+        ("failed", PendingReason.MISSING),
+        ("faulted", PendingReason.MISSING),
+    ],
 )
 def test_rebooted_agent_awaits_its_volume(situation, status):
     before = {"a": host(view(recorded("healthy"))), "b": host(view())}

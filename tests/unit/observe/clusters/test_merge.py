@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.model.snapshots.cluster import Health, Member, View
+from blackstart.model.snapshots.cluster import ClusterMember, MachineClusterReport, MemberHealth
 from blackstart.observe.clusters.merge import merge
 from tests.support.states.cluster_views import (
     ADDRESSES,
@@ -14,15 +14,15 @@ from tests.support.states.cluster_views import (
     only_cluster,
 )
 
-OWN = Member(is_local=True, health=Health.HEALTHY)
+OWN = ClusterMember(is_local=True, health=MemberHealth.HEALTHY)
 
 
 def view(*members, names=(), **fields):
-    return View(clusters=(cluster(*members, **fields),), names=names)
+    return MachineClusterReport(clusters=(cluster(*members, **fields),), names=names)
 
 
-def peer(alias, health=Health.HEALTHY, **fields):
-    return Member(addresses=(alias,), health=health, **fields)
+def peer(alias, health=MemberHealth.HEALTHY, **fields):
+    return ClusterMember(addresses=(alias,), health=health, **fields)
 
 
 def healths(merged):
@@ -41,18 +41,22 @@ def test_peer_is_found_by_any_of_its_names_or_addresses(alias):
 def test_address_of_a_bridge_on_several_hosts_identifies_none_of_them():
     bridge = ("172.17.0.1",)
 
-    merged = only_cluster(a=view(OWN, peer(*bridge)), b=View(names=bridge), c=View(names=bridge))
+    merged = only_cluster(
+        a=view(OWN, peer(*bridge)),
+        b=MachineClusterReport(names=bridge),
+        c=MachineClusterReport(names=bridge),
+    )
 
     assert sorted(each.host for each in merged.members) == ["", "a"]
 
 
 @pytest.mark.parametrize("order", [1, -1])
 def test_most_severe_report_about_a_member_wins(order):
-    views = [("a", view(OWN, peer("b", Health.UNHEALTHY))), ("b", view(OWN, peer("a")))]
+    views = [("a", view(OWN, peer("b", MemberHealth.UNHEALTHY))), ("b", view(OWN, peer("a")))]
 
     merged = only_cluster(**dict(views[::order]))
 
-    assert healths(merged) == {"a": Health.HEALTHY, "b": Health.UNHEALTHY}
+    assert healths(merged) == {"a": MemberHealth.HEALTHY, "b": MemberHealth.UNHEALTHY}
 
 
 def test_members_own_report_decides_what_it_holds():
@@ -77,14 +81,16 @@ def test_known_cluster_connects_members_that_no_longer_see_each_other():
 def test_known_member_whose_host_does_not_answer_is_unhealthy():
     known = only_cluster(a=keepalived(), b=keepalived("MASTER"))
 
-    merged = only_cluster([known], a=keepalived("MASTER"), b=View(error="no route to host"))
+    merged = only_cluster(
+        [known], a=keepalived("MASTER"), b=MachineClusterReport(error="no route to host")
+    )
 
-    assert healths(merged) == {"a": Health.HEALTHY, "b": Health.UNHEALTHY}
+    assert healths(merged) == {"a": MemberHealth.HEALTHY, "b": MemberHealth.UNHEALTHY}
     assert [holder.host for holder in merged.holders(merged.resources[0])] == ["a"]
 
 
 def test_unused_configuration_counts_only_beside_a_working_member():
-    unused = view(member("a", Health.UNHEALTHY), is_dormant=True)
+    unused = view(member("a", MemberHealth.UNHEALTHY), is_dormant=True)
 
     assert merge(INVENTORY, {"a": unused}) == ()
-    assert healths(only_cluster(a=unused, b=view(OWN)))["a"] is Health.UNHEALTHY
+    assert healths(only_cluster(a=unused, b=view(OWN)))["a"] is MemberHealth.UNHEALTHY

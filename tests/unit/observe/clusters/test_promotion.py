@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.model.snapshots.cluster import ExclusiveRole, View
+from blackstart.model.snapshots.cluster import ExclusiveRole, MachineClusterReport
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.promotion import exclusive_roles, reason_not_to_start
 from tests.support.states.cluster_views import INVENTORY, keepalived, owned_by, recorded, view
@@ -21,7 +21,7 @@ def views_of(kind, case, lines=""):
 
 
 def roles(views, *software, host="b", unit=UNIT):
-    views = views | {"c": View(software=software)}
+    views = views | {"c": MachineClusterReport(software=software)}
     return exclusive_roles(merge(INVENTORY, views), views, host, {unit})
 
 
@@ -56,10 +56,12 @@ def test_primary_may_start_only_if_its_standby_is_known_not_to_lead(kind, case, 
     (role,) = roles(views_of(kind, case), manager)
 
     assert reason_not_to_start(role, views_of(kind, "primary-stopped")) is None
-    assert reason_not_to_start(role, {"a": View()}) is None
+    assert reason_not_to_start(role, {"a": MachineClusterReport()}) is None
     promoted = views_of(kind, "second-primary")
     assert reason_not_to_start(role, promoted).endswith("on a has become the primary")
-    assert "on a could not be read" in reason_not_to_start(role, {"a": View(error="timed out")})
+    assert "on a could not be read" in reason_not_to_start(
+        role, {"a": MachineClusterReport(error="timed out")}
+    )
 
 
 def test_primary_may_not_start_during_a_failover_or_beside_a_locked_standby():

@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.loader.inventory import load
 from blackstart.model.results.finding import CAME_BACK, Finding, decide
-from blackstart.model.snapshots.cluster import Health, HostClusters, View
+from blackstart.model.snapshots.cluster import HostClusters, MachineClusterReport, MemberHealth
 from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds.proxmox import KIND
 from blackstart.observe.clusters.merge import merge
@@ -19,7 +19,7 @@ from blackstart.observe.clusters.quorum import find_quorum_wait
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, rulings_for
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.practice.simulation.snapshot import observed
-from blackstart.reports.verify import Report, lines
+from blackstart.reports.verify import VerifyReport, lines
 from blackstart.verify.verification.clusters import end_of_maintenance, without_repeated_findings
 from blackstart.verify.verification.outage import find_outages
 from tests.support.sites import site_loader
@@ -52,7 +52,9 @@ def outputs(state):
 def merged(texts, config=CONFIG):
     settings = [f"config {line}" for line in config.splitlines()]
     views = {
-        node: View(clusters=(*KIND.parse({"proxmox_cluster": (*settings, *text.splitlines())}),))
+        node: MachineClusterReport(
+            clusters=(*KIND.parse({"proxmox_cluster": (*settings, *text.splitlines())}),)
+        )
         for node, text in texts.items()
     }
     (cluster,) = merge(INVENTORY, views)
@@ -92,7 +94,7 @@ def test_a_node_without_quorum_blames_only_itself():
     (damage,) = new_damage(outputs("pve3-off") | {"pve3": ALONE})
     assert damage.text.startswith("node pve3 has not rejoined the cluster")
     health = [member.health for member in merged({"pve3": ALONE}).members]
-    assert health == [Health.UNKNOWN, Health.UNKNOWN, Health.UNHEALTHY]
+    assert health == [MemberHealth.UNKNOWN, MemberHealth.UNKNOWN, MemberHealth.UNHEALTHY]
 
 
 def test_a_node_that_is_read_alone_and_has_not_rejoined_does_not_blame_its_peers():
@@ -109,7 +111,9 @@ def test_a_cold_start_without_quorum_is_the_first_blocker_and_hides_no_other():
         outage.attribute(finding(check, "fail", "wrong", target=target))
         for check, target in failures.items()
     )
-    shown = lines(Report(decide(findings, None, INVENTORY, date.min), findings, "", None, None))
+    shown = lines(
+        VerifyReport(decide(findings, None, INVENTORY, date.min), findings, "", None, None)
+    )
     first, second = (text for label, text, _ in shown if label == "blocker")
     assert first.startswith("guests, and so DNS, wait for quorum: start pve2 (")
     assert "efi_disk_exists" in second

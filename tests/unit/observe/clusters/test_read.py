@@ -9,9 +9,9 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Unreachable
 from blackstart.model.site.compare_options import Comparing
-from blackstart.model.snapshots.cluster import Health
+from blackstart.model.snapshots.cluster import MemberHealth
 from blackstart.observe.clusters.merge import merge
-from blackstart.observe.clusters.read import ViewReader
+from blackstart.observe.clusters.read import ClusterReportReader
 from blackstart.observe.clusters.rules import MemberLossOutcome, rulings_for
 from blackstart.observe.clusters.script import ABSENT, cluster_sections, parse_view
 from tests.support.states.cluster_views import CONFIG, FLOATING, INVENTORY
@@ -46,7 +46,7 @@ class Runner:
 
 
 def survey(runner, earlier=()):
-    views, known = ViewReader(INVENTORY, runner).survey(earlier=earlier)
+    views, known = ClusterReportReader(INVENTORY, runner).survey(earlier=earlier)
     return [each for each in merge(INVENTORY, views, known) if not each.is_within_host]
 
 
@@ -71,7 +71,10 @@ def test_earlier_member_is_remembered_only_while_its_host_is_unreachable():
     (with_b,) = survey(Runner(a=[output(holds=True)], b=[Unreachable("b: no route")]), earlier)
     (without_b,) = survey(Runner(a=[output(holds=True)]), earlier)
 
-    assert [each.health for each in with_b.members] == [Health.HEALTHY, Health.UNHEALTHY]
+    assert [each.health for each in with_b.members] == [
+        MemberHealth.HEALTHY,
+        MemberHealth.UNHEALTHY,
+    ]
     assert without_b.hosts == ("a",)
 
 

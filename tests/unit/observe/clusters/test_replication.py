@@ -10,13 +10,13 @@ import re
 import pytest
 
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import HostClusters, View
+from blackstart.model.snapshots.cluster import HostClusters, MachineClusterReport
 from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.merge import merge
-from blackstart.observe.clusters.read import ViewReader
+from blackstart.observe.clusters.read import ClusterReportReader
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, rulings_for
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import DatabaseServer
 from tests.support.hosts.local_runner import LocalRunner
@@ -263,7 +263,9 @@ def test_old_primary_may_be_read_only_but_not_broken(now, losses):
 @pytest.mark.parametrize(("peer", "moves"), [("192.0.2.11:6379", True), ("192.0.2.9:389", False)])
 def test_only_the_connection_to_the_primary_moves_with_the_role(peer, moves):
     (role,) = clusters("redis", "healthy")[0].resources
-    problem = Problem(part="behaviour", text="", subject=f"redis.service/connections/{peer}")
+    problem = StateRegression(
+        part="behaviour", text="", subject=f"redis.service/connections/{peer}"
+    )
     assert problem.matches(role.host_items) is moves
 
 
@@ -273,9 +275,13 @@ def test_primary_that_looks_standalone_is_read_when_its_replica_names_it(monkeyp
     def read(_self, machines, _known=()):
         return {host: view("mysql", outputs[host]) for host in machines}
 
-    monkeypatch.setattr(ViewReader, "read", read)
-    first = {"a": view("mysql", outputs["a"]), "b": View(), "c": View()}
-    views, _ = ViewReader(INVENTORY, LocalRunner()).survey(first)
+    monkeypatch.setattr(ClusterReportReader, "read", read)
+    first = {
+        "a": view("mysql", outputs["a"]),
+        "b": MachineClusterReport(),
+        "c": MachineClusterReport(),
+    }
+    views, _ = ClusterReportReader(INVENTORY, LocalRunner()).survey(first)
     (cluster,) = merge(INVENTORY, views)
     assert [member.host for member in cluster.holders(cluster.resources[0])] == ["b"]
 

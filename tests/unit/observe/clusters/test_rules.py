@@ -5,12 +5,17 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.snapshots.cluster import Blindspot, Defect, Health, StopAnswer
+from blackstart.model.snapshots.cluster import (
+    ClusterDefect,
+    ClusterVisibilityGap,
+    MemberHealth,
+    OkToStopResult,
+)
 from blackstart.observe.clusters import compare, merge, rules
 from blackstart.observe.clusters.rules import MemberLossOutcome, rulings_for
 from tests.support.states.cluster_views import LEADER, cluster, member
 
-DOWN, BEHIND, UNSEEN = Health.UNHEALTHY, Health.RECOVERING, Health.UNKNOWN
+DOWN, BEHIND, UNSEEN = MemberHealth.UNHEALTHY, MemberHealth.RECOVERING, MemberHealth.UNKNOWN
 
 
 def ruling(judged, *hosts, units=()):
@@ -74,7 +79,7 @@ def test_member_that_is_catching_up_needs_only_a_wait():
 
 
 def test_unseen_ruling_says_how_to_close_the_gap():
-    spot = Blindspot(text="the status needs a password", fix="add one to ~/.my.cnf")
+    spot = ClusterVisibilityGap(text="the status needs a password", fix="add one to ~/.my.cnf")
 
     result = ruling(cluster("a", member("b", UNSEEN), needed=1, blindspots=(spot,)))
 
@@ -96,11 +101,15 @@ def test_split_brain_blocks_although_every_member_is_healthy():
         (True, (), MemberLossOutcome.SAFE),
         (None, (), MemberLossOutcome.UNKNOWN),
         (False, (), MemberLossOutcome.NOT_REDUNDANT),
-        (False, (Defect(key="copies", text="9 objects lack a copy"),), MemberLossOutcome.DEGRADED),
+        (
+            False,
+            (ClusterDefect(key="copies", text="9 objects lack a copy"),),
+            MemberLossOutcome.DEGRADED,
+        ),
     ],
 )
 def test_vendors_answer_replaces_counting(is_safe, defects, outcome):
-    answer = StopAnswer(is_safe=is_safe, reason="why", host="a")
+    answer = OkToStopResult(is_safe=is_safe, reason="why", host="a")
     needed = 3 if is_safe else 1  # counting would give the opposite result
 
     judged = cluster("a", "b", "c", needed=needed, stop_answers=(answer,), defects=defects)

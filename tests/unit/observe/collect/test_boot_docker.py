@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.hosts.docker import Definition
+from blackstart.model.hosts.docker import ComposeDefinition
 from tests.support.hosts.boot_script import asked
 from tests.support.hosts.local_runner import tool
 
@@ -25,7 +25,7 @@ esac"""
 CONTAINER = json.dumps(["/portainer", "running", "always", "", "", "", "False", ""])
 
 
-def definition(directory: Path, home: str, files: str, *, plugin: bool = True) -> Definition:
+def definition(directory: Path, home: str, files: str, *, plugin: bool = True) -> ComposeDefinition:
     """What is said of a project of that directory and these files."""
     tools = directory / "tools"
     tools.mkdir(exist_ok=True)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.sections import run
-from blackstart.model.hosts.docker import DockerFacts, Starter
+from blackstart.model.hosts.docker import ContainerStarterUnit, DockerFacts
 from blackstart.observe.collect.host.boot import SECTIONS
 from tests.support.hosts.boot_script import asked, told
 from tests.support.hosts.local_runner import LocalRunner, tool
@@ -118,9 +118,13 @@ def test_what_units_start(tmp_path: Path) -> None:
     (tmp_path / "docker").touch()
     facts = told("starters", tmp_path, usr_bin_docker=tmp_path / "docker", etc_systemd_system=units)
     assert facts.container_starters.value == (
-        Starter(file="/etc/systemd/system/box.service", containers=("box",), projects=()),
-        Starter(file="/etc/systemd/system/dns.service", containers=("pihole",), projects=()),
-        Starter(
+        ContainerStarterUnit(
+            file="/etc/systemd/system/box.service", containers=("box",), projects=()
+        ),
+        ContainerStarterUnit(
+            file="/etc/systemd/system/dns.service", containers=("pihole",), projects=()
+        ),
+        ContainerStarterUnit(
             file="/etc/systemd/system/web@.service",
             containers=(),
             projects=("c.yaml", "/opt/%i"),

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.hosts.raid_status import read_arrays
-from blackstart.model.hosts.storage import Array, EncryptedDataset, Exports, Pool
+from blackstart.model.hosts.storage import EncryptedDataset, MultiDiskPool, NfsExports, RaidArray
 from blackstart.observe.collect.host.storage import read_declared_arrays
 from tests.support.hosts.boot_script import asked
 from tests.support.hosts.local_runner import tool
@@ -155,7 +155,7 @@ def test_exports_of_all_files(tmp_path: Path) -> None:
     )
     var = put(tmp_path / "var", lib__nfs__etab="/a\t192.0.2.0/24(rw)\n/a\t*(ro)\n/h\\040i\t*(ro)\n")
     facts = asked("files", "export_links", etc=etc, var=var)
-    assert facts.nfs_exports.value == Exports(
+    assert facts.nfs_exports.value == NfsExports(
         now=("/a", "/h i"), written=("/a", "/b c", "/d e", "/f")
     )
 
@@ -170,7 +170,7 @@ def test_exports_are_compared_as_exportfs_resolves_them(tmp_path: Path) -> None:
         etc = put(tmp_path / "etc", exports=written)
         var = put(tmp_path / "var", lib__nfs__etab=table)
         facts = asked("files", "export_links", etc=etc, var=var)
-        assert facts.nfs_exports.value == Exports(now=(real,), written=(real,))
+        assert facts.nfs_exports.value == NfsExports(now=(real,), written=(real,))
         assert asked("files", etc=etc, var=var).nfs_exports.error == "not asked"
 
 
@@ -186,9 +186,9 @@ def test_arrays_as_the_kernel_lists_them() -> None:
         "unused devices: <none>",
     )
     assert read_arrays(lines) == (
-        Array(name="md127", state="inactive", failed=False),
-        Array(name="md1", state="active", failed=False, level="raid0"),
-        Array(name="md0", state="active", failed=True, disks=2, present=1, level="raid1"),
+        RaidArray(name="md127", state="inactive", failed=False),
+        RaidArray(name="md1", state="active", failed=False, level="raid0"),
+        RaidArray(name="md0", state="active", failed=True, disks=2, present=1, level="raid1"),
     )
 
 
@@ -206,8 +206,8 @@ def test_raid_volumes_of_lvm(tmp_path: Path) -> None:
     )
     tool(tmp_path, "dmsetup", f"printf '%s\\n' '{rows[0]}' '{rows[1]}'")
     assert asked("pools", tools=tmp_path, sys=sys).storage_pools.value == (
-        Pool(kind="lvm", name="vg-my--data", health="DEGRADED"),
-        Pool(kind="lvm", name="vg-new", health="ONLINE"),
+        MultiDiskPool(kind="lvm", name="vg-my--data", health="DEGRADED"),
+        MultiDiskPool(kind="lvm", name="vg-new", health="ONLINE"),
     )
     tool(tmp_path, "dmsetup", "echo 'Permission denied' >&2; exit 1")
     assert "Permission denied" in str(asked("pools", tools=tmp_path, sys=sys).storage_pools.error)
@@ -225,11 +225,11 @@ def test_pools_of_zfs_and_btrfs(tmp_path: Path) -> None:
             (disks / str(disk) / "missing").write_text(f"{value}\n")
     (sys / "fs/btrfs/features").mkdir()
     assert asked("pools", tools=tmp_path, sys=sys).storage_pools.value == (
-        Pool(kind="zfs", name="tank", health="ONLINE"),
-        Pool(kind="zfs", name="my pool", health="DEGRADED"),
-        Pool(kind="btrfs", name="1-a-b-c-d", health="ONLINE"),
-        Pool(kind="btrfs", name="2-a-b-c-d", health="DEGRADED"),
-        Pool(kind="btrfs", name="3-a-b-c-d", health="UNKNOWN"),
+        MultiDiskPool(kind="zfs", name="tank", health="ONLINE"),
+        MultiDiskPool(kind="zfs", name="my pool", health="DEGRADED"),
+        MultiDiskPool(kind="btrfs", name="1-a-b-c-d", health="ONLINE"),
+        MultiDiskPool(kind="btrfs", name="2-a-b-c-d", health="DEGRADED"),
+        MultiDiskPool(kind="btrfs", name="3-a-b-c-d", health="UNKNOWN"),
     )
     tool(tmp_path, "zpool", "echo 'internal error' >&2; exit 1")
     assert "internal error" in str(asked("pools", tools=tmp_path, sys=sys).storage_pools.error)

@@ -11,7 +11,7 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import TimedOut
 from blackstart.model.site.inventory import ComposeProject
-from blackstart.model.snapshots.facts import ABSENT, Container
+from blackstart.model.snapshots.facts import ABSENT, ComposeContainer
 from blackstart.observe.collect.compose import collect_compose_project
 from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 
@@ -62,8 +62,10 @@ def test_containers_of_this_project_only(project: ComposeProject, engine: Path) 
     )
     facts = collect_compose_project(LocalRunner(engine), project, timeout_s=30)
     assert facts.containers.value == (
-        Container(service="db", state="exited", image="db:2", restart_policy="no"),
-        Container(service="web", state="running", image="web:1", restart_policy="unless-stopped"),
+        ComposeContainer(service="db", state="exited", image="db:2", restart_policy="no"),
+        ComposeContainer(
+            service="web", state="running", image="web:1", restart_policy="unless-stopped"
+        ),
     )
     assert facts.sentinel_sha256.value == hashlib.sha256(b"still here\n").hexdigest()
 

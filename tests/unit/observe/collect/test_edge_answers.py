@@ -8,7 +8,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.observe.collect.host.machine import parse_is_virtual
 from blackstart.observe.collect.host.storage import read_declared_arrays
 from blackstart.observe.collect.host.units import _restarts_indefinitely
-from blackstart.observe.collect.precondition_facts import HostCircumstances
+from blackstart.observe.collect.precondition_facts import GuardFactsCollector
 
 
 def test_a_machine_without_a_hypervisor_is_not_virtual() -> None:
@@ -33,4 +33,4 @@ def test_the_age_of_a_file_is_unknown_without_the_hosts_time() -> None:
         def run(self, host: str, command: str, **_: object) -> CommandResult:
             return CommandResult(1, "1800000000 ./new.tar\n\n", "date: not found")
 
-    assert HostCircumstances(Runner()).newest_file("nas", "/srv").error == "date: not found"
+    assert GuardFactsCollector(Runner()).newest_file("nas", "/srv").error == "date: not found"

@@ -21,7 +21,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.host import boot
 from blackstart.observe.collect.host.boot import (
     SECTIONS,
-    HostBoots,
+    HostBootFactsCollector,
     collect_boot_facts,
     parse_boot_facts,
 )
@@ -345,7 +345,7 @@ def test_nodes_are_asked_and_guests_with_leave(tmp_path: Path) -> None:
         return CommandResult(0, "", "")
 
     runner = ScriptedRunner({"a1": gone, "a2": mute, "nas": mute, "box": mute})
-    facts = HostBoots(inventory, runner)()
+    facts = HostBootFactsCollector(inventory, runner)()
     assert sorted(facts) == ["a1", "a2", "box", "nas"]
     for name in HostBootFacts.model_fields:
         assert getattr(facts["a1"], name).error == "No route to host"
@@ -409,5 +409,7 @@ def test_a_site_of_many_hosts_has_time_for_all(monkeypatch: pytest.MonkeyPatch) 
         time.sleep(0.5)
         return CommandResult(0, "", "")
 
-    facts = HostBoots(inventory, ScriptedRunner(dict.fromkeys(nodes, slow)), deadline_s=1.0)()
+    facts = HostBootFactsCollector(
+        inventory, ScriptedRunner(dict.fromkeys(nodes, slow)), deadline_s=1.0
+    )()
     assert {it.mounted.error for it in facts.values()} == {NOT_REACHED}, "each was asked"

@@ -11,7 +11,7 @@ from blackstart.drivers.sections import split_output
 from blackstart.model.snapshots.facts import HostFacts
 from blackstart.observe.collect.host.state import (
     STATE,
-    HostReading,
+    HostFactsWithVotes,
     parse_host_state,
     unreadable_host,
 )
@@ -19,7 +19,7 @@ from blackstart.observe.collect.host.state import (
 CASES = sorted((Path(__file__).parent / "hosts").glob("*.txt"))
 
 
-def plain(reading: HostReading) -> dict[str, object]:
+def plain(reading: HostFactsWithVotes) -> dict[str, object]:
     """Each fact's value, or its error."""
     facts = {name: getattr(reading.facts, name) for name in HostFacts.model_fields}
     facts |= {"votes": reading.votes, "quorum": reading.quorum}
@@ -30,7 +30,7 @@ def plain(reading: HostReading) -> dict[str, object]:
     }
 
 
-def parsed(stdout: str) -> HostReading:
+def parsed(stdout: str) -> HostFactsWithVotes:
     """The facts that follow from an output."""
     return parse_host_state("pve1", split_output(STATE, "TOKEN", stdout, ""))
 

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 import blackstart
-from blackstart.drivers.sections import Section
+from blackstart.drivers.sections import ScriptSection
 from blackstart.observe.collect.host import boot
-from blackstart.observe.collect.host.subject import Subject
+from blackstart.observe.collect.host.subject import FactTopic
 from blackstart.predict.upgrades import collect as due
 from tests.support.paths import ROOT, TESTS
 
@@ -113,9 +113,9 @@ def _scripts_of(parser: Path) -> list[Path]:
 
 def _inline_scripts(value: object) -> Iterator[str]:
     match value:
-        case Section(line=line):
+        case ScriptSection(line=line):
             yield line
-        case Subject(sections=items) | (tuple() as items):
+        case FactTopic(sections=items) | (tuple() as items):
             for item in items:
                 yield from _inline_scripts(item)
         case str() if re.search(r"\b(echo|printf) ", value):

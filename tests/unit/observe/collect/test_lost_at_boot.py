@@ -9,7 +9,7 @@ import struct
 
 import pytest
 
-from blackstart.model.hosts.storage import MountOption, PoolImport
+from blackstart.model.hosts.storage import RejectedMountOption, ZfsImportSettings
 from tests.support.checks.host_boots import ask, fstab, well
 from tests.support.common.files import write
 from tests.support.common.privileges import may_mount
@@ -53,9 +53,9 @@ def test_pools_that_the_cache_lacks(tmp_path):
 def test_what_limits_the_import_of_pools(tmp_path):
     condition = f"ConditionFileNotEmpty=!{tmp_path}/etc/zfs/zpool.cache\n"
     write(tmp_path, "usr/lib/systemd/system/zfs-import-scan.service", condition)
-    assert zfs(tmp_path, ["tank"], []).zfs_import_limits.value == PoolImport()
+    assert zfs(tmp_path, ["tank"], []).zfs_import_limits.value == ZfsImportSettings()
     write(tmp_path, "etc/pve/storage.cfg", "zfspool: local-zfs\n\tpool rpool/data\n\tsparse\n")
-    assert zfs(tmp_path, ["rpool", "tank"], ["rpool"]).zfs_import_limits.value == PoolImport(
+    assert zfs(tmp_path, ["rpool", "tank"], ["rpool"]).zfs_import_limits.value == ZfsImportSettings(
         scan_skipped=True, not_in_proxmox=("tank",)
     )
 
@@ -77,7 +77,7 @@ def test_kernel_rejects_mount_options(tmp_path):
     if not all(it.rejected for it in found.value):
         pytest.skip("needs fsopen(2)")
     assert found.value == tuple(
-        MountOption(line=3, name=it, rejected=True) for it in ("siez", "size")
+        RejectedMountOption(line=3, name=it, rejected=True) for it in ("siez", "size")
     )
     said = ask(
         "mount_options_are_valid", fstab(*lines).model_copy(update={"suspect_fstab_options": found})

@@ -16,9 +16,9 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.sections import Section, SectionOutput, run, run_section
+from blackstart.drivers.sections import ScriptSection, SectionOutput, run, run_section
 from blackstart.errors import Unreachable
-from blackstart.model.snapshots.precondition_facts import WorkKind
+from blackstart.model.snapshots.precondition_facts import JobInterruptionEffect
 from blackstart.observe.collect.maintenance import (
     ABSENT,
     STORAGE,
@@ -223,7 +223,9 @@ class TestDamage:
         assert damage == ("/dev/sdb has 7 corruption_errs",)
 
 
-def moved(sections: tuple[Section, ...], name: str, *moves: tuple[str, Path]) -> Section:
+def moved(
+    sections: tuple[ScriptSection, ...], name: str, *moves: tuple[str, Path]
+) -> ScriptSection:
     """One section that looks below a directory of the test."""
     (section,) = [item for item in sections if item.name == name]
     for old, new in moves:
@@ -250,7 +252,9 @@ def locked(path: Path) -> Iterator[None]:
 class TestScripts:
     """The sections in a real shell."""
 
-    def asked(self, section: Section, tools: Path | None = None) -> tuple[tuple[str, ...], str]:
+    def asked(
+        self, section: ScriptSection, tools: Path | None = None
+    ) -> tuple[tuple[str, ...], str]:
         answer = run(LocalRunner(tools), "here", [section], timeout_s=30)[section.name]
         return answer.lines, answer.error or ""
 
@@ -408,7 +412,7 @@ class TestScripts:
 
     @pytest.mark.parametrize(("sections", "verb"), [(WORK, "scrub"), (STORAGE, "device")])
     def test_each_btrfs_is_asked_once(
-        self, tmp_path: Path, sections: tuple[Section, ...], verb: str
+        self, tmp_path: Path, sections: tuple[ScriptSection, ...], verb: str
     ) -> None:
         tool(tmp_path, "btrfs", 'echo "asked $1 $3"')
         table = tmp_path / "mounts"
@@ -463,7 +467,7 @@ def work_with_rpm_lock(root, program, database="var/lib/rpm", mode="WRITE"):
 @pytest.mark.parametrize("database", ["var/lib/rpm", "usr/lib/sysimage/rpm"])
 @pytest.mark.parametrize("program", ["dnf", "dnf-automatic", "packagekitd", "rpm"])
 def test_rpm_transaction_makes_a_host_busy(tmp_path, program, database):
-    assert ("rpm", WorkKind.LOCAL) in work_with_rpm_lock(tmp_path, program, database)
+    assert ("rpm", JobInterruptionEffect.LOCAL) in work_with_rpm_lock(tmp_path, program, database)
 
 
 def test_rpm_query_is_no_work(tmp_path):

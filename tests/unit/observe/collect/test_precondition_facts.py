@@ -10,11 +10,11 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import TimedOut, Unreachable
-from blackstart.observe.collect.precondition_facts import HostCircumstances
+from blackstart.observe.collect.precondition_facts import GuardFactsCollector
 from tests.support.common.privileges import needs_own_root
 from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 
-HERE = HostCircumstances(LocalRunner())
+HERE = GuardFactsCollector(LocalRunner())
 
 
 def unreachable(_: str) -> CommandResult:
@@ -56,7 +56,7 @@ class TestNewestFile:
         assert "missing" in str(HERE.newest_file("nas", str(tmp_path / "missing")).error)
 
     def test_no_answer(self) -> None:
-        blind = HostCircumstances(ScriptedRunner({"nas": unreachable}))
+        blind = GuardFactsCollector(ScriptedRunner({"nas": unreachable}))
         assert blind.newest_file("nas", "/srv").error == "no route to host"
 
 
@@ -68,7 +68,7 @@ class TestUps:
     )
     def test_a_full_battery_is_not_draining(self, tmp_path: Path, charge: str, status: str) -> None:
         tool(tmp_path, "upsc", f'[ "$2" = ups.status ] && echo OL DISCHRG || echo {charge}')
-        assert HostCircumstances(LocalRunner(tmp_path)).ups_status("nas", "rack").value == status
+        assert GuardFactsCollector(LocalRunner(tmp_path)).ups_status("nas", "rack").value == status
 
     @pytest.mark.parametrize(("code", "status"), [(127, "ONLINE"), (1, None)])
     def test_apcupsd_is_asked_only_without_nut(
@@ -76,11 +76,11 @@ class TestUps:
     ) -> None:
         tool(tmp_path, "upsc", f"exit {code}")
         tool(tmp_path, "apcaccess", '[ "$*" = "-p STATUS" ] && echo "ONLINE "')
-        assert HostCircumstances(LocalRunner(tmp_path)).ups_status("nas", "rack").value == status
+        assert GuardFactsCollector(LocalRunner(tmp_path)).ups_status("nas", "rack").value == status
 
     def test_its_word(self, tmp_path: Path) -> None:
         tool(tmp_path, "upsc", '[ "$1 $2" = "rack@localhost ups.status" ] && echo "OB DISCHRG"')
-        seen = HostCircumstances(LocalRunner(tmp_path)).ups_status("nas", "rack")
+        seen = GuardFactsCollector(LocalRunner(tmp_path)).ups_status("nas", "rack")
         assert seen.value == "OB DISCHRG"
 
     @pytest.mark.parametrize(
@@ -93,11 +93,11 @@ class TestUps:
     )
     def test_no_word(self, tmp_path: Path, text: str, why: str) -> None:
         tool(tmp_path, "upsc", text)
-        seen = HostCircumstances(LocalRunner(tmp_path)).ups_status("nas", "rack")
+        seen = GuardFactsCollector(LocalRunner(tmp_path)).ups_status("nas", "rack")
         assert (seen.value, seen.error) == (None, why)
 
     def test_no_answer(self) -> None:
-        blind = HostCircumstances(ScriptedRunner({"nas": unreachable}))
+        blind = GuardFactsCollector(ScriptedRunner({"nas": unreachable}))
         assert blind.ups_status("nas", "rack").error == "no route to host"
 
 
@@ -107,7 +107,7 @@ def test_one_host_that_does_not_answer_spoils_no_other() -> None:
 
     local = LocalRunner()
     answers = {"ill": hang, "well": lambda script: local.run("x", script, timeout_s=30)}
-    seen = HostCircumstances(ScriptedRunner(answers)).running_maintenance(("ill", "well"))
+    seen = GuardFactsCollector(ScriptedRunner(answers)).running_maintenance(("ill", "well"))
     assert seen["ill"].error == "no answer within 30 s"
     assert seen["well"].value is not None
 
@@ -126,6 +126,6 @@ def test_notes_of_several_hosts() -> None:
 def test_mounts_of_several_hosts() -> None:
     local = LocalRunner()
     answers = {"ill": unreachable, "well": lambda script: local.run("x", script, timeout_s=30)}
-    seen = HostCircumstances(ScriptedRunner(answers)).mounts(("ill", "well"))
+    seen = GuardFactsCollector(ScriptedRunner(answers)).mounts(("ill", "well"))
     assert seen["ill"].error == "no route to host"
     assert "/" in {item.target for item in seen["well"].value or ()}

@@ -20,12 +20,12 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.incus import host as incus_host
 from blackstart.drivers.libvirt import domains, needs
-from blackstart.drivers.libvirt.needs import Named
-from blackstart.drivers.sections import Section, ShellFile
+from blackstart.drivers.libvirt.needs import DomainResourceReference
+from blackstart.drivers.sections import ScriptSection, ShellFile
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
 from blackstart.model.hosts.open_writes import ServerQuery
-from blackstart.model.hypervisors.libvirt_guests import LXC, Connection
+from blackstart.model.hypervisors.libvirt_guests import LXC, LibvirtConnection
 from blackstart.observe import collect
 from blackstart.observe.collect import (
     configuration_copy,
@@ -35,8 +35,8 @@ from blackstart.observe.collect import (
     jump_hosts,
 )
 from blackstart.observe.collect.host import automounts, boot, files, paths
-from blackstart.observe.collect.host.subject import Subject
-from blackstart.observe.collect.precondition_facts import HostCircumstances
+from blackstart.observe.collect.host.subject import FactTopic
+from blackstart.observe.collect.precondition_facts import GuardFactsCollector
 from blackstart.observe.collect.writes import client, server
 from blackstart.observe.services import collect as services
 from tests.support.drills.fault_families import shared_site
@@ -57,7 +57,7 @@ SHELL_FILES += [
     HERE.parent / "observe/hoststate/storage/health.sh",
     HERE.parent / "observe/services/collect.sh",
 ]
-MAKERS = {"program_section", "shell_section", "builtin_section", "Section"}
+MAKERS = {"program_section", "shell_section", "builtin_section", "ScriptSection"}
 RAW = {("circumstances", "newest_file"), ("circumstances", "ups_status")}
 RAW |= {("jump_hosts", "login_source"), ("jump_hosts", "addresses_hosted_on")}
 RAW |= {("automounts", "collect_after_automount"), ("dhcp_clients", "_read_each")}
@@ -66,7 +66,7 @@ RAW.add(("dhcp_clients", "read_maas_backends"))
 
 
 @pytest.mark.parametrize("connection", domains.SECTIONS)
-def test_what_is_asked_of_every_domain_only_looks(connection: Connection) -> None:
+def test_what_is_asked_of_every_domain_only_looks(connection: LibvirtConnection) -> None:
     """The commands from which ``libvirt.domains`` makes its ``$questions``."""
     text = "".join(section.line for section in domains.SECTIONS[connection])
     asked = re.findall(r"\bevery (?:'\"'\"')?([\w -]+)", text)
@@ -85,7 +85,7 @@ def load(module: str) -> ModuleType:
     return importlib.import_module(f"{package}.{module}")
 
 
-def sections_of(module: str) -> Iterator[Section]:
+def sections_of(module: str) -> Iterator[ScriptSection]:
     """All that a module has, or makes when it is asked."""
     for value in vars(load(module)).values():
         yield from _within(value)
@@ -97,7 +97,10 @@ def sections_of(module: str) -> Iterator[Section]:
     elif module == "configuration_copy":
         yield configuration_copy.config_backup_section("/srv/backups of mine")
     elif module == "drivers.libvirt.needs":
-        named = [Named("path", "/srv/a; rm b", "image"), Named("secret", "$(reboot)", "secret")]
+        named = [
+            DomainResourceReference("path", "/srv/a; rm b", "image"),
+            DomainResourceReference("secret", "$(reboot)", "secret"),
+        ]
         yield from needs.need_sections(named, LXC)
     elif module == "drivers.incus.host":
         yield incus_host.paths_section(["/srv/a; rm b"])
@@ -113,10 +116,10 @@ def sections_of(module: str) -> Iterator[Section]:
         yield from services.script()
 
 
-def _within(value: object) -> Iterator[Section]:
-    if isinstance(value, Section):
+def _within(value: object) -> Iterator[ScriptSection]:
+    if isinstance(value, ScriptSection):
         yield value
-    elif isinstance(value, Subject):
+    elif isinstance(value, FactTopic):
         yield from value.sections
     elif isinstance(value, dict):
         for item in value.values():
@@ -157,7 +160,7 @@ def test_every_other_command_only_looks() -> None:
         def forget(self, host: str) -> None:
             """There is no connection."""
 
-    asking = HostCircumstances(Recording())
+    asking = GuardFactsCollector(Recording())
     asking.newest_file("box", "/srv/backups of mine")
     asking.ups_status("box", "apc")
     with pytest.raises(Rejected):

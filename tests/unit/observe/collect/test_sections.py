@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.sections import (
-    Section,
+    ScriptSection,
     SectionOutput,
     ShellFile,
     build_script,
@@ -24,7 +24,7 @@ from blackstart.drivers.sections import (
 TOKEN = "0123abcd"
 
 
-def answers(*sections: Section, arguments: tuple[str, ...] = ()) -> dict[str, SectionOutput]:
+def answers(*sections: ScriptSection, arguments: tuple[str, ...] = ()) -> dict[str, SectionOutput]:
     """What the sections give when the script comes by standard input, as over ssh."""
     done = subprocess.run(
         ["sh", "-s", "--", *arguments],

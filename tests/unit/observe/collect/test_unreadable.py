@@ -13,7 +13,7 @@ import pytest
 from blackstart.drivers.sections import (
     _BLOCKED,
     NO_RIGHT,
-    Section,
+    ScriptSection,
     SectionOutput,
     build_script,
     builtin_section,
@@ -25,7 +25,7 @@ from blackstart.drivers.sections import (
 from blackstart.model.results.cause import needs_root_cause
 from blackstart.observe.collect.host import access, boot
 from blackstart.observe.collect.host.files import files_section
-from blackstart.observe.collect.host.subject import Reader, Subject, split_unreadable
+from blackstart.observe.collect.host.subject import FactParser, FactTopic, split_unreadable
 from blackstart.predict.upgrades import collect as due
 from tests.support.hosts.read_only_commands import objections
 
@@ -47,7 +47,7 @@ def top() -> Iterator[Path]:
         yield top
 
 
-def as_user(*sections: Section) -> dict[str, SectionOutput]:
+def as_user(*sections: ScriptSection) -> dict[str, SectionOutput]:
     user = NOBODY if os.geteuid() == 0 else None
     done = subprocess.run(
         ["sh", "-s"],
@@ -112,9 +112,9 @@ def test_a_section_that_goes_on_after_a_denied_read_fails(top: Path, command: st
 
 def test_only_the_facts_that_use_an_unreadable_file_are_unknown(top: Path) -> None:
     paths = [f"{top}/{it}" for it in ("open/a.conf", "secret/a.conf", "closed/*.conf")]
-    section = files_section([Subject(lambda _: {}, files=dict.fromkeys(paths, "all"))])
+    section = files_section([FactTopic(lambda _: {}, files=dict.fromkeys(paths, "all"))])
     container = builtin_section("container", "echo container; echo user 1000")
-    reader = Reader("a1", [section, container], as_user(section, container))
+    reader = FactParser("a1", [section, container], as_user(section, container))
     assert reader.fact_from_file(paths[0], tuple).value == ((1, "text"),)
     assert reader.fact_from_file(f"{top}/open/missing", tuple).value == ()
     for fact in (

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.hosts.boot import Condition, PasswordPrompt, UserUnit
+from blackstart.model.hosts.boot import PasswordPrompt, UnmetUnitCondition, UserUnit
 from blackstart.model.hosts.manual_changes import SETTINGS, UnsavedSetting
 from blackstart.observe.collect.host.runtime_settings import parse_runtime_only_settings
 from tests.support.checks.host_boots import ask, saying
@@ -106,7 +106,9 @@ def test_conditions_that_do_not_hold(tmp_path: Path, text: str, there: bool, fai
         it.replace(f"{tmp_path}/{top}", f"/{top}")
         for it, top in ((str(file), "etc"), (line, "tmp"))
     )
-    assert found == ((Condition(unit="app.service", file=name, text=line),) if fails else ())
+    assert found == (
+        (UnmetUnitCondition(unit="app.service", file=name, text=line),) if fails else ()
+    )
 
 
 def test_a_condition_that_was_taken_back(tmp_path: Path) -> None:

@@ -10,10 +10,10 @@ from blackstart.cli import discover as command
 from blackstart.drivers.libvirt.domains import survey_domains
 from blackstart.drivers.names import DnsLookup
 from blackstart.loader.inventory import parse
-from blackstart.model.hypervisors.proxmox_survey import NodeSeen, Survey
+from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster, DiscoveredNode
 from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.document import render_hosts_inventory
-from blackstart.observe.discover.hosts import Hosts
+from blackstart.observe.discover.hosts import DiscoveredHosts
 from tests.support.sites.discovered_domains import found, text, virsh
 from tests.support.sites.discovered_guests import CARD, LOST, MAC, guest
 from tests.support.vendors.fake_virsh import NO_AGENT
@@ -26,10 +26,12 @@ def node_with_vm(error=NOT_CONFIGURED, arp_table="", resolver="", **config):
     vm = guest({**CARD, **config})
     facts = vm.facts.model_copy(update={"interfaces": Observed(source="api", error=error)})
     unread = ("domain", "stores", "backup_jobs", "uncovered", "managed", "hidden")
-    survey = Survey(
+    survey = DiscoveredCluster(
         name="pve1",
         version="9.2",
-        nodes=(NodeSeen(name="pve1", address=NODE, online=True, local=True, fingerprint=None),),
+        nodes=(
+            DiscoveredNode(name="pve1", address=NODE, online=True, local=True, fingerprint=None),
+        ),
         guests=(vm.model_copy(update={"facts": facts}),),
         templates=(),
         **dict.fromkeys(unread, Observed(source="api", error="not read")),
@@ -38,7 +40,7 @@ def node_with_vm(error=NOT_CONFIGURED, arp_table="", resolver="", **config):
     lines = [f"neighbour {address} dev vmbr0 lladdr {mac} STALE" for address, mac in rows]
     lines.append(f"resolver 0 nameserver {resolver}")
     host = found("pve1", NODE, kinds="proxmox", neighbours="\n".join(lines))
-    return Hosts((replace(host, cluster=Observed(source="pvesh", value=survey)),))
+    return DiscoveredHosts((replace(host, cluster=Observed(source="pvesh", value=survey)),))
 
 
 def discover(monkeypatch, hosts):

@@ -10,12 +10,12 @@ import pytest
 
 from blackstart.drivers.libvirt.domains import list_domains, survey_domains
 from blackstart.loader.inventory import parse
-from blackstart.model.hosts.survey import Domains, DomainSeen
-from blackstart.model.network.maas_facts import Interface, Link, MaasNode
+from blackstart.model.hosts.survey import DiscoveredDomain, Domains
+from blackstart.model.network.maas_facts import MaasInterface, MaasNode, SubnetLink
 from blackstart.model.values.observed import Observed
-from blackstart.observe.discover.document import MaasFound, render_maas_inventory
+from blackstart.observe.discover.document import DiscoveredMaas, render_maas_inventory
 from blackstart.observe.discover.domains import _unused_guest_name
-from blackstart.observe.discover.hosts import Hosts
+from blackstart.observe.discover.hosts import DiscoveredHosts
 from tests.support.sites.discovered_domains import GUEST, KVM, found, text, virsh
 from tests.support.vendors.fake_virsh import ANSWERS, MAC, NO_AGENT, UUID, Host
 
@@ -108,20 +108,20 @@ def test_nfs_server_is_not_declared_as_a_node_while_it_may_be_an_unidentified_gu
 
 def test_discover_combines_libvirt_hosts_with_the_machines_of_maas(tmp_path: Path) -> None:
     """One host is known to MAAS, the one with libvirt is not."""
-    link = Link(mode="static", address="192.0.2.21", subnet=None)
-    card = Interface(name="eth0", mac=None, links=(link,))
+    link = SubnetLink(mode="static", address="192.0.2.21", subnet=None)
+    card = MaasInterface(name="eth0", mac=None, links=(link,))
     machine = MaasNode(
         system_id="x", kind="machine", hostname="box", fqdn="box.lab.test", interfaces=(card,)
     )
     section = {"url": "https://192.0.2.53/MAAS", "key": "env:MAAS_KEY"}
-    maas = MaasFound(section, "192.0.2.53", {}, (), "3.6", (machine,))
+    maas = DiscoveredMaas(section, "192.0.2.53", {}, (), "3.6", (machine,))
     carrier = found("kvm1", KVM, kinds="libvirt")
-    read = Hosts((replace(carrier, domains=survey_domains(virsh(tmp_path), "kvm1")),))
+    read = DiscoveredHosts((replace(carrier, domains=survey_domains(virsh(tmp_path), "kvm1")),))
     inventory = parse(render_maas_inventory(maas, "today", read), "written")
     assert ([*inventory.nodes], [*inventory.guests]) == (["box", "kvm1"], ["web"])
 
 
 def test_duplicate_guest_name_is_made_unique_with_its_node_name_and_then_a_number() -> None:
-    web = DomainSeen.model_construct(name="web")
+    web = DiscoveredDomain.model_construct(name="web")
     names = [_unused_guest_name(web, "kvm1", taken) for taken in ((), {"web"}, {"web", "web-kvm1"})]
     assert names == ["web", "web-kvm1", "web-2"]

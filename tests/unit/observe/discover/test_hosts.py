@@ -15,19 +15,19 @@ from blackstart.drivers.names import DnsLookup
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import parse
-from blackstart.model.hosts.survey import Listener
-from blackstart.model.network.maas_facts import Interface, Link, MaasNode
+from blackstart.model.hosts.survey import TcpListener
+from blackstart.model.network.maas_facts import MaasInterface, MaasNode, SubnetLink
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.survey import parse_survey, read_listeners
 from blackstart.observe.discover.compare import render_comparison
 from blackstart.observe.discover.document import (
-    MaasFound,
+    DiscoveredMaas,
     render_hosts_inventory,
     render_maas_inventory,
 )
 from blackstart.observe.discover.endpoints import parse_libvirt_url, parse_ssh_destination
-from blackstart.observe.discover.hosts import HostFound, Hosts
+from blackstart.observe.discover.hosts import DiscoveredHost, DiscoveredHosts
 from tests.support.servers.tls_server import Authority, serving
 from tests.support.sites.discovered_hosts import (
     ME,
@@ -118,7 +118,9 @@ def discovered(daemons):
     seen = parse_survey(
         "box", {key: SectionOutput(tuple(it.split("\n"))) for key, it in answers.items()}
     )
-    return render_hosts_inventory(Hosts((HostFound("box", ONE, SshAccess(), seen),)), "today")
+    return render_hosts_inventory(
+        DiscoveredHosts((DiscoveredHost("box", ONE, SshAccess(), seen),)), "today"
+    )
 
 
 @pytest.mark.parametrize(
@@ -190,8 +192,8 @@ def test_discover_reads_a_host_and_its_listeners_over_ipv6(tmp_path: Path) -> No
     assert str(written(done).nodes["six"].address) == "::1"
     assert "#     tcp: '[::1]:80'" in done.stdout
     assert read_listeners(lines) == (
-        Listener(address="", port=80),
-        Listener(address="2001:db8::21", port=443),
+        TcpListener(address="", port=80),
+        TcpListener(address="2001:db8::21", port=443),
     )
 
 
@@ -407,8 +409,8 @@ def test_host_found_by_both_the_proxmox_api_and_ssh_is_declared_once(tmp_path: P
 
 def test_maas_machine_that_was_not_read_over_ssh_is_declared_without_a_login() -> None:
     def machine(name: str, address: str) -> MaasNode:
-        link = Link(mode="static", address=address, subnet=None)
-        card = Interface(name="eth0", mac=None, links=(link,))
+        link = SubnetLink(mode="static", address=address, subnet=None)
+        card = MaasInterface(name="eth0", mac=None, links=(link,))
         fqdn = f"{name}.lab.test"
         return MaasNode(
             system_id=name, kind="machine", hostname=name, fqdn=fqdn, interfaces=(card,)
@@ -418,10 +420,10 @@ def test_maas_machine_that_was_not_read_over_ssh_is_declared_without_a_login() -
         name: SectionOutput(tuple(text.split("\n"))) for name, text in plain("other", TWO).items()
     }
     access = SshAccess(user="root")
-    read = Hosts((HostFound("box1", TWO, access, parse_survey("box1", said)),))
+    read = DiscoveredHosts((DiscoveredHost("box1", TWO, access, parse_survey("box1", said)),))
     machines = (machine("box1", TWO), machine("box2", THREE))
     section = {"url": "https://192.0.2.53/MAAS", "key": "env:MAAS_KEY"}
-    maas = MaasFound(section, "192.0.2.53", {}, (), "3.6", machines)
+    maas = DiscoveredMaas(section, "192.0.2.53", {}, (), "3.6", machines)
     found = parse(render_maas_inventory(maas, "today", read), "written")
     assert [*found.nodes] == ["box1", "box2"]
     assert (found.ssh, found.nodes["box1"].ssh, found.nodes["box2"].ssh) == (access, None, "none")

@@ -8,10 +8,10 @@ from unittest.mock import Mock
 
 from blackstart.drivers.libvirt.domains import survey_domains
 from blackstart.loader.inventory import parse
-from blackstart.model.hosts.survey import Daemons
+from blackstart.model.hosts.survey import RunningDaemons
 from blackstart.observe.collect.local_machine import local_interface_to
-from blackstart.observe.discover.document import MaasFound, render_maas_inventory
-from blackstart.observe.discover.hosts import Hosts
+from blackstart.observe.discover.document import DiscoveredMaas, render_maas_inventory
+from blackstart.observe.discover.hosts import DiscoveredHosts
 from blackstart.observe.discover.maas_services import NO_SERVICES, find_maas_services
 from tests.support.invariants.drill_evidence import seen
 from tests.support.sites.discovered_domains import GUEST, KVM, found, virsh
@@ -23,7 +23,7 @@ def discovered(
     root: Path, interface: str | None = "eno1", answer: tuple[str, ...] = (GUEST,)
 ) -> str:
     host = found("kvm1", KVM, kinds="libvirt")
-    daemons = seen(Daemons(units=("maas-rackd.service",), udp_ports=(53, 67)))
+    daemons = seen(RunningDaemons(units=("maas-rackd.service",), udp_ports=(53, 67)))
     host = replace(
         host,
         domains=survey_domains(virsh(root), "kvm1"),
@@ -33,8 +33,8 @@ def discovered(
     printer = BOX.model_copy(update={"hostname": "printer", "interfaces": ()})
     services = find_maas_services(WELL, KVM, Mock(ask=lambda *_: seen(answer)), lambda _: interface)
     section = {"url": f"https://{KVM}/MAAS", "key": "env:KEY"}
-    maas = MaasFound(section, KVM, {}, (), "3.7", (same_mac, printer), services)
-    return render_maas_inventory(maas, "today", Hosts((host,)))
+    maas = DiscoveredMaas(section, KVM, {}, (), "3.7", (same_mac, printer), services)
+    return render_maas_inventory(maas, "today", DiscoveredHosts((host,)))
 
 
 def test_maas_device_with_the_mac_of_a_guest_is_not_reported_as_omitted(tmp_path: Path) -> None:

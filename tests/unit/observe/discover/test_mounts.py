@@ -8,7 +8,7 @@ from blackstart.model.site.inventory import SshAccess
 from blackstart.observe.collect.host.automounts import AUTOMOUNTS, read_automounts
 from blackstart.observe.collect.host.survey import parse_survey
 from blackstart.observe.discover.document import render_hosts_inventory
-from blackstart.observe.discover.hosts import HostFound, Hosts
+from blackstart.observe.discover.hosts import DiscoveredHost, DiscoveredHosts
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.sites.discovered_hosts import plain
 
@@ -34,17 +34,17 @@ Where=/mnt/music
 Type=cifs"""
 
 
-def host(name: str, address: str, **answers: str) -> HostFound:
+def host(name: str, address: str, **answers: str) -> DiscoveredHost:
     sections = plain(name, address, **answers).items()
     survey = parse_survey(
         name, {key: SectionOutput(tuple(text.split("\n"))) for key, text in sections}
     )
-    return HostFound(name, address, SshAccess(), survey)
+    return DiscoveredHost(name, address, SshAccess(), survey)
 
 
 def test_discover_declares_smb_mounts_and_idle_automounts() -> None:
     client = host("home", "192.0.2.10", mounted=MOUNTED, files=FSTAB, automounts=UNITS)
-    text = render_hosts_inventory(Hosts((client, host("nas", "192.0.2.20"))), "today")
+    text = render_hosts_inventory(DiscoveredHosts((client, host("nas", "192.0.2.20"))), "today")
     mounts = parse(text, "home.yaml").mounts.values()
     assert {mount.path: (mount.server, mount.export, mount.protocol) for mount in mounts} == {
         "/mnt/films": ("nas", "/films", "smb"),

@@ -10,13 +10,13 @@ from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.observe.collect.host.survey import parse_survey
 from blackstart.observe.discover.compare import find_missing_entries, render_comparison
 from blackstart.observe.discover.document import render_hosts_inventory
-from blackstart.observe.discover.hosts import HostFound, Hosts
+from blackstart.observe.discover.hosts import DiscoveredHost, DiscoveredHosts
 from blackstart.observe.discover.merge import add_missing_entries
 from tests.support.checks import look_power
 from tests.support.sites.discovered_hosts import plain
 
 
-def host(name: str, number: int, monitor: str = "") -> HostFound:
+def host(name: str, number: int, monitor: str = "") -> DiscoveredHost:
     address = f"192.0.2.{number}"
     files = dict(look_power.SETUPS["nut installed"])
     files["/etc/nut/upsmon.conf"] += f"MONITOR {monitor}\n" if monitor else ""
@@ -24,11 +24,11 @@ def host(name: str, number: int, monitor: str = "") -> HostFound:
         key: SectionOutput(tuple(text.splitlines())) for key, text in plain(name, address).items()
     }
     said |= look_power.shown(files, {})
-    return HostFound(address, address, SshAccess(), parse_survey(name, said))
+    return DiscoveredHost(address, address, SshAccess(), parse_survey(name, said))
 
 
-def text_of(*hosts: HostFound) -> str:
-    return render_hosts_inventory(Hosts(hosts), "today")
+def text_of(*hosts: DiscoveredHost) -> str:
+    return render_hosts_inventory(DiscoveredHosts(hosts), "today")
 
 
 def rack(pve2: str = "") -> str:

@@ -10,7 +10,7 @@ from blackstart.drivers.libvirt.driver import LibvirtDriver
 from blackstart.drivers.sections import run, shell_section
 from blackstart.model.hypervisors.incus_guests import NOT_RUNNING
 from blackstart.model.values.observed import Observed
-from blackstart.observe.discover.hosts import Hosts
+from blackstart.observe.discover.hosts import DiscoveredHosts
 from tests.support.sites.discovered_domains import KVM, found, virsh
 
 SLOW = Observed(source="ssh", error="no answer within 50 s")
@@ -19,7 +19,7 @@ SLOW = Observed(source="ssh", error="no answer within 50 s")
 @pytest.fixture
 def discover(monkeypatch):
     def invoke(kinds, **fields):
-        hosts = Hosts((replace(found("kvm1", KVM, kinds=kinds), **fields),))
+        hosts = DiscoveredHosts((replace(found("kvm1", KVM, kinds=kinds), **fields),))
         monkeypatch.setattr(command, "hosts_to_read", lambda *_: (("kvm1",), ()))
         monkeypatch.setattr(command, "read_hosts", lambda *_, **__: hosts)
         return CliRunner().invoke(command.discover, ["--host", KVM], catch_exceptions=False)

@@ -12,11 +12,11 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.maas.api import Key, MaasApi
+from blackstart.drivers.maas.api import MaasApi, MaasApiKey
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
 from blackstart.drivers.proxmox.driver import examine_node, examine_token
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.results.reachability import Reach, State, verdict_of
+from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState, verdict_of
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.k3s_facts import K3sNode
 from blackstart.model.values.observed import Observed
@@ -60,14 +60,16 @@ class TestProxmox:
         yield inventory, api
         api.close()
 
-    def both(self, port: int, ca: Path | None, **changes: Any) -> tuple[Reach, Reach]:
+    def both(
+        self, port: int, ca: Path | None, **changes: Any
+    ) -> tuple[ConnectivityResult, ConnectivityResult]:
         with self.asking(port, ca, **changes) as (inventory, api):
             return only(examine_node(inventory, api, "pve1")), only(examine_token(inventory, api))
 
     def test_reached(self, node: Server, authority: Authority) -> None:
         api, token = self.both(node.port, authority.ca)
-        assert (api.state, api.said) == (State.REACHED, "Proxmox VE 9.1.7")
-        assert (token.state, token.thing) == (State.REACHED, "token bob@pve!t1")
+        assert (api.state, api.said) == (ConnectivityState.REACHED, "Proxmox VE 9.1.7")
+        assert (token.state, token.thing) == (ConnectivityState.REACHED, "token bob@pve!t1")
         assert {asked.method for asked in node.asked} == {"GET"}
 
     def test_nodes_that_stand_alone_are_told(self, node: Server, authority: Authority) -> None:
@@ -75,7 +77,7 @@ class TestProxmox:
         api = ProxmoxApi(nodes, token=parse_token(TOKEN), ca=authority.ca, port=node.port)
         found = only(examine_token(declared(), api))
         api.close()
-        assert found.state is State.WRONG
+        assert found.state is ConnectivityState.WRONG
         assert found.said.startswith("pve2: not in the same cluster as pve1 (cluster/status); ")
         assert found.fix == ""
 
@@ -85,8 +87,8 @@ class TestProxmox:
             403, "Permission check failed (/, Sys.Audit)"
         )
         api, token = self.both(node.port, authority.ca)
-        assert api.state is State.REACHED
-        assert (token.state, token.fix) == (State.WRONG, GRANT)
+        assert api.state is ConnectivityState.REACHED
+        assert (token.state, token.fix) == (ConnectivityState.WRONG, GRANT)
         for words in ("Sys.Audit on /", "VM.Audit on /vms", "Datastore.Audit on /storage"):
             assert words in token.said
 
@@ -103,25 +105,31 @@ class TestProxmox:
         node.answers[f"{BASE}/access/acl"] = data([entry])
         _, token = self.both(node.port, authority.ca)
         if vmid == 999:
-            assert token.state is State.REACHED
+            assert token.state is ConnectivityState.REACHED
             assert token.said.endswith("; hidden from the token: /vms/999")
         else:
-            assert (token.state, token.said) == (State.WRONG, "the token has no access to /vms/100")
+            assert (token.state, token.said) == (
+                ConnectivityState.WRONG,
+                "the token has no access to /vms/100",
+            )
             assert token.fix == "pveum acl delete /vms/100 --users bob@pve --roles NoAccess"
 
     def test_a_token_that_is_refused(self, node: Server, authority: Authority) -> None:
         node.answers.clear()
         node.otherwise = replay("401-token-nosuch")
         for found in self.both(node.port, authority.ca):
-            assert (found.state, found.said) == (State.WRONG, "401 Authentication failed!")
+            assert (found.state, found.said) == (
+                ConnectivityState.WRONG,
+                "401 Authentication failed!",
+            )
             assert found.fix.endswith("pveum user token list bob@pve")
 
     def test_a_certificate_that_is_not_believed(self, node: Server, certificate: Path) -> None:
         api, _ = self.both(node.port, None)
-        assert api.state is State.WRONG
+        assert api.state is ConnectivityState.WRONG
         assert fingerprint(certificate) in api.fix
         api, _ = self.both(node.port, None, fingerprints={"pve1": "ab" * 32})
-        assert (api.state, "not the pinned one" in api.said) == (State.WRONG, True)
+        assert (api.state, "not the pinned one" in api.said) == (ConnectivityState.WRONG, True)
         assert node.asked == []
 
     def test_another_node_at_that_address(self, node: Server, authority: Authority) -> None:
@@ -129,13 +137,13 @@ class TestProxmox:
         node.answers[f"{BASE}/cluster/status"] = data([other])
         api, _ = self.both(node.port, authority.ca)
         assert (api.state, api.said) == (
-            State.WRONG,
+            ConnectivityState.WRONG,
             "the node that answers at this address is pve9",
         )
 
     def test_nobody_there(self, authority: Authority) -> None:
         for found in self.both(free_port(), authority.ca):
-            assert (found.state, found.said) == (State.AWAY, "pve1: Connection refused")
+            assert (found.state, found.said) == (ConnectivityState.AWAY, "pve1: Connection refused")
 
     def test_as_a_person_types_it(self, node: Server, authority: Authority, tmp_path: Path) -> None:
         file = tmp_path / "home.yaml"
@@ -166,22 +174,32 @@ class TestProxmox:
 @pytest.mark.parametrize(
     ("reply", "state", "said"),
     [
-        (Reply(body=b'{"is_superuser": true}'), State.REACHED, "as an administrator"),
-        (Reply(body=b'{"is_superuser": false}'), State.WRONG, "is not an administrator"),
-        (Reply(401, "x", b"Invalid access token: t"), State.WRONG, "does not know the token"),
-        (Reply(503, "x", b"busy"), State.AWAY, "503"),
+        (Reply(body=b'{"is_superuser": true}'), ConnectivityState.REACHED, "as an administrator"),
+        (
+            Reply(body=b'{"is_superuser": false}'),
+            ConnectivityState.WRONG,
+            "is not an administrator",
+        ),
+        (
+            Reply(401, "x", b"Invalid access token: t"),
+            ConnectivityState.WRONG,
+            "does not know the token",
+        ),
+        (Reply(503, "x", b"busy"), ConnectivityState.AWAY, "503"),
     ],
 )
-def test_maas(reply: Reply, state: State, said: str, tmp_path: Path) -> None:
+def test_maas(reply: Reply, state: ConnectivityState, said: str, tmp_path: Path) -> None:
     authority = Authority.make(tmp_path)
     with serving(authority.issue(tmp_path, "127.0.0.1")) as made:
         made.answers["GET /MAAS/api/2.0/users/"] = reply
         url = f"https://127.0.0.1:{made.port}/MAAS"
-        api = MaasApi(url, key=Key("c", "t0k3n", "s3cr3t"), ca=authority.ca)
+        api = MaasApi(url, key=MaasApiKey("c", "t0k3n", "s3cr3t"), ca=authority.ca)
         found = only(run.check_maas(declared(maas={"url": url, "key": "env:K"}), api))
         api.close()
     assert (found.state, said in found.said) == (state, True)
-    assert ("maas apikey" in found.fix) is (reply.status == 200 and state is State.WRONG)
+    assert ("maas apikey" in found.fix) is (
+        reply.status == 200 and state is ConnectivityState.WRONG
+    )
 
 
 class K3s:
@@ -209,16 +227,16 @@ class K3s:
 @pytest.mark.parametrize(
     ("told", "state", "granted"),
     [
-        ((), State.REACHED, False),
-        (("etcd failed",), State.REACHED, False),
-        (Rejected("k1: 403 nodes is forbidden"), State.WRONG, True),
-        (Rejected("k1: 401 Unauthorized"), State.WRONG, True),
-        (Rejected("k1: the answer is not the API's JSON"), State.WRONG, False),
-        (Unreachable("k1: Connection refused"), State.AWAY, False),
-        (TimedOut("k1: no answer within 5 s"), State.AWAY, False),
+        ((), ConnectivityState.REACHED, False),
+        (("etcd failed",), ConnectivityState.REACHED, False),
+        (Rejected("k1: 403 nodes is forbidden"), ConnectivityState.WRONG, True),
+        (Rejected("k1: 401 Unauthorized"), ConnectivityState.WRONG, True),
+        (Rejected("k1: the answer is not the API's JSON"), ConnectivityState.WRONG, False),
+        (Unreachable("k1: Connection refused"), ConnectivityState.AWAY, False),
+        (TimedOut("k1: no answer within 5 s"), ConnectivityState.AWAY, False),
     ],
 )
-def test_k3s(told: Any, state: State, granted: bool) -> None:
+def test_k3s(told: Any, state: ConnectivityState, granted: bool) -> None:
     api: Any = K3s(told)
     for found in (only(run.check_k3s_server(api, "k1")), only(run.check_k3s_nodes(api))):
         assert found.state is state
@@ -230,12 +248,12 @@ def test_k3s(told: Any, state: State, granted: bool) -> None:
 @pytest.mark.parametrize(
     ("told", "state", "mended"),
     [
-        ("on", State.REACHED, False),
-        (Rejected("pve1: its controller refuses user ops"), State.WRONG, True),
-        (Unreachable("pve1: no route"), State.AWAY, False),
+        ("on", ConnectivityState.REACHED, False),
+        (Rejected("pve1: its controller refuses user ops"), ConnectivityState.WRONG, True),
+        (Unreachable("pve1: no route"), ConnectivityState.AWAY, False),
     ],
 )
-def test_a_management_controller(told: Any, state: State, mended: bool) -> None:
+def test_a_management_controller(told: Any, state: ConnectivityState, mended: bool) -> None:
     found = only(run.check_bmc(contacts(declared(), power=NoPower(told)), "pve1", "redfish"))
     assert (found.state, "out_of_band" in found.fix) == (state, mended)
 
@@ -249,13 +267,25 @@ DNS = {
 @pytest.mark.parametrize(
     ("answer", "state"),
     [
-        (Observed(source="dns @192.0.2.53: web.lab.test A", value=("192.0.2.9",)), State.REACHED),
-        (Observed(source="dns @192.0.2.53: web.lab.test A: NXDOMAIN", value=()), State.REACHED),
-        (Observed(source="dns @192.0.2.53: web.lab.test A: REFUSED", value=()), State.WRONG),
-        (Observed(source="dns @192.0.2.53: web.lab.test A", error="timeout"), State.AWAY),
+        (
+            Observed(source="dns @192.0.2.53: web.lab.test A", value=("192.0.2.9",)),
+            ConnectivityState.REACHED,
+        ),
+        (
+            Observed(source="dns @192.0.2.53: web.lab.test A: NXDOMAIN", value=()),
+            ConnectivityState.REACHED,
+        ),
+        (
+            Observed(source="dns @192.0.2.53: web.lab.test A: REFUSED", value=()),
+            ConnectivityState.WRONG,
+        ),
+        (
+            Observed(source="dns @192.0.2.53: web.lab.test A", error="timeout"),
+            ConnectivityState.AWAY,
+        ),
     ],
 )
-def test_a_name_server(answer: Observed[tuple[str, ...]], state: State) -> None:
+def test_a_name_server(answer: Observed[tuple[str, ...]], state: ConnectivityState) -> None:
     names = Names(answer)
     found = only(run.check_name_server(contacts(declared(dns=DNS), names=names), "ns"))
     assert (found.state, names.asked) == (state, [("192.0.2.53", "web.lab.test")])
@@ -276,11 +306,11 @@ class TestDhcp:
     def test_an_interface_that_is_not_there(self, networks: dict[str, bool]) -> None:
         found = only(run.check_dhcp_interface("eno2", networks))
         said = "this machine has no interface eno2 (it has eno1, lo)"
-        assert (found.state, found.said) == (State.WRONG, said)
+        assert (found.state, found.said) == (ConnectivityState.WRONG, said)
 
     def test_one_that_is_down(self, networks: dict[str, bool]) -> None:
         found = only(run.check_dhcp_interface("eno1", networks))
-        assert (found.state, found.fix) == (State.WRONG, "ip link set eno1 up")
+        assert (found.state, found.fix) == (ConnectivityState.WRONG, "ip link set eno1 up")
 
     @pytest.mark.parametrize(
         ("code", "fix"),
@@ -296,9 +326,9 @@ class TestDhcp:
         def refuse(_: object) -> None:
             raise OSError(code, os.strerror(code))
 
-        monkeypatch.setattr(run.Wire, "open", refuse)
+        monkeypatch.setattr(run.DhcpEndpoints, "open", refuse)
         found = only(run.check_dhcp_interface("lo", networks))
-        assert (found.state, found.fix.startswith(fix)) == (State.WRONG, True)
+        assert (found.state, found.fix.startswith(fix)) == (ConnectivityState.WRONG, True)
 
     def test_one_that_can_be_used(
         self, networks: dict[str, bool], monkeypatch: pytest.MonkeyPatch
@@ -309,8 +339,8 @@ class TestDhcp:
             def close(self) -> None:
                 closed.append(True)
 
-        monkeypatch.setattr(run.Wire, "open", lambda _: Open())
-        assert only(run.check_dhcp_interface("lo", networks)).state is State.REACHED
+        monkeypatch.setattr(run.DhcpEndpoints, "open", lambda _: Open())
+        assert only(run.check_dhcp_interface("lo", networks)).state is ConnectivityState.REACHED
         assert closed == [True]
 
 
@@ -342,19 +372,19 @@ def test_who_hangs_is_away_and_keeps_nobody_waiting() -> None:
     found = run.check_all_endpoints(known, deadline_s=1.0)
     assert time.monotonic() - began < 25  # it hangs for 30 s
     states = {item.thing: item.state for item in found}
-    assert states == {"ssh pve1": State.CLOSED, "redfish pve1": State.AWAY}
+    assert states == {"ssh pve1": ConnectivityState.CLOSED, "redfish pve1": ConnectivityState.AWAY}
 
 
 @pytest.mark.parametrize(
     ("states", "code"),
     [
-        ([State.REACHED, State.CLOSED], 0),
-        ([State.REACHED, State.AWAY], 3),
-        ([State.REACHED, State.AWAY, State.WRONG], 1),
-        ([State.CLOSED], 3),
+        ([ConnectivityState.REACHED, ConnectivityState.CLOSED], 0),
+        ([ConnectivityState.REACHED, ConnectivityState.AWAY], 3),
+        ([ConnectivityState.REACHED, ConnectivityState.AWAY, ConnectivityState.WRONG], 1),
+        ([ConnectivityState.CLOSED], 3),
         ([], 3),
     ],
 )
-def test_the_exit_code(states: list[State], code: int) -> None:
-    things = [Reach(thing="x", state=state, said="y") for state in states]
+def test_the_exit_code(states: list[ConnectivityState], code: int) -> None:
+    things = [ConnectivityResult(thing="x", state=state, said="y") for state in states]
     assert verdict_of(things).exit_code == code

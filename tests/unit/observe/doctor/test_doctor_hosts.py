@@ -15,7 +15,7 @@ from blackstart.drivers.sections import shell_section
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import Privilege
 from blackstart.model.hypervisors.libvirt_guests import QEMU
-from blackstart.model.results.reachability import Reach, State
+from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
 from blackstart.observe.doctor import run
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.servers import sshd as server
@@ -29,7 +29,7 @@ ME = pwd.getpwuid(os.getuid()).pw_name
 class TestHosts:
     """By ssh, at a real sshd."""
 
-    def look(self, sshd: server.Sshd, **changes: Any) -> Reach:
+    def look(self, sshd: server.Sshd, **changes: Any) -> ConnectivityResult:
         target = sshd.target(**changes)
         access = {"user": target.user, "port": target.port, "key": f"file:{target.key}"}
         runner = SshRunner({"pve1": target})
@@ -40,14 +40,14 @@ class TestHosts:
     def test_reached_by_one_login(self, sshd: server.Sshd) -> None:
         found = self.look(sshd)
         if os.getuid() == 0:
-            assert (found.state, found.said) == (State.REACHED, "as root")
+            assert (found.state, found.said) == (ConnectivityState.REACHED, "as root")
         assert sshd.dialled() == 1
 
     def test_an_unknown_host_key_is_never_accepted(self, sshd: server.Sshd) -> None:
         sshd.write_known_hosts()
         for _ in range(2):
             found = self.look(sshd)
-            assert found.state is State.WRONG
+            assert found.state is ConnectivityState.WRONG
             assert (
                 f"`ssh-keyscan -p {sshd.port} 127.0.0.1` prints the key of whatever" in found.said
             )
@@ -59,39 +59,44 @@ class TestHosts:
         other = server.make_key(tmp_path / "other")
         sshd.write_known_hosts(f"[127.0.0.1]:{sshd.port} {other}")
         found = self.look(sshd)
-        assert (found.state, found.fix) == (State.WRONG, "")
+        assert (found.state, found.fix) == (ConnectivityState.WRONG, "")
         assert "its host key differs" in found.said
 
     def test_a_key_that_is_refused(self, sshd: server.Sshd, tmp_path: Path) -> None:
         server.make_key(tmp_path / "stranger")
         found = self.look(sshd, key=tmp_path / "stranger")
-        assert found.state is State.WRONG
+        assert found.state is ConnectivityState.WRONG
         copy = f"ssh-copy-id -i {tmp_path}/stranger -p {sshd.port} {ME}@127.0.0.1"
         assert found.fix == copy
         assert sshd.dialled() == 1
 
     def test_nobody_listens(self, sshd: server.Sshd) -> None:
         found = self.look(sshd, port=free_port())
-        assert (found.state, "Connection refused" in found.said) == (State.AWAY, True)
+        assert (found.state, "Connection refused" in found.said) == (ConnectivityState.AWAY, True)
 
 
 @pytest.mark.parametrize(
     ("uid", "journal", "state", "said"),
     [
-        (0, "", State.REACHED, "as root"),
-        (1000, "Linux version 6.12", State.REACHED, "as drill, who is not root: drills and some"),
-        (1000, "", State.WRONG, "drill may not read the kernel's journal"),
+        (0, "", ConnectivityState.REACHED, "as root"),
+        (
+            1000,
+            "Linux version 6.12",
+            ConnectivityState.REACHED,
+            "as drill, who is not root: drills and some",
+        ),
+        (1000, "", ConnectivityState.WRONG, "drill may not read the kernel's journal"),
     ],
 )
 def test_as_whom_a_host_lets_us_in(
-    uid: int, journal: str, state: State, said: str, tmp_path: Path
+    uid: int, journal: str, state: ConnectivityState, said: str, tmp_path: Path
 ) -> None:
     tool(tmp_path, "id", f"echo {uid}")
     tool(tmp_path, "journalctl", f"echo '{journal}' | grep . || true")
     known = contacts(declared(ssh={"user": "drill"}), LocalRunner(tmp_path))
     found = only(run.check_host(known, "pve1"))
     assert (found.state, found.said.startswith(said)) == (state, True)
-    fix = "usermod -aG systemd-journal drill  # on pve1" if state is State.WRONG else ""
+    fix = "usermod -aG systemd-journal drill  # on pve1" if state is ConnectivityState.WRONG else ""
     assert found.fix == fix
 
 
@@ -101,7 +106,10 @@ def test_missing_sudo_password_is_named_instead_of_the_unreadable_journal(tmp_pa
     known = contacts(declared(ssh={"user": "drill"}), LocalRunner(tmp_path))
     known = replace(known, privilege=lambda _: Privilege.NEEDS_PASSWORD)
     result = only(run.check_host(known, "pve1"))
-    assert (result.state, result.said) == (State.WRONG, "sudo needs a password for drill")
+    assert (result.state, result.said) == (
+        ConnectivityState.WRONG,
+        "sudo needs a password for drill",
+    )
     assert "set `sudo_password:`" in result.fix
 
 
@@ -110,12 +118,12 @@ def test_a_guest_in_a_container_has_no_kernels_journal(tmp_path: Path) -> None:
     tool(tmp_path, "journalctl", "exit 1")
     guest = {**MAC, "address": "127.0.0.2", "ssh": True}
     known = contacts(declared(guests={"web": guest}), LocalRunner(tmp_path))
-    assert only(run.check_host(known, "web")).state is State.REACHED
+    assert only(run.check_host(known, "web")).state is ConnectivityState.REACHED
 
 
 def test_a_closed_host_is_no_fault_and_says_what_would_open_it() -> None:
     found = only(run.check_host(contacts(declared(ssh="none")), "pve1"))
-    assert (found.state, found.fix) == (State.CLOSED, "")
+    assert (found.state, found.fix) == (ConnectivityState.CLOSED, "")
     assert "give `ssh:` a user and key" in found.said
 
 
@@ -124,7 +132,7 @@ def test_a_nas_without_a_login_is_told_what_to_declare() -> None:
     refused = only(run.check_host(contacts(declared(nodes={"nas": nas})), "nas"))
     assert refused.fix.startswith("if nas has no ssh login, write `ssh: none` below nodes.nas")
     closed = only(run.check_host(contacts(declared(nodes={"nas": {**nas, "ssh": "none"}})), "nas"))
-    assert (closed.state, "judges this NAS by" in closed.said) == (State.CLOSED, True)
+    assert (closed.state, "judges this NAS by" in closed.said) == (ConnectivityState.CLOSED, True)
 
 
 class TestLibvirt:
@@ -134,15 +142,19 @@ class TestLibvirt:
         proxmox=None, ssh={"user": "drill"}, nodes={"kvm1": {"address": "::1", "api": "libvirt"}}
     )
 
-    def look(self, host: Host) -> Reach:
+    def look(self, host: Host) -> ConnectivityResult:
         host.program("id", "echo 0")
         login, api = run.check_host(contacts(self.SITE, host), "kvm1")
-        assert (login.thing, login.state, api.thing) == ("ssh kvm1", State.REACHED, "api kvm1")
+        assert (login.thing, login.state, api.thing) == (
+            "ssh kvm1",
+            ConnectivityState.REACHED,
+            "api kvm1",
+        )
         return api
 
     def test_it_answers(self, tmp_path: Path) -> None:
         found = self.look(Host(tmp_path, {"list": "one\ntwo\n\n"}))
-        assert (found.state, found.said) == (State.REACHED, "libvirt, 2 guests")
+        assert (found.state, found.said) == (ConnectivityState.REACHED, "libvirt, 2 guests")
 
     @pytest.mark.parametrize(
         ("said", "fix"),
@@ -154,21 +166,21 @@ class TestLibvirt:
     )
     def test_it_refuses(self, tmp_path: Path, said: str, fix: str) -> None:
         found = self.look(Host(tmp_path, {"list.error": f"error: {said}"}))
-        assert (found.state, found.fix) == (State.WRONG, f"{fix}  # on kvm1")
+        assert (found.state, found.fix) == (ConnectivityState.WRONG, f"{fix}  # on kvm1")
         assert said in found.said
 
     def test_it_is_not_woken(self, tmp_path: Path) -> None:
         host = Host(tmp_path, {"list": "one\n"})
         host.program("systemctl", "exit 3")
         found = self.look(host)
-        assert (found.state, host.asked) == (State.WRONG, [])
+        assert (found.state, host.asked) == (ConnectivityState.WRONG, [])
         assert found.fix.startswith("systemctl start libvirtd.service || ")
 
     def test_there_is_no_virsh(self, tmp_path: Path) -> None:
         host = Host(tmp_path, {"list.error": "sh: 1: virsh is not installed"})
         found = self.look(host)
         assert (found.state, found.fix) == (
-            State.WRONG,
+            ConnectivityState.WRONG,
             "apt install libvirt-clients  # on kvm1",
         )
 
@@ -177,4 +189,4 @@ class TestLibvirt:
         monkeypatch.setitem(domains.LISTED, QEMU, question)
         host = Host(tmp_path, {})
         host.program("virsh", "exec sleep 5")
-        assert self.look(host).state is State.AWAY
+        assert self.look(host).state is ConnectivityState.AWAY

@@ -5,7 +5,7 @@ import os
 import pytest
 
 from blackstart.observe.hoststate.agent import accounts
-from blackstart.observe.hoststate.agent.accounts import Credentials
+from blackstart.observe.hoststate.agent.accounts import ProcessCredentials
 from blackstart.observe.hoststate.agent.walk import count_files
 from tests.support.states.subject_cases import case, lost, table, warning
 
@@ -45,13 +45,16 @@ def test_file_is_unreadable_if_its_mode_or_that_of_a_parent_directory_denies_acc
     script.touch()
     for path, mode in ((tmp_path, 0o755), (script.parent, directory), (script, file)):
         path.chmod(mode)
-    reader = Credentials(os.geteuid() + 1, frozenset([script.stat().st_gid] * is_member))
+    reader = ProcessCredentials(os.geteuid() + 1, frozenset([script.stat().st_gid] * is_member))
     assert count_files(str(tmp_path), lambda _: False, reader=reader)["unreadable"] == unreadable
 
 
 @pytest.mark.parametrize(
     ("capabilities", "expected"),
-    [("0000000000000400", Credentials(33, frozenset({33, 4, 44}))), ("000001ffffffffff", None)],
+    [
+        ("0000000000000400", ProcessCredentials(33, frozenset({33, 4, 44}))),
+        ("000001ffffffffff", None),
+    ],
 )
 def test_process_uid_and_groups_are_omitted_if_a_capability_overrides_file_permissions(
     monkeypatch, capabilities, expected

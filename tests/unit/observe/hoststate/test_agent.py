@@ -13,16 +13,16 @@ import pytest
 from blackstart.linux.mounts import parse_mountinfo
 from blackstart.observe.hoststate import agent, remote
 from blackstart.observe.hoststate.agent.databases import _read_mysql_files
-from blackstart.observe.hoststate.agent.disks import Disks
+from blackstart.observe.hoststate.agent.disks import DiskIndex
 from blackstart.observe.hoststate.agent.jobs import AT_ONCE, TIMED_OUT
 from blackstart.observe.hoststate.agent.listeners import _zone_records
 from blackstart.observe.hoststate.agent.mounts import resolve
-from blackstart.observe.hoststate.agent.protocols import Direct, ask
+from blackstart.observe.hoststate.agent.protocols import DirectTransport, ask
 from blackstart.observe.hoststate.agent.request_plan import send_in_turn
 from blackstart.observe.hoststate.agent.walk import MOST_ENTRIES, count_files
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import Exchange, Question, ServiceReply
-from blackstart.observe.hoststate.outside import Outside
+from blackstart.observe.hoststate.model import RequestAndReply, ServiceReply, ServiceRequest
+from blackstart.observe.hoststate.outside import ExternalAccess
 from tests.support.servers.agent_targets import questions, server
 from tests.support.states.host_states import state
 
@@ -58,7 +58,7 @@ def test_http_redirect_to_a_setup_page_is_recorded_without_its_query_string(serv
         "/start?token=abc": (200, "<title>Setup</title>"),
     }
     question = {"protocol": "http", "address": "127.0.0.1", "port": server.server_port}
-    answer = ask(question, Direct(), 60)
+    answer = ask(question, DirectTransport(), 60)
     assert (answer["status"], answer["redirect"], answer["page"]) == (
         302,
         "/start",
@@ -69,8 +69,8 @@ def test_http_redirect_to_a_setup_page_is_recorded_without_its_query_string(serv
 def test_http_probing_of_a_port_stops_after_its_first_401_response(server):
     server.pages = {"/": (401, "")}
     place = {"protocol": "http", "endpoint": "e", "owner": "o", "address": "127.0.0.1"}
-    asked = [Question(id=it, port=server.server_port, **place) for it in "abc"]
-    found = Outside(Direct(), "127.0.0.1").send(asked, (), 60)
+    asked = [ServiceRequest(id=it, port=server.server_port, **place) for it in "abc"]
+    found = ExternalAccess(DirectTransport(), "127.0.0.1").send(asked, (), 60)
     assert server.seen == ["/"]
     assert [bool(it.answer.skipped) for it in found.values()] == [False, True, True]
 
@@ -176,9 +176,13 @@ def test_http_503_is_not_a_regression_on_an_nginx_site_limited_to_one_request_pe
         "server { listen 81; location / { limit_req zone=slow; } } }"
     )
     (asked,) = questions("nginx", [f"nginx -c {file}"], f"{port}/tcp")
-    question = Question(id="q", endpoint="", owner="nginx.service", port=port, **asked)
+    question = ServiceRequest(id="q", endpoint="", owner="nginx.service", port=port, **asked)
     before, after = (
-        state(answers={"q": Exchange(question=question, answer=ServiceReply(status=it, final=it))})
+        state(
+            answers={
+                "q": RequestAndReply(question=question, answer=ServiceReply(status=it, final=it))
+            }
+        )
         for it in (200, 503)
     )
     assert len(compare(before, after).lost) == count
@@ -270,4 +274,4 @@ def test_smb_nfs_and_mqtt_probes_tell_an_accepted_connection_from_a_denied_one(
 )
 def test_agent_skips_a_non_root_mount_whose_disk_may_be_spun_down(line, reason):
     (mount,) = parse_mountinfo([f"2 1 {line}"])
-    assert Disks({}, ["8:17"]).reason_to_spare(mount) == reason
+    assert DiskIndex({}, ["8:17"]).reason_to_spare(mount) == reason

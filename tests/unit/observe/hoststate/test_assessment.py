@@ -4,15 +4,21 @@ import re
 
 import pytest
 
-from blackstart.drills.invariants.came_back import HostRecord, judge_host
+from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate import logs
 from blackstart.observe.hoststate.assessment import EVIDENCE_LINES, assess
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.compare import compare, without_variation
-from blackstart.observe.hoststate.comparison import Comparison, rules_for
-from blackstart.observe.hoststate.model import NO_SYSTEMD, UNAVAILABLE, HostState, Listener, Ports
+from blackstart.observe.hoststate.comparison import StateChangesBuilder, rules_for
+from blackstart.observe.hoststate.model import (
+    NO_SYSTEMD,
+    UNAVAILABLE,
+    HostState,
+    Listener,
+    ListeningPorts,
+)
 from blackstart.observe.hoststate.tolerances import find_tolerance
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import site
@@ -24,7 +30,7 @@ FAILS, LACKS = unknown_fact("test", "exit 1"), unknown_fact("test", f"{UNAVAILAB
 
 
 def problem(part, subject="", **fields):
-    return Problem(part=part, text="", subject=subject, **fields)
+    return StateRegression(part=part, text="", subject=subject, **fields)
 
 
 FAILED_UNIT = problem("units", "a.service", after="failed")
@@ -172,7 +178,10 @@ def test_summary_of_a_passed_comparison_says_what_was_not_compared(result, optio
     ("after", "came_back"),
     [
         (BROKEN, {"unit": 0, "port": 0}),
-        (state(**units({"a.service": unit()}), ports=Ports(listeners={})), {"unit": 1, "port": 0}),
+        (
+            state(**units({"a.service": unit()}), ports=ListeningPorts(listeners={})),
+            {"unit": 1, "port": 0},
+        ),
         (state(**units({"a.service": unit()}, "starting"), ports=PORTS), {"unit": 1, "port": 2}),
         (state(**units({"a.service": unit("failed"), "b.service": unit("failed")})), {"unit": 0}),
     ],
@@ -193,7 +202,7 @@ def test_summary_counts_the_units_and_ports_without_a_problem_as_recovered(after
     ],
 )
 def test_reboot_is_recognised_by_the_boot_id_or_the_start_of_systemd(before, after, rebooted):
-    assert Comparison(state(**before), state(**after)).rebooted is rebooted
+    assert StateChangesBuilder(state(**before), state(**after)).rebooted is rebooted
 
 
 @pytest.mark.parametrize(
@@ -209,7 +218,7 @@ def test_reboot_is_recognised_by_the_boot_id_or_the_start_of_systemd(before, aft
 def test_suggested_log_command_uses_the_latest_known_name_of_the_container(owner, command):
     before = state(**engines(both={"name": "old"}, gone={"name": "old"}))
     after = state(**engines(both={"name": "new", "engine": "podman"}))
-    assert Comparison(before, after).log_command(owner) == command
+    assert StateChangesBuilder(before, after).log_command(owner) == command
 
 
 @pytest.mark.parametrize("host", ["a1", "nas", "box"])
@@ -228,21 +237,29 @@ EDITED = state(edited=tuple(f"/etc/firewalld/{it}" for it in "abcde"))
     ("record", "twin", "expected"),
     [
         (
-            HostRecord(WELL, BROKEN),
+            HostStatesAroundFault(WELL, BROKEN),
             False,
             [("fail", "; inspect: on nas: systemctl status -- a.service")],
         ),
-        (HostRecord(WELL, BROKEN), True, [("fail", "")]),
-        (HostRecord(WELL, STARTING), False, [("fail", "still activating")]),
-        (HostRecord(WELL, STARTING), True, [("unproven", "still activating")]),
-        (HostRecord(WELL, UNREAD), False, [("unproven", "ports could not be read now: exit 1")]),
-        (HostRecord(None, WELL, "nas: x"), False, [("unproven", "before the fault: x")]),
-        (HostRecord(None, is_optional=True), False, []),
-        (HostRecord(WELL, error="x", is_optional=True), False, [("fail", "now fails: x")]),
-        (HostRecord(WELL, error="x"), True, [("unproven", "now fails: x")]),
-        (HostRecord(WELL), False, [("unproven", "the drill ended first")]),
+        (HostStatesAroundFault(WELL, BROKEN), True, [("fail", "")]),
+        (HostStatesAroundFault(WELL, STARTING), False, [("fail", "still activating")]),
+        (HostStatesAroundFault(WELL, STARTING), True, [("unproven", "still activating")]),
         (
-            HostRecord(EDITED, error="x", lockout_risks="1234"),
+            HostStatesAroundFault(WELL, UNREAD),
+            False,
+            [("unproven", "ports could not be read now: exit 1")],
+        ),
+        (HostStatesAroundFault(None, WELL, "nas: x"), False, [("unproven", "before the fault: x")]),
+        (HostStatesAroundFault(None, is_optional=True), False, []),
+        (
+            HostStatesAroundFault(WELL, error="x", is_optional=True),
+            False,
+            [("fail", "now fails: x")],
+        ),
+        (HostStatesAroundFault(WELL, error="x"), True, [("unproven", "now fails: x")]),
+        (HostStatesAroundFault(WELL), False, [("unproven", "the drill ended first")]),
+        (
+            HostStatesAroundFault(EDITED, error="x", lockout_risks="1234"),
             False,
             [("fail", "x; 1; 2; 3; edited...firewalld/d and 1 more")],
         ),
@@ -256,12 +273,15 @@ def test_host_verdict_is_fail_only_for_a_regression_that_was_observed_on_the_rea
 
 
 def test_service_that_is_still_starting_fails_the_host_verdict_by_default():
-    assert judge_host(site(), "nas", HostRecord(WELL, STARTING), TODAY)[0][0].verdict == "fail"
+    assert (
+        judge_host(site(), "nas", HostStatesAroundFault(WELL, STARTING), TODAY)[0][0].verdict
+        == "fail"
+    )
 
 
 def test_journalctl_command_for_a_user_unit_filters_on_the_systemd_user_unit_field():
     before = state(**units({"user@1000.service": unit()}))
-    command = Comparison(before, before).log_command("wiki.service")
+    command = StateChangesBuilder(before, before).log_command("wiki.service")
     assert command == "journalctl -n 50 _SYSTEMD_USER_UNIT=wiki.service"
 
 
@@ -315,7 +335,7 @@ def listening(boot_id, owners):
         for port, name in owners.items()
     }
     running = units({"dnsmasq.service": unit(), "unbound.service": unit()})
-    return state(**boot(boot_id), **running, ports=Ports(listeners=listeners))
+    return state(**boot(boot_id), **running, ports=ListeningPorts(listeners=listeners))
 
 
 def printed_paths(before, after):

@@ -5,19 +5,19 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.observe.hoststate.agent.actions import ACTION
-from blackstart.observe.hoststate.agent.processes import Process
-from blackstart.observe.hoststate.agent.protocols import Direct, ask
+from blackstart.observe.hoststate.agent.processes import HostProcess
+from blackstart.observe.hoststate.agent.protocols import DirectTransport, ask
 from blackstart.observe.hoststate.agent.request_plan import (
     AT_LAN_ADDRESS,
     _questions,
     _skip_proxies,
     send_in_turn,
 )
-from blackstart.observe.hoststate.agent.services import Endpoint
+from blackstart.observe.hoststate.agent.services import ServiceEndpoint
 from blackstart.observe.hoststate.causes import group_by_cause
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import Exchange, Question, ServiceReply
-from blackstart.observe.hoststate.outside import MOST_REFUSALS, MOST_TIMEOUTS, Outside
+from blackstart.observe.hoststate.model import RequestAndReply, ServiceReply, ServiceRequest
+from blackstart.observe.hoststate.outside import MOST_REFUSALS, MOST_TIMEOUTS, ExternalAccess
 from blackstart.observe.hoststate.subjects.firewall import blocked_ports
 from tests.support.servers.agent_targets import (
     questions,
@@ -36,10 +36,10 @@ def nginx_questions(tmp_path, directives):
 
 def addressed(asked, *, indirect=False):
     """Return the address that the agent chooses for each question, by the question's id."""
-    process = Process(1, 0, "nginx", "nginx.service", "")
+    process = HostProcess(1, 0, "nginx", "nginx.service", "")
     services = SimpleNamespace(
         request={"questions": None, "uplinks": [LAN], "indirect": indirect},
-        endpoints=[Endpoint("81/tcp", "nginx.service", process, "81/tcp", 81, ["0.0.0.0"])],
+        endpoints=[ServiceEndpoint("81/tcp", "nginx.service", process, "81/tcp", 81, ["0.0.0.0"])],
         configured={"nginx.service": {"questions": {"81/tcp": asked}}},
     )
     return {it["id"]: it["address"] for _, it in _questions(services) if it["protocol"] == "http"}
@@ -125,7 +125,7 @@ def test_http_redirect_that_now_points_to_another_port_is_reported_as_a_regressi
     def redirect(port):
         server.pages = {"/": (302, f"http://a.lan:{port}/")}
         question = {"protocol": "http", "address": "127.0.0.1", "port": server.server_port}
-        return state(**page(302, redirect=ask(question, Direct(), 60)["redirect"]))
+        return state(**page(302, redirect=ask(question, DirectTransport(), 60)["redirect"]))
 
     (loss,) = compare(redirect(8443), redirect(8444)).lost
     assert "302 to http://a.lan:8443/, and now 302 to http://a.lan:8444/" in loss.text
@@ -142,7 +142,7 @@ def test_dns_probes_for_dnsmasq_query_the_mx_and_srv_records_in_its_config(tmp_p
 
 def question(key, **fields):
     usual = {"protocol": "http", "endpoint": key, "owner": "nginx.service", "port": 80}
-    return Question(id=key, **usual | fields)
+    return ServiceRequest(id=key, **usual | fields)
 
 
 @pytest.mark.parametrize(("verdict", "count"), [("ACCEPT", 1), ("DROP", 0)])
@@ -150,8 +150,8 @@ def test_port_that_the_host_firewall_drops_is_not_probed_from_the_network(verdic
     parts = rules(f"-A INPUT -p tcp --dport 80 -j {verdict}")
     blocked = blocked_ports(state(**parts, routes={"default via 192.0.2.1": "eth0"}))
     asked = question("q", listens_on=("0.0.0.0",))
-    inside = {"q": Exchange(question=asked, answer=ServiceReply(status=200, final=200))}
-    assert len(Outside(Direct(), LAN).choose(inside, blocked)) == count
+    inside = {"q": RequestAndReply(question=asked, answer=ServiceReply(status=200, final=200))}
+    assert len(ExternalAccess(DirectTransport(), LAN).choose(inside, blocked)) == count
 
 
 def test_probing_from_the_network_stops_after_a_few_connection_timeouts():
@@ -161,7 +161,7 @@ def test_probing_from_the_network_stops_after_a_few_connection_timeouts():
         tried.append(arguments)
         raise TimeoutError("timed out")
 
-    Outside(SimpleNamespace(connect=connect), LAN).send(
+    ExternalAccess(SimpleNamespace(connect=connect), LAN).send(
         [question(str(it), address=LAN) for it in range(50)], (), 1
     )
     assert MOST_TIMEOUTS <= len(tried) < MOST_TIMEOUTS + MOST_REFUSALS
@@ -171,7 +171,7 @@ def test_url_that_answered_before_is_still_probed_when_another_url_refuses_reque
     server.pages = {"/open": (200, "hello")}
     place = {"endpoint": "e", "address": "127.0.0.1", "port": server.server_port}
     asked = [question(it, path=it, **place) for it in ("/closed", "/open", "/new")]
-    Outside(Direct(), "127.0.0.1").send(asked, ["/closed"], 60, answered=["/open"])
+    ExternalAccess(DirectTransport(), "127.0.0.1").send(asked, ["/closed"], 60, answered=["/open"])
     assert server.seen == ["/open"]
 
 
@@ -179,7 +179,9 @@ def test_virtual_hosts_are_grouped_in_one_finding_only_if_they_return_the_same_e
     def sites(**statuses):
         return state(
             answers={
-                key: Exchange(question=question(key), answer=ServiceReply(status=it, final=it))
+                key: RequestAndReply(
+                    question=question(key), answer=ServiceReply(status=it, final=it)
+                )
                 for key, it in statuses.items()
             }
         )

@@ -3,16 +3,21 @@
 import pytest
 
 from blackstart.model.results.verdict import Verdict
-from blackstart.model.snapshots.cluster import Defect, Health, Member, View
+from blackstart.model.snapshots.cluster import (
+    ClusterDefect,
+    ClusterMember,
+    MachineClusterReport,
+    MemberHealth,
+)
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.gaps import gaps_of
-from blackstart.observe.hoststate.recovery import Status
+from blackstart.observe.hoststate.recovery import PendingReason
 from blackstart.predict.upgrades.comparison import comparison_findings
-from blackstart.reports.questions import Measurements
+from blackstart.reports.questions import RecoveryMeasurements
 from tests.support.states.cluster_states import compare_site, host
 from tests.support.states.cluster_views import FLOATING, cluster, keepalived, member
 
-DOWN = Health.UNHEALTHY
+DOWN = MemberHealth.UNHEALTHY
 
 
 def losses(before, after):
@@ -22,7 +27,7 @@ def losses(before, after):
 
 def everywhere(judged, *, rebooted="", **states):
     """Return the states of a, b and c, which all report the same cluster."""
-    view = View(clusters=(judged,))
+    view = MachineClusterReport(clusters=(judged,))
     return {
         name: host(view, boot="second" if name == rebooted else "first", **states.get(name, {}))
         for name in "abc"
@@ -89,7 +94,7 @@ def test_failed_unit_is_the_cause_of_its_members_absence():
 
 
 def test_damage_from_before_the_reboot_is_no_loss():
-    link = Defect(key="links/1", text="link 1 is down")
+    link = ClusterDefect(key="links/1", text="link 1 is down")
     damaged = cluster("a", "b", member("c", DOWN), defects=(link,))
 
     assert losses(everywhere(damaged), everywhere(damaged, rebooted="a")) == {}
@@ -106,16 +111,18 @@ def test_member_that_has_left_its_cluster_is_a_loss():
 
 
 def test_member_that_is_catching_up_is_awaited_and_then_unproven():
-    after = everywhere(cluster("a", "b", member("c", Health.RECOVERING)))
+    after = everywhere(cluster("a", "b", member("c", MemberHealth.RECOVERING)))
 
     (item,) = compare_site(everywhere(cluster("a", "b", "c")), after)["c"].results()
 
-    assert (item.status, item.verdict) == (Status.RECOVERING, Verdict.UNPROVEN)
+    assert (item.status, item.verdict) == (PendingReason.RECOVERING, Verdict.UNPROVEN)
     assert item.reason == "etcd member c is 7 s behind"
 
 
 def test_cluster_whose_status_times_out_is_unproven():
-    silent = cluster(Member(is_local=True, health=Health.UNKNOWN), id="", error="timed out")
+    silent = cluster(
+        ClusterMember(is_local=True, health=MemberHealth.UNKNOWN), id="", error="timed out"
+    )
 
     results = compare_site(everywhere(cluster("a", "b", "c")), everywhere(silent))
 
@@ -131,22 +138,24 @@ def test_loss_in_an_upgrade_has_its_own_check_so_that_no_older_acceptance_hides_
     assert failed == ["clusters_survive_the_upgrade"]
 
 
-@pytest.mark.parametrize(("health", "gaps"), [(Health.HEALTHY, 0), (Health.UNKNOWN, 1)])
+@pytest.mark.parametrize(("health", "gaps"), [(MemberHealth.HEALTHY, 0), (MemberHealth.UNKNOWN, 1)])
 def test_port_of_a_member_is_no_gap_if_its_cluster_reports_its_health(health, gaps):
-    own = Member(is_local=True, health=health, units=("ceph-osd@0.service",))
+    own = ClusterMember(is_local=True, health=health, units=("ceph-osd@0.service",))
     unasked = {"ceph-osd@0.service: the answer of port 6800/tcp": "no harmless request is known"}
-    osd = host(View(clusters=(cluster(own, kind="ceph"),))).model_copy(update={"gaps": unasked})
+    osd = host(MachineClusterReport(clusters=(cluster(own, kind="ceph"),))).model_copy(
+        update={"gaps": unasked}
+    )
 
     assert len([*gaps_of(osd)]) == gaps
 
 
 @pytest.mark.parametrize(
     ("health", "text"),
-    [(Health.HEALTHY, "1 of 1; etcd is redundant again"), (DOWN, "0 of 1; failed: etcd")],
+    [(MemberHealth.HEALTHY, "1 of 1; etcd is redundant again"), (DOWN, "0 of 1; failed: etcd")],
 )
 def test_row_counts_a_cluster_once_and_says_whether_it_is_redundant(health, text):
     after = everywhere(cluster("a", member("b", health), "c"), rebooted="a")
-    measured = Measurements()
+    measured = RecoveryMeasurements()
     for name, result in compare_site(everywhere(cluster(*"abc")), after).items():
         measured.add_host(name, result.coverage, Verdict.PASS)
     assert [*map(str, measured.rows())] == [f"clusters recover: {text}"]

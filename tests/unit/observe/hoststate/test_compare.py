@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.drills.invariants.came_back import HostRecord, judge_host
+from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
 from blackstart.loader.inventory import parse
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import unknown_fact
@@ -10,10 +10,10 @@ from blackstart.observe.hoststate.agent.web import describe_page
 from blackstart.observe.hoststate.compare import compare, without_variation
 from blackstart.observe.hoststate.logs import messages
 from blackstart.observe.hoststate.model import (
-    DaemonItem,
+    DaemonResource,
     EngineContainer,
     HostState,
-    Mount,
+    MountedFilesystemState,
 )
 from tests.support.states.comparison_context import SITE, TODAY
 from tests.support.states.host_states import (
@@ -32,7 +32,9 @@ DOCKER_NAT = ("COMMIT", "*nat", "-A POSTROUTING ! -o docker0 -j MASQUERADE")
 
 
 def judge(before, after, site=SITE, **record):
-    return judge_host(parse(site, "site"), "box", HostRecord(before, after, **record), TODAY)[0]
+    return judge_host(
+        parse(site, "site"), "box", HostStatesAroundFault(before, after, **record), TODAY
+    )[0]
 
 
 def linked(address):
@@ -64,7 +66,7 @@ LOSSES = {
     "answered 200, and now 502": (page(), page(502)),
     "error message in place of its content": (page(size=4000), page(size=90, shows_error=True)),
     "forward zone lab. of Unbound is missing": (
-        {"daemons": {"the forward zone lab. of Unbound": DaemonItem(owner="unbound.service")}},
+        {"daemons": {"the forward zone lab. of Unbound": DaemonResource(owner="unbound.service")}},
         {"daemons": {}},
     ),
     "dash names api by the address 172.17.0.5": (linked("172.17.0.5"), linked("172.17.0.3")),
@@ -97,9 +99,18 @@ LOSSES = {
     "WireGuard peer": ({"wireguard": {"wg0/abc": "198.51.100.7/32"}}, {"wireguard": {}}),
     "2001:db8::5/64 on eth0 is missing": (address("2001:db8::5/64"), address("2001:db8::6/64")),
     "route default": ({"routes": {"default via 192.0.2.1": "eth0"}}, {"routes": {}}),
-    "is not mounted": ({"mounts": {"/srv": Mount(source="/dev/sdb", type="xfs")}}, {"mounts": {}}),
+    "is not mounted": (
+        {"mounts": {"/srv": MountedFilesystemState(source="/dev/sdb", type="xfs")}},
+        {"mounts": {}},
+    ),
     "is now xfs of UUID=2[/a]": tuple(
-        {"mounts": {"/srv": Mount(source="/dev/sdb", type="xfs", identity=f"UUID={it}[/a]")}}
+        {
+            "mounts": {
+                "/srv": MountedFilesystemState(
+                    source="/dev/sdb", type="xfs", identity=f"UUID={it}[/a]"
+                )
+            }
+        }
         for it in (1, 2)
     ),
     "sees xfs 2 instead of xfs 1": (volume(file_system="xfs 1"), volume(file_system="xfs 2")),
@@ -128,14 +139,26 @@ HARMLESS = {
     "rule without effect": (rules("-A INPUT -p tcp --dport 81 -j ACCEPT"), rules()),
     "new delegated prefix": (address("2001:db8:1::5/64"), address("2001:db8:2::5/64")),
     "UUID link that appears": (
-        {"mounts": {"/srv": Mount(source="/dev/sda", type="xfs", identity="[/a]")}}
+        {"mounts": {"/srv": MountedFilesystemState(source="/dev/sda", type="xfs", identity="[/a]")}}
         | volume(file_system="xfs"),
-        {"mounts": {"/srv": Mount(source="/dev/sda", type="xfs", identity="UUID=1[/a]")}}
+        {
+            "mounts": {
+                "/srv": MountedFilesystemState(source="/dev/sda", type="xfs", identity="UUID=1[/a]")
+            }
+        }
         | volume(file_system="xfs 1"),
     ),
     "swapped disk letters": (
-        {"mounts": {"/srv": Mount(source="/dev/sda", type="xfs", identity="UUID=1")}},
-        {"mounts": {"/srv": Mount(source="/dev/sdb", type="xfs", identity="UUID=1")}},
+        {
+            "mounts": {
+                "/srv": MountedFilesystemState(source="/dev/sda", type="xfs", identity="UUID=1")
+            }
+        },
+        {
+            "mounts": {
+                "/srv": MountedFilesystemState(source="/dev/sdb", type="xfs", identity="UUID=1")
+            }
+        },
     ),
 }
 

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.observe.hoststate.agent import crontabs, deferred
-from blackstart.observe.hoststate.agent.disks import Disks
+from blackstart.observe.hoststate.agent.disks import DiskIndex
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import DeferredJob
+from blackstart.observe.hoststate.model import ScheduledJobFiles
 from tests.support.states.host_states import state
 
 JOB = "0 3 * * * root /bin/sh\n"
@@ -45,8 +45,8 @@ def write(path, text=JOB, mode=0o644):
 
 
 def read():
-    found = deferred._read({}, Disks({}, []))
-    return state(jobs={name: DeferredJob(**it) for name, it in found.items()})
+    found = deferred._read({}, DiskIndex({}, []))
+    return state(jobs={name: ScheduledJobFiles(**it) for name, it in found.items()})
 
 
 def reasons(problems):

@@ -9,19 +9,19 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.observe.hoststate.agent.behaviour_processes import Holder
+from blackstart.observe.hoststate.agent.behaviour_processes import ProcessDescriptors
 from blackstart.observe.hoststate.agent.daemons import _read_haproxy, _read_unbound, read_programs
 from blackstart.observe.hoststate.agent.databases import _read_redis
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import DaemonItem, System
+from blackstart.observe.hoststate.model import DaemonResource, OsVersion
 from tests.support.states.host_states import state
 
 STATISTICS = b"# pxname,svname,status\nweb,a,UP\nweb,BACKEND,UP\nredis,BACKEND,DOWN\n\n"
 
 
 def process(*arguments, pid=-1):
-    found = Process(pid, 0, arguments[0], "", "")
+    found = HostProcess(pid, 0, arguments[0], "", "")
     found.__dict__["arguments"] = arguments
     return found
 
@@ -86,7 +86,7 @@ def test_program_of_a_login_is_recorded_unless_it_serves_that_login(kind, is_rec
     ) as running:
         try:
             assert running.stderr.read() == b""
-            owners = {"session-x1.scope": [Process(running.pid, 1, "meter", "", "")]}
+            owners = {"session-x1.scope": [HostProcess(running.pid, 1, "meter", "", "")]}
             assert bool(read_programs(SimpleNamespace(owners=owners))) is is_recorded
         finally:
             running.kill()
@@ -103,15 +103,15 @@ def test_program_of_cron_is_recorded_unless_it_is_a_scheduled_job(
     monkeypatch, daemon_s, job_s, is_recorded
 ):
     ages = {-1: daemon_s, -2: job_s}
-    monkeypatch.setattr(Holder, "age_s", property(lambda holder: ages[holder.pid]))
+    monkeypatch.setattr(ProcessDescriptors, "age_s", property(lambda holder: ages[holder.pid]))
     names = ("cron", "cron", "restic")
-    jobs = [Process(-number - 1, -number, name, "", "") for number, name in enumerate(names)]
+    jobs = [HostProcess(-number - 1, -number, name, "", "") for number, name in enumerate(names)]
     assert bool(read_programs(SimpleNamespace(owners={"cron.service": jobs}))) is is_recorded
 
 
 def test_program_from_a_login_session_that_is_gone_after_a_reboot_is_only_a_warning():
-    before = state(system=System(kernel="6", boot_id="a"), programs={"meter": "a login session"})
-    changes = compare(before, state(system=System(kernel="6", boot_id="b"), programs={}))
+    before = state(system=OsVersion(kernel="6", boot_id="a"), programs={"meter": "a login session"})
+    changes = compare(before, state(system=OsVersion(kernel="6", boot_id="b"), programs={}))
     assert changes.lost == ()
     assert "meter was started by a login session" in changes.warnings[0].text
 
@@ -120,7 +120,7 @@ def test_program_from_a_login_session_that_is_gone_after_a_reboot_is_only_a_warn
 def test_object_that_a_daemon_no_longer_lists_is_reported_as_down_if_a_backend_else_as_missing(
     is_backend, text
 ):
-    before = state(daemons={"web": DaemonItem(owner="a.service", is_backend=is_backend)})
+    before = state(daemons={"web": DaemonResource(owner="a.service", is_backend=is_backend)})
     assert text in compare(before, state(daemons={})).lost[0].text
 
 

@@ -2,18 +2,23 @@
 
 import pytest
 
-from blackstart.linux.mounts import Mount as MountedAt
+from blackstart.linux.mounts import MountInfoEntry
 from blackstart.linux.systemd import parse_properties
 from blackstart.observe.hoststate.agent import crontabs, deferred
-from blackstart.observe.hoststate.agent.disks import Disks
+from blackstart.observe.hoststate.agent.disks import DiskIndex
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.comparison import Rules
-from blackstart.observe.hoststate.model import DeferredJob, Mount, Unit, Units
-from blackstart.observe.hoststate.subjects.units import _Clock, _parse_unit
+from blackstart.observe.hoststate.comparison import ComparisonOptions
+from blackstart.observe.hoststate.model import (
+    MountedFilesystemState,
+    ScheduledJobFiles,
+    SystemdState,
+    SystemdUnit,
+)
+from blackstart.observe.hoststate.subjects.units import _HostTime, _parse_unit
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import case, lost, table, warning
 
-AWAKE = Disks({}, [])
+AWAKE = DiskIndex({}, [])
 
 
 def job_of(text):
@@ -26,7 +31,9 @@ def shown(kind, line, ignore="no"):
 
 
 def jobs(line, name="backup.timer"):
-    job = DeferredJob(**deferred.examine(deferred.Job(deferred.needs_of_command(line)), AWAKE))
+    job = ScheduledJobFiles(
+        **deferred.examine(deferred.TriggeredJob(deferred.needs_of_command(line)), AWAKE)
+    )
     return state(jobs={name: job})
 
 
@@ -144,24 +151,24 @@ def test_timer_that_nothing_starts_after_a_boot_is_a_regression(earlier, shown, 
     def with_timer(**properties):
         usual = {"Id": "a.timer", "LoadState": "loaded", "ActiveState": "active"}
         usual |= {"SubState": "elapsed", "LastTriggerUSecMonotonic": "0"}
-        timer = _parse_unit(usual | properties, _Clock(0, None))
-        return state(units=Units(state="running", units={"a.timer": timer}))
+        timer = _parse_unit(usual | properties, _HostTime(0, None))
+        return state(units=SystemdState(state="running", units={"a.timer": timer}))
 
     assert len(compare(with_timer(SubState=earlier), with_timer(**shown)).lost) == losses
 
 
 def test_active_timers_and_sockets_are_mapped_to_the_services_that_they_trigger():
     def active(*triggers):
-        return Unit(active="active", sub="waiting", triggers=triggers)
+        return SystemdUnit(active="active", sub="waiting", triggers=triggers)
 
     units = {
         "a.timer": active("b.service"),
         "greet.socket": active(),
         "echo.socket": active("echo@7-192.0.2.1:7.service"),
         "home.automount": active("home.mount"),
-        "off.timer": Unit(active="inactive", sub="dead", triggers=("off.service",)),
+        "off.timer": SystemdUnit(active="inactive", sub="dead", triggers=("off.service",)),
     }
-    assert Units(state="running", units=units).triggered == {
+    assert SystemdState(state="running", units=units).triggered == {
         "a.timer": "b.service",
         "greet.socket": "greet@0.service",
         "echo.socket": "echo@0.service",
@@ -196,7 +203,7 @@ def test_lock_file_removed_by_a_reboot_is_neither_recorded_nor_reported(tmp_path
 
 def test_job_script_on_a_network_mount_is_neither_read_nor_reported_as_missing(monkeypatch):
     after = jobs("/nas/job")
-    nas = MountedAt("1", "0:1", "/", "/nas", "nfs4", "nas:/", writable=True)
+    nas = MountInfoEntry("1", "0:1", "/", "/nas", "nfs4", "nas:/", writable=True)
     monkeypatch.setattr(deferred, "mounts_of", lambda _: [nas])
     before = jobs("/nas/job")
     assert before.jobs.value["backup.timer"].unread == ("/nas/job",)
@@ -206,26 +213,26 @@ def test_job_script_on_a_network_mount_is_neither_read_nor_reported_as_missing(m
 def test_job_interpreter_on_an_absent_network_mount_is_not_reported_as_missing(script, monkeypatch):
     script.write_text("#!/nas/venv/bin/python\n")
     after = jobs(f"{script}")
-    nas = MountedAt("1", "0:1", "/", "/nas", "nfs4", "nas:/", writable=True)
+    nas = MountInfoEntry("1", "0:1", "/", "/nas", "nfs4", "nas:/", writable=True)
     monkeypatch.setattr(deferred, "mounts_of", lambda _: [nas])
     assert compare(jobs(f"{script}"), after).lost == ()
 
 
 def test_new_job_script_on_an_absent_network_mount_is_a_warning():
-    mounts = {"/nas": Mount(source="nas:/", type="nfs4")}
+    mounts = {"/nas": MountedFilesystemState(source="nas:/", type="nfs4")}
     changes = compare(state(jobs=jobs("/bin/sh").jobs.value, mounts=mounts), jobs("/nas/job"))
     assert (len(changes.lost), len(changes.warnings)) == (0, 1)
 
 
 def test_missing_cron_job_script_is_only_a_warning_in_a_backup_older_than_the_baseline():
     before, after = (jobs(it, "/etc/crontab") for it in ("/bin/sh", "/opt/gone"))
-    changes = compare(before, after, Rules(older=True))
+    changes = compare(before, after, ComparisonOptions(older=True))
     assert changes.lost == ()
     assert changes.warnings[0].text.startswith("a job in /etc/crontab needs /opt/gone")
 
 
 def recorded(*names, **fields):
-    return {"jobs": dict.fromkeys(names, DeferredJob(**{"obstacles": {}} | fields))}
+    return {"jobs": dict.fromkeys(names, ScheduledJobFiles(**{"obstacles": {}} | fields))}
 
 
 TIMER, CRON = "backup.timer", "/etc/cron.d/backup"

@@ -13,19 +13,19 @@ from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.diagnosis import with_diagnoses
 from blackstart.observe.hoststate.logs import messages
 from blackstart.observe.hoststate.model import (
-    Container,
-    Exchange,
+    ContainerState,
     FailedCheck,
     Firewall,
+    KernelModule,
+    KernelModules,
     Listener,
-    Module,
-    Modules,
-    Ports,
-    Question,
+    ListeningPorts,
+    RequestAndReply,
     ServiceReply,
+    ServiceRequest,
 )
-from blackstart.observe.hoststate.recovery import Policy
-from blackstart.observe.hoststate.waiting import HostWait
+from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
+from blackstart.observe.hoststate.waiting import HostRecoveryWaiter
 from tests.support.states.behaviour_states import APP, host, service
 from tests.support.states.host_states import address, database, page, rules
 from tests.support.states.subject_cases import engines, unit, units
@@ -57,13 +57,13 @@ def diagnose(had, has, *log, checks=(), owner=APP):
 
 
 def port_of(name):
-    return {"ports": Ports(listeners={"80/tcp": Listener(program="web", unit=name)})}
+    return {"ports": ListeningPorts(listeners={"80/tcp": Listener(program="web", unit=name)})}
 
 
 def podman(**fields):
     web = {"engine": "podman", "id": "79cab22769cf", "restart": "always"} | fields
     had = {"podman": {"web": ""}, **engines(web=web), **port_of("libpod-79cab22769cf4c6e.scope")}
-    return had, {"podman": {}, "engines": {}, "ports": Ports(listeners={})}
+    return had, {"podman": {}, "engines": {}, "ports": ListeningPorts(listeners={})}
 
 
 @pytest.mark.parametrize("ran_before", [False, True])
@@ -126,8 +126,10 @@ def test_container_is_awaited_only_while_something_may_start_it(scripts, end_s):
     before = host({}, **had)
     after = host({}, "second", more={"upcoming": {"next_job_s": 3600, "scripts": scripts}}, **has)
     reader = SimpleNamespace(host="nas", read=lambda *_, **__: after)
-    policy = Policy(300, hold_s=60, settle_s=30)
-    wait = HostWait(reader, before, lambda now: assess("nas", before, now), policy, clock.monotonic)
+    policy = RecoveryWaitPolicy(300, hold_s=60, settle_s=30)
+    wait = HostRecoveryWaiter(
+        reader, before, lambda now: assess("nas", before, now), policy, clock.monotonic
+    )
     wait.announce = lambda _, fix: announced.append((clock.now, is_repair(fix)))
     wait.run(clock.sleep, steps.append)
     assert (clock.now, announced) == (end_s, [] if scripts else [(3, True)])
@@ -142,7 +144,7 @@ def test_cron_job_for_an_empty_directory_is_not_awaited(tmp_path):
 
 
 def test_command_that_a_boot_would_undo_is_no_fix():
-    had = Modules(loaded={"tun": Module()}, wanted=("tun",), available=("tun",))
+    had = KernelModules(loaded={"tun": KernelModule()}, wanted=("tun",), available=("tun",))
     loss = diagnose({"modules": had}, {"modules": had.model_copy(update={"loaded": {}})})
     assert loss.problem.fix == "this helps only until the next boot: modprobe tun"
 
@@ -164,7 +166,7 @@ def test_nat_rule_is_saved_with_the_program_that_loads_the_rules():
 
 def test_heading_in_a_containers_log_is_quoted_with_the_lines_below_it():
     def container(**fields):
-        return {"containers": {"x": Container(name="x", image="x", image_id="1", **fields)}}
+        return {"containers": {"x": ContainerState(name="x", image="x", image_id="1", **fields)}}
 
     run = ["(EE)", "Fatal server error:", "(EE) Server is already active", "remove /tmp/.X1-lock"]
     log = messages([*run[2:], *run], of_unit=False)
@@ -174,8 +176,12 @@ def test_heading_in_a_containers_log_is_quoted_with_the_lines_below_it():
 
 def test_forwarder_without_an_upstream_has_its_log_line_and_the_edited_file():
     def root(result):
-        query = Question(id="q", protocol="dns", endpoint="53/udp", owner=APP, port=53, name=".")
-        return {"answers": {"q": Exchange(question=query, answer=ServiceReply(result=result))}}
+        query = ServiceRequest(
+            id="q", protocol="dns", endpoint="53/udp", owner=APP, port=53, name="."
+        )
+        return {
+            "answers": {"q": RequestAndReply(question=query, answer=ServiceReply(result=result))}
+        }
 
     line = "dnsmasq: ignoring nameserver 192.0.2.10 - local interface"
     had = root("NOERROR") | {"edited": ("/etc/motd", "/etc/network/interfaces")}
@@ -226,7 +232,9 @@ def test_error_about_a_containers_former_address_names_that_container(now):
 
 @pytest.mark.parametrize("error", [False, True, None])
 def test_container_counts_as_skipped_only_if_docker_did_not_try_to_start_it(error):
-    was = Container(name="x", image="x", image_id="1", status="running", restart="unless-stopped")
+    was = ContainerState(
+        name="x", image="x", image_id="1", status="running", restart="unless-stopped"
+    )
     now = was.model_copy(update={"status": "exited", "age_s": 10**6, "has_start_error": error})
     loss = diagnose({"containers": {"x": was}}, {"containers": {"x": now}})
     assert ("--restart always x && docker start x" in loss.problem.fix) is (error is False)

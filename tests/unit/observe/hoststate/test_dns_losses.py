@@ -4,17 +4,22 @@ from datetime import UTC, date, datetime
 
 import pytest
 
-from blackstart.drills.invariants.came_back import HostRecord, judge_hosts
+from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_hosts
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.clients.model import Client, Clients, Lookup, ResolverSettings
+from blackstart.observe.hoststate.clients.model import (
+    NameLookupResult,
+    NetworkClient,
+    NetworkClients,
+    ResolverSettings,
+)
 from blackstart.observe.hoststate.dns_losses import dns_losses
 from blackstart.observe.hoststate.machines import site_peers
-from blackstart.observe.hoststate.model import Interface
-from blackstart.reports.questions import Measurements
+from blackstart.observe.hoststate.model import AddressInterface
+from blackstart.reports.questions import RecoveryMeasurements
 from blackstart.verify.verification.losses import loss_findings
 from blackstart.verify.verification.neighbours import without_repeated_losses
 from blackstart.verify.verification.observation import HostObservation
-from blackstart.verify.verification.stored_states import GoodState, Snapshot
+from blackstart.verify.verification.stored_states import HostStateSnapshot, PreRebootBaseline
 from tests.support.sites.appliance import ADDRESS, two_nodes
 from tests.support.states.hypervisor_states import BOOTED, node, rebooted, vm
 
@@ -24,15 +29,19 @@ STOPPED = vm({}, name="pihole", status="stopped", process="", autostart=False)
 
 
 def lookups(result, server):
-    lookup = Lookup(addresses=("10.0.0.5",)) if result == "NOERROR" else Lookup(error=result)
-    client = Client(
+    lookup = (
+        NameLookupResult(addresses=("10.0.0.5",))
+        if result == "NOERROR"
+        else NameLookupResult(error=result)
+    )
+    client = NetworkClient(
         settings=ResolverSettings(servers=(server,)),
         lookups={"nas.lab.test": lookup},
         replies={server: {"nas.lab.test": result}},
     )
     return {
-        "clients": Clients(clients={"host": client}),
-        "addresses": {"192.0.2.10/24": Interface(name="vmbr0")},
+        "clients": NetworkClients(clients={"host": client}),
+        "addresses": {"192.0.2.10/24": AddressInterface(name="vmbr0")},
     }
 
 
@@ -41,7 +50,7 @@ def records_of(guest, result, server=ADDRESS):
     before = {"a1": node(RUNNING, parts=old), "a2": node(parts=old)}
     after = {"a1": rebooted(guest, parts=new), "a2": node(parts=new)}
     peers = site_peers(INVENTORY, before)
-    return {host: HostRecord(before[host], after[host], peers=peers) for host in before}
+    return {host: HostStatesAroundFault(before[host], after[host], peers=peers) for host in before}
 
 
 def failures_of_drill(records):
@@ -53,7 +62,9 @@ def failures_of_verify(records):
     now, hosts = datetime.now(UTC), {}
     for host, record in records.items():
         result = record.assess(INVENTORY, host, date.min)
-        good = GoodState(snapshot=Snapshot(at=now, boot_id="first", state=record.before))
+        good = PreRebootBaseline(
+            snapshot=HostStateSnapshot(at=now, boot_id="first", state=record.before)
+        )
         hosts[host] = HostObservation.model_construct(
             findings=tuple(loss_findings(result, good, now, is_awaited=True)),
             dns_losses=tuple(dns_losses(result)),
@@ -87,7 +98,7 @@ def test_local_resolvers_of_two_hosts_are_two_failures():
     [("NOERROR", "3 of 3"), ("timed out", "0 of 3; failed: pihole, lookups on a1, lookups on a2")],
 )
 def test_row_counts_the_resolver_once_and_each_client(result, text):
-    measured = Measurements()
+    measured = RecoveryMeasurements()
     for _, table in judge_hosts(INVENTORY, records_of(RUNNING, result), date.min):
         measured.add_host(table.host, table.coverage, Verdict.PASS, f" on {table.host}")
     assert f"DNS resolves: {text}" in [*map(str, measured.rows())]

@@ -6,10 +6,10 @@ import pytest
 
 from blackstart.observe.hoststate.agent import skipped_listeners
 from blackstart.observe.hoststate.agent.listeners import questions_for
-from blackstart.observe.hoststate.agent.processes import Process
-from blackstart.observe.hoststate.agent.protocols import Direct
+from blackstart.observe.hoststate.agent.processes import HostProcess
+from blackstart.observe.hoststate.agent.protocols import DirectTransport
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.outside import Outside
+from blackstart.observe.hoststate.outside import ExternalAccess
 from tests.support.hosts.fake_processes import BRIDGE, HOST, Program, read_host
 from tests.support.states.host_states import state
 
@@ -52,7 +52,7 @@ EXIM = Program("exim4 -bd", ":25/tcp")
 
 def greetings(name, arguments, *ports):
     """Return the protocol of each port that gets a request, with "+tls" for a handshake."""
-    process = Process(1, 0, name, "x.service", "")
+    process = HostProcess(1, 0, name, "x.service", "")
     vars(process).update(arguments=arguments.split(), environment={}, program=name)
     return {
         port: question["protocol"] + ("+tls" if question["tls"] else "")
@@ -137,7 +137,7 @@ def test_greeting_is_not_repeated_from_another_address(network):
     (exchange,) = host.answers.value.values()
     assert [question["address"] for question in sent] == ([] if network else ["127.0.0.1"])
     working = exchange.model_copy(update={"answer": type(exchange.answer)(result="accepted")})
-    assert Outside(Direct(), HOST).choose({"q": working}) == []
+    assert ExternalAccess(DirectTransport(), HOST).choose({"q": working}) == []
 
 
 @pytest.mark.parametrize(
@@ -160,7 +160,7 @@ def test_fail2ban_limits_mail_greetings_to_the_loopback(monkeypatch, program, is
 @pytest.mark.parametrize(("value", "is_banned"), [("true", False), ("False", True), ("0", True)])
 def test_fail2ban_without_ignoreself_can_ban_the_loopback(tmp_path, value, is_banned):
     (tmp_path / "jail.local").write_text(f"[DEFAULT]\n#ignoreself = no\nignoreself = {value}\n")
-    process = Process(os.getpid(), 0, "fail2ban-server", "", "")
+    process = HostProcess(os.getpid(), 0, "fail2ban-server", "", "")
     vars(process).update(arguments=["fail2ban-server", "-c", str(tmp_path)])
     assert skipped_listeners._bans_own_host(process) == is_banned
 

@@ -8,18 +8,18 @@ from blackstart.drivers.sections import SectionOutput as Printed
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import (
-    Database,
+    DatabaseContents,
     DatabaseServer,
-    Directory,
     EngineContainer,
-    Exchange,
     HostState,
-    Question,
+    RequestAndReply,
+    ServiceDirectory,
     ServiceReply,
-    Unit,
-    Units,
+    ServiceRequest,
+    SystemdState,
+    SystemdUnit,
 )
-from blackstart.observe.hoststate.subject import Output
+from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.containers import CONTAINERS
 from blackstart.observe.hoststate.subjects.units import USER_UNITS
 from tests.support.states.behaviour_states import judge, listening
@@ -31,11 +31,13 @@ def losses(before, after):
 
 
 def units(**by_name):
-    return Units(state="running", units={it.replace("_", "."): by_name[it] for it in by_name})
+    return SystemdState(
+        state="running", units={it.replace("_", "."): by_name[it] for it in by_name}
+    )
 
 
 def running(**fields):
-    return Unit(active="active", sub="running", **fields)
+    return SystemdUnit(active="active", sub="running", **fields)
 
 
 def podman(name, key, **fields):
@@ -57,7 +59,9 @@ def test_stopped_podman_container_is_a_regression_unless_it_is_one_off_or_on_dem
 @pytest.mark.parametrize(("policy", "key"), [("remove", "unnamed-web-1"), ("always", "brave_pike")])
 def test_auto_removed_docker_container_is_identified_by_its_image_not_its_random_name(policy, key):
     row = ["/brave_pike", "own/web:1", "sha256:1", "running", "", 0, False, policy, *[""] * 7]
-    assert [*CONTAINERS.parse(Output({"containers": Printed(("0", json.dumps(row)))}))] == [key]
+    assert [
+        *CONTAINERS.parse(HostScriptOutput({"containers": Printed(("0", json.dumps(row)))}))
+    ] == [key]
 
 
 def test_idle_socket_activated_service_is_not_a_regression():
@@ -84,10 +88,10 @@ def test_fix_for_a_stopped_systemd_user_unit_enables_it_as_that_user():
 
 def sites(**digests):
     def exchange(port, digest):
-        question = Question(
+        question = ServiceRequest(
             id=str(port), protocol="http", endpoint=f"{port}/tcp", owner="a.service", port=port
         )
-        return Exchange(
+        return RequestAndReply(
             question=question, answer=ServiceReply(status=200, final=200, digest=digest)
         )
 
@@ -108,7 +112,9 @@ def test_server_on_an_ephemeral_port_may_change_port_but_must_still_listen():
 
 def directory(path, **fields):
     role = f"open files in {path}"
-    return {role: Directory(owner="a.service", role=role, path=path, kind="directory", **fields)}
+    return {
+        role: ServiceDirectory(owner="a.service", role=role, path=path, kind="directory", **fields)
+    }
 
 
 @pytest.mark.parametrize(("size", "count"), [(8192, 1), (12288, 0)])
@@ -132,7 +138,7 @@ def server(engine, **fields):
 def test_slightly_smaller_database_is_a_regression_only_if_its_data_directory_changed(path, count):
     def holding(size, path):
         return server(
-            "MariaDB", path=path, databases={"a": Database(tables=1, filled=1, size=size)}
+            "MariaDB", path=path, databases={"a": DatabaseContents(tables=1, filled=1, size=size)}
         )
 
     assert len(losses(holding(900, "/srv/old"), holding(800, path))) == count
@@ -183,4 +189,4 @@ def test_lingering_systemd_user_without_services_is_parsed_as_an_empty_unit_list
     target = ("Id=default.target", "LoadState=loaded", "ActiveState=active", "SubState=active")
     lines = ("User=media", "Now=1", "SystemState=running", "", *target)
     assert "default.target" in section.line
-    assert USER_UNITS.parse(Output({"user_units": Printed(lines)}))["media"].units == {}
+    assert USER_UNITS.parse(HostScriptOutput({"user_units": Printed(lines)}))["media"].units == {}

@@ -8,10 +8,10 @@ import pytest
 from blackstart.linux.mounts import parse_mountinfo
 from blackstart.observe.hoststate.agent import data
 from blackstart.observe.hoststate.agent.directories import _linked_paths, used_paths, volume_paths
-from blackstart.observe.hoststate.agent.disks import Disks
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import Directory
+from blackstart.observe.hoststate.model import ServiceDirectory
 from tests.support.states.host_states import state, volume
 
 
@@ -26,11 +26,11 @@ def read(tmp_path, monkeypatch):
         "blackstart.observe.hoststate.agent.directories._is_scratch", lambda *_: False
     )
     request = {"paths": {}, "exclude_paths": []}
-    services = SimpleNamespace(request=request, disks=Disks({}, []), timeout_s=60)
+    services = SimpleNamespace(request=request, disks=DiskIndex({}, []), timeout_s=60)
 
     def read_state():
         found = data.read_directories(services)
-        return state(directories={key: Directory(**it) for key, it in found.items()})
+        return state(directories={key: ServiceDirectory(**it) for key, it in found.items()})
 
     return read_state
 
@@ -68,7 +68,7 @@ def test_data_scan_reads_nested_mounts_except_caches_and_automounts():
 
 @pytest.mark.parametrize(("option", "is_read"), [("--data-dir", True), ("--sockets", False)])
 def test_data_scan_reads_a_runtime_directory_only_if_the_service_keeps_data_there(option, is_read):
-    process = Process(0, 0, "app", "app.service", "id")
+    process = HostProcess(0, 0, "app", "app.service", "id")
     process.__dict__ |= {
         "arguments": ["app", option, "/run/app"],
         "environment": {"RUNTIME_DIRECTORY": "/run/app"},

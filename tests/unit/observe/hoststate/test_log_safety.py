@@ -9,7 +9,7 @@ from blackstart.observe.collect.host.config_tests import parse_rejected_configs
 from blackstart.observe.collect.host.docker import parse_daemon_config_error
 from blackstart.observe.hoststate import logs
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.model import Container
+from blackstart.observe.hoststate.model import ContainerState
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units
@@ -21,7 +21,7 @@ def test_container_log_is_not_queried_unless_the_docker_service_is_active(tmp_pa
     for name, body in programs.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
         (tmp_path / name).chmod(0o755)
-    wiki = Container(name="wiki", image="wiki", image_id="1", status="running")
+    wiki = ContainerState(name="wiki", image="wiki", image_id="1", status="running")
     script = logs.log_script("container wiki", state(containers={"wiki": wiki}))
     subprocess.run(["/bin/sh", "-c", script], env={"PATH": tmp_path}, cwd=tmp_path, check=True)
     assert (tmp_path / "queried").exists() is is_active

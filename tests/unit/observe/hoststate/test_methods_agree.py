@@ -8,22 +8,22 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.copies.rehearsal import copy_state
-from blackstart.drills.engine.host_states import HostStates
+from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.invariants.came_back import judge_host
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.model.results.verdict import worst
 from blackstart.model.site.inventory import Guest, Inventory
-from blackstart.model.snapshots.cluster import Health, HostClusters, Viewer
+from blackstart.model.snapshots.cluster import HostClusters, MemberHealth, ReportingMachine
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.assessment import assess_in_place
-from blackstart.observe.hoststate.model import System, Unit, Units
+from blackstart.observe.hoststate.model import OsVersion, SystemdState, SystemdUnit
 from blackstart.observe.hoststate.waiting import LoginLost
 from blackstart.predict.upgrades.collect_states import _read_after_upgrade
 from blackstart.predict.upgrades.comparison import comparison_findings
 from blackstart.verify.verification import reboots
-from blackstart.verify.verification.previous_boot import Boot, PreviousBoot
-from blackstart.verify.verification.stored_states import HostMemory, Snapshot
+from blackstart.verify.verification.previous_boot import CurrentBoot, PreviousBoot
+from blackstart.verify.verification.stored_states import HostStateSnapshot, StoredHostRecord
 from tests.support.copies.scripted_twin import (
     ScriptedTwin,
     run,  # noqa: F401
@@ -39,7 +39,7 @@ NAMES = ("a.service", "b.service")
 
 
 def unit(active="active", sub="running", **more):
-    return Unit(active=active, sub=sub, file="enabled", **more)
+    return SystemdUnit(active=active, sub=sub, file="enabled", **more)
 
 
 @dataclass
@@ -64,8 +64,8 @@ class Service:
 
 
 def host_state(units, boot_id, age_s):
-    system = System(kernel="6.1.0", boot_id=boot_id)
-    units = Units(state="running", units=dict(zip(NAMES, units, strict=True)), age_s=age_s)
+    system = OsVersion(kernel="6.1.0", boot_id=boot_id)
+    units = SystemdState(state="running", units=dict(zip(NAMES, units, strict=True)), age_s=age_s)
     found = snapshot(listeners={}, system=system)
     return found.model_copy(update={"units": Observed(source="test", value=units)})
 
@@ -114,7 +114,7 @@ class Host:
 
 
 def drill(host, _monkeypatch):
-    states = HostStates(host, SimpleNamespace(save=host.run, note=host.run))
+    states = DrillHostStates(host, SimpleNamespace(save=host.run, note=host.run))
     states.read_baselines()
     states.wait_until_back({"nas": BUDGET_S}, host.run)
     judgements, _ = judge_host(INVENTORY, "nas", states.records["nas"], TODAY)
@@ -125,11 +125,11 @@ def after_reboot(host, monkeypatch, option="is_awaited"):
     for name, value in {
         "datetime": SimpleNamespace(now=lambda _: BOOTED + timedelta(seconds=host.now)),
         "time": host,
-        "read_boot": lambda *_: Boot("new", BOOTED),
+        "read_boot": lambda *_: CurrentBoot("new", BOOTED),
         "read_previous_boot": lambda *_: PreviousBoot(),
     }.items():
         monkeypatch.setattr(reboots, name, value)
-    memory = HostMemory(latest=Snapshot(at=BOOTED, boot_id="old", state=BEFORE))
+    memory = StoredHostRecord(latest=HostStateSnapshot(at=BOOTED, boot_id="old", state=BEFORE))
     seen = reboots.HostObserver(INVENTORY, host, **{option: True}).observe(memory, BEFORE)
     return worst(finding.verdict for finding in seen.findings)
 
@@ -250,12 +250,12 @@ class ClusterHost(Host):
 
 
 def with_cluster(state, merged):
-    merged = merged.model_copy(update={"viewers": (Viewer(name="nas"),)})
+    merged = merged.model_copy(update={"viewers": (ReportingMachine(name="nas"),)})
     value = HostClusters(machines=("nas",), clusters=(merged,))
     return state.model_copy(update={"clusters": Observed(source="test", value=value)})
 
 
-def pair(*leaders, health=Health.HEALTHY):
+def pair(*leaders, health=MemberHealth.HEALTHY):
     nas, other = ({"holds": ("leader",) * (name in leaders)} for name in ("nas", "other"))
     return cluster(member("nas", health, **nas), member("other", **other), resources=(LEADER,))
 
@@ -267,10 +267,12 @@ def pair(*leaders, health=Health.HEALTHY):
         (lambda _: pair("other"), "pass"),
         (lambda _: pair("nas", "other"), "fail"),
         (
-            lambda at: pair("other", health=Health.RECOVERING if at < 150 else Health.HEALTHY),
+            lambda at: pair(
+                "other", health=MemberHealth.RECOVERING if at < 150 else MemberHealth.HEALTHY
+            ),
             "pass",
         ),
-        (lambda _: pair("other", health=Health.RECOVERING), "unproven"),
+        (lambda _: pair("other", health=MemberHealth.RECOVERING), "unproven"),
     ],
     ids=["failover", "split brain", "replica catches up", "replica never catches up"],
 )

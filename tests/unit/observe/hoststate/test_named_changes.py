@@ -3,16 +3,19 @@
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import Rules
+from blackstart.observe.hoststate.comparison import ComparisonOptions
 from blackstart.observe.hoststate.fault_window import FaultWindow
-from blackstart.observe.hoststate.model import Container
+from blackstart.observe.hoststate.model import ContainerState
 from tests.support.states.host_states import state
 
-DRILL, MAINTENANCE = Rules(fault=FaultWindow(0, 1)), Rules(allows_stops=True)
+DRILL, MAINTENANCE = (
+    ComparisonOptions(fault=FaultWindow(0, 1)),
+    ComparisonOptions(allows_stops=True),
+)
 
 
 def running(image, image_id):
-    container = Container(name="web", image=image, image_id=image_id, status="running")
+    container = ContainerState(name="web", image=image, image_id=image_id, status="running")
     return state(containers={"web": container})
 
 

@@ -5,11 +5,11 @@ from dataclasses import replace
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.behaviour.model import Behaviour, Service
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.guests.model import Activity, Guest, Hypervisor
-from blackstart.observe.hoststate.model import EngineContainer, Units
-from blackstart.observe.hoststate.outages import Reading, time_boot, time_fault
+from blackstart.observe.hoststate.behaviour.model import HostBehaviour, ServiceBehaviour
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.guests.model import GuestActivity, GuestState, HypervisorState
+from blackstart.observe.hoststate.model import EngineContainer, SystemdState
+from blackstart.observe.hoststate.outages import TimedHostRead, time_boot, time_fault
 from tests.support.states.host_states import state
 from tests.support.states.outage_states import BEFORE, FAULT_AT, READ_S, host
 
@@ -19,7 +19,7 @@ STARTING = {"status": 502, "active": "activating", "sub": "start-pre"}
 
 def readings(reads, before=BEFORE):
     states = {FAULT_AT + now_s: host(now_s, **fields) for now_s, fields in reads.items()}
-    return [Reading(at, at + READ_S, assess("box", before, it)) for at, it in states.items()]
+    return [TimedHostRead(at, at + READ_S, assess("box", before, it)) for at, it in states.items()]
 
 
 def returns(reads, before=BEFORE, is_target=True):
@@ -75,7 +75,7 @@ def test_measured_downtime_includes_time_with_a_missing_connection_but_not_with_
     kind, expected
 ):
     first, second = readings({30: {"status": 503}, 35: {}})
-    sign = Problem(part="behaviour", text="", owner="nginx.service", kind=kind)
+    sign = StateRegression(part="behaviour", text="", owner="nginx.service", kind=kind)
     result = replace(first.result, losses=(replace(first.result.losses[0], problem=sign),))
     outages = time_fault([replace(first, result=result), second], FAULT_AT, 90, is_target=True)
     assert (outages.services[0].lower_s, outages.services[0].upper_s) == expected
@@ -124,15 +124,15 @@ def test_service_restart_hours_after_a_boot_is_not_counted_as_the_recovery_time(
 
 def hypervisor(now_s, inside=None, *, boot="new", has_booted=True):
     """Return a host whose virtual machine started after 20 s, and is read 2 s after the host."""
-    activity = Activity(agent=has_booted, read_bytes=has_booted << 30)
+    activity = GuestActivity(agent=has_booted, read_bytes=has_booted << 30)
     age_s = now_s - 20 if boot == "new" else 500
-    guest = Guest(
+    guest = GuestState(
         manager="libvirt", id="vm", is_vm=True, status="running", age_s=age_s, activity=activity
     )
     own = state(
-        units=Units(state="running", started=boot, age_s=age_s + 10, units={}),
+        units=SystemdState(state="running", started=boot, age_s=age_s + 10, units={}),
         guests=(guest.key,),
-        hypervisor=Hypervisor(guests={guest.key: guest}),
+        hypervisor=HypervisorState(guests={guest.key: guest}),
     )
     nested = {guest.key: inside.model_copy(update={"taken_at": READ_S})} if inside else {}
     return own.model_copy(update={"guest_states": nested})
@@ -156,21 +156,23 @@ def test_guest_counts_as_recovered_when_it_has_booted_and_its_services_work(
     inside, reads, expected
 ):
     before = hypervisor(0, inside, boot="old")
-    timeline = [Reading(at, at + READ_S, assess("box", before, it)) for at, it in reads.items()]
+    timeline = [
+        TimedHostRead(at, at + READ_S, assess("box", before, it)) for at, it in reads.items()
+    ]
     last = time_fault(timeline, 0, 90, is_target=True).services[0]
     assert (last.service, last.lower_s, last.upper_s) == expected
 
 
 def test_podman_container_is_timed_by_the_start_of_its_process():
     def with_wiki(base, now_s, started_s):
-        services = {"container wiki": Service(start=1000 + started_s)}
+        services = {"container wiki": ServiceBehaviour(start=1000 + started_s)}
         return state(
             units=base.units.value,
             engines={"wiki": EngineContainer(engine="podman", name="wiki", image="wiki")},
-            behaviour=Behaviour(services=services, now=1002 + now_s, taken_at=7002 + now_s),
+            behaviour=HostBehaviour(services=services, now=1002 + now_s, taken_at=7002 + now_s),
         ).model_copy(update={"taken_at": 7000 + now_s})
 
     result = assess("box", with_wiki(BEFORE, 0, -400), with_wiki(host(40), 40, 25))
-    reading = Reading(FAULT_AT + 40, FAULT_AT + 43, result)
+    reading = TimedHostRead(FAULT_AT + 40, FAULT_AT + 43, result)
     last = time_fault([reading], FAULT_AT, 90, is_target=True).services[0]
     assert (last.service, last.upper_s) == ("container wiki", 25)

@@ -8,10 +8,10 @@ from blackstart.drivers.sections import SectionOutput
 from blackstart.linux.mounts import NETWORK_TYPES, is_remote, parse_mountinfo
 from blackstart.model.hosts.fstab import DISK
 from blackstart.observe.hoststate.agent import pools
-from blackstart.observe.hoststate.agent.disks import Disks, is_asleep
+from blackstart.observe.hoststate.agent.disks import DiskIndex, is_asleep
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import Unit, Units
-from blackstart.observe.hoststate.subject import Output
+from blackstart.observe.hoststate.model import SystemdState, SystemdUnit
+from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS as MOUNTS_SUBJECT
 from tests.support.states.host_states import state
 
@@ -32,7 +32,7 @@ MOUNTS = parse_mountinfo(
 
 
 def parse_mount(line):
-    return MOUNTS_SUBJECT.parse(Output({"mounts": SectionOutput((line,))}))
+    return MOUNTS_SUBJECT.parse(HostScriptOutput({"mounts": SectionOutput((line,))}))
 
 
 @pytest.fixture
@@ -51,7 +51,7 @@ def sysfs(tmp_path, monkeypatch):
 
 
 def spared(asleep, root=""):
-    disks = Disks({}, [asleep], pools.read_pools(MOUNTS), root)
+    disks = DiskIndex({}, [asleep], pools.read_pools(MOUNTS), root)
     return [mount.path for mount in MOUNTS if disks.reason_to_spare(mount)]
 
 
@@ -102,7 +102,9 @@ def test_every_network_file_system_is_remote():
 
 
 def test_mount_type_that_an_earlier_version_did_not_record_is_not_reported_as_new():
-    units = Units(state="running", units={"data.mount": Unit(active="active", sub="mounted")})
+    units = SystemdState(
+        state="running", units={"data.mount": SystemdUnit(active="active", sub="mounted")}
+    )
     after = state(mounts=parse_mount("1 0 8:1 / /data rw - jfs /dev/sda1 rw"))
     assert compare(state(mounts={}), after).warnings
     assert not compare(state(mounts={}, units=units), after).warnings

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.guest_shell import HypervisorRunner
+from blackstart.drivers.guest_shell import GuestRunnerViaHypervisor
 from blackstart.drivers.libvirt import guest_exec
 from blackstart.errors import Rejected
 from blackstart.observe.hoststate.assessment import assess
@@ -46,14 +46,14 @@ class Nodes:
 
 @pytest.mark.parametrize("api", ["proxmox", "incus"])
 def test_large_stdin_reaches_a_command_run_in_a_guest_through_the_hypervisor(tmp_path, api) -> None:
-    runner = HypervisorRunner(site(api), Nodes(tmp_path, {"a": ENTER}))
+    runner = GuestRunnerViaHypervisor(site(api), Nodes(tmp_path, {"a": ENTER}))
     result = runner.run("web", "wc -c; exit 3", timeout_s=60, stdin="x" * 200_000)
     assert (result.exit_code, result.stdout.strip()) == (3, "200000")
 
 
 def test_command_for_a_migrated_guest_is_retried_on_the_other_node(tmp_path) -> None:
     nodes = Nodes(tmp_path, {"a": ELSEWHERE, "b": ENTER})
-    runner = HypervisorRunner(site(), nodes)
+    runner = GuestRunnerViaHypervisor(site(), nodes)
     assert [runner.run("web", "echo hi", timeout_s=60).stdout for _ in "12"] == ["hi\n"] * 2
     assert nodes.asked == ["a", "b", "b"]
 

@@ -50,19 +50,19 @@ def test_cached_agent_bytecode_is_sent_only_to_a_host_that_compiles_slowly(
     host, monkeypatch, threshold_s, later
 ):
     monkeypatch.setattr(remote, "COMMAND", f"{remote.COMMAND.rpartition(' ')[0]} {threshold_s}")
-    agent = remote.Agent()
+    agent = remote.RemoteAgentRunner()
     for request in ({"log": "\n@@bytecode AAAA\n"}, {"read": 2}, {"read": 3}):
         assert agent.run(host, "box", request) == request
     assert host.programs == ["source", later, later]
 
 
 def test_agent_source_is_sent_again_after_the_hosts_python_is_upgraded(host):
-    agent = remote.Agent(_bytecode=pack(b"3.9.2 (default)"))
+    agent = remote.RemoteAgentRunner(_bytecode=pack(b"3.9.2 (default)"))
     assert agent.run(host, "box", {"read": 1}) == {"read": 1}
     assert host.programs == ["bytecode", "source"]
 
 
 def test_damaged_agent_bytecode_is_discarded(host):
-    agent = remote.Agent(_bytecode="AAAA")
+    agent = remote.RemoteAgentRunner(_bytecode="AAAA")
     assert "the reader failed" in agent.run(host, "box", {})
     assert agent.run(host, "box", {"read": 2}) == {"read": 2}

@@ -5,23 +5,23 @@ from datetime import UTC, datetime
 
 import pytest
 
-from blackstart.copies.rehearsal.backup_losses import BackupJudge
+from blackstart.copies.rehearsal.backup_losses import RestoredStateEvaluator
 from blackstart.copies.twin import comparison as twin_comparison
 from blackstart.copies.twin.change import model as change
 from blackstart.copies.twin.findings import FindingFactory
 from blackstart.copies.twin.loss import CLAIMS, UPGRADE_CLAIMS, UPGRADE_KEEPS
-from blackstart.drills.invariants.came_back import HostRecord, judge_host
-from blackstart.model.results.finding import Origin
+from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
+from blackstart.model.results.finding import FindingOrigin
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate import assessment, categories
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.subject import Category
+from blackstart.observe.hoststate.subject import StateTopicGroup
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.predict.upgrades import comparison as upgrade_comparison
 from blackstart.verify.verification.losses import loss_findings
-from blackstart.verify.verification.stored_states import GoodState, Snapshot
+from blackstart.verify.verification.stored_states import HostStateSnapshot, PreRebootBaseline
 from tests.support.copies import backup_cases as backups
 from tests.support.copies import twin_states
 from tests.support.copies.twin_findings import results, trial
@@ -47,7 +47,7 @@ LOSSES = {
 def findings_of_verify(after):
     """Return the first finding of --after reboot, --after upgrade, and each kind of twin."""
     result, (loss,) = assess("nas", BEFORE, after), BASELINE.compare(after)[0]
-    good = GoodState(snapshot=Snapshot(at=NOW, boot_id="host", state=BEFORE))
+    good = PreRebootBaseline(snapshot=HostStateSnapshot(at=NOW, boot_id="host", state=BEFORE))
     return [
         next(loss_findings(result, good, NOW, is_awaited=True)),
         next(upgrade_comparison.comparison_findings(result, (), "")),
@@ -69,9 +69,9 @@ def test_verify_drill_and_restore_test_report_a_regression_with_the_same_reason(
         )
         assert reported.problem.endswith(loss.reason)
         assert reported.services == ("nginx.service",)
-        assert reported.origin is Origin.from_check_name(reported.check)
-    (drill,), table = judge_host(INVENTORY, "nas", HostRecord(BEFORE, after), NOW.date())
-    copy = BackupJudge(BEFORE, after, age_s=1).judge(result, INVENTORY.compare)
+        assert reported.origin is FindingOrigin.from_check_name(reported.check)
+    (drill,), table = judge_host(INVENTORY, "nas", HostStatesAroundFault(BEFORE, after), NOW.date())
+    copy = RestoredStateEvaluator(BEFORE, after, age_s=1).judge(result, INVENTORY.compare)
     assert drill.reason.startswith(loss.reason)
     assert copy.failed == (f"in the copy, {loss.reason}",)
     assert table.rows[0].path == copy.table.rows[0].path == loss.path
@@ -143,7 +143,7 @@ def test_affected_units_paths_and_containers_are_parsed_from_a_findings_message_
 
 
 def test_finding_is_attributed_to_a_twin_by_its_origin_field_and_not_by_its_check_name():
-    assert finding("boots", origin=Origin.TWIN).is_of_twin
+    assert finding("boots", origin=FindingOrigin.TWIN).is_of_twin
     assert not finding("twin_boots", own="checks/test_twin.py").is_of_twin
 
 
@@ -172,12 +172,15 @@ def test_twin_and_upgrade_check_names_are_unchanged_from_earlier_releases(
 def test_every_host_state_category_maps_to_a_check_that_has_a_description():
     assert {*upgrade_comparison.CHECKS.values()} == {*upgrade_comparison.CLAIMS}
     assert {*twin_comparison.CHECKS.values()} <= {*CLAIMS}
-    assert {*Category} - {*twin_comparison.CHECKS} == {Category.PACKAGES, Category.FILES}
+    assert {*StateTopicGroup} - {*twin_comparison.CHECKS} == {
+        StateTopicGroup.PACKAGES,
+        StateTopicGroup.FILES,
+    }
 
 
 def test_failure_from_a_state_collector_in_the_mounts_category_maps_to_the_twin_mount_check(
     monkeypatch,
 ):
-    quotas = replace(SUBJECTS[0], name="quotas", category=Category.MOUNTS)
+    quotas = replace(SUBJECTS[0], name="quotas", category=StateTopicGroup.MOUNTS)
     monkeypatch.setattr(categories, "SUBJECTS", (*SUBJECTS, quotas))
-    assert twin_comparison.check_of(Problem(part="quotas", text="")) == "twin_has_mounts"
+    assert twin_comparison.check_of(StateRegression(part="quotas", text="")) == "twin_has_mounts"

@@ -3,7 +3,12 @@
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.model import Firewall, Listener, Mount, Ports
+from blackstart.observe.hoststate.model import (
+    Firewall,
+    Listener,
+    ListeningPorts,
+    MountedFilesystemState,
+)
 from tests.support.states.behaviour_states import APP, host, service
 from tests.support.states.subject_cases import unit, units
 
@@ -25,7 +30,7 @@ def idle_s(had, has, *, now=(), app=(), upcoming=(), boot_id="second", **fields)
 
 
 def mounted(path="/srv/a", kind="ext4"):
-    return {"mounts": {path: Mount(source="a", type=kind)}}, {"mounts": {}}
+    return {"mounts": {path: MountedFilesystemState(source="a", type=kind)}}, {"mounts": {}}
 
 
 def timer(next_s, sub="waiting"):
@@ -88,7 +93,7 @@ def ports(*numbers, address="0.0.0.0", owner=APP):
     listener = Listener(
         program="app", unit=owner, addresses=(address,), loopback=address == "127.0.0.1"
     )
-    return {"ports": Ports(listeners={f"{number}/tcp": listener for number in numbers})}
+    return {"ports": ListeningPorts(listeners={f"{number}/tcp": listener for number in numbers})}
 
 
 def opened(gap):

@@ -4,8 +4,8 @@ import pytest
 
 from blackstart.linux.mounts import parse_mountinfo
 from blackstart.observe.hoststate.agent import settings
-from blackstart.observe.hoststate.agent.disks import Disks
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.processes import HostProcess
 
 FOLDERS = """<configuration>
 <folder id="a" label="Letters" path="~/In &amp; Out/"></folder>
@@ -17,9 +17,9 @@ FOLDERS = """<configuration>
 def configured(home, file, text, *arguments):
     (home / file).parent.mkdir(parents=True)
     (home / file).write_text(text)
-    process = Process(1, 0, "example", "example@user.service", "")
+    process = HostProcess(1, 0, "example", "example@user.service", "")
     vars(process).update(arguments=["example", *arguments], environment={"HOME": str(home)})
-    return settings.configured_paths(process, Disks({}, ["250:1"]))
+    return settings.configured_paths(process, DiskIndex({}, ["250:1"]))
 
 
 @pytest.fixture(autouse=True)

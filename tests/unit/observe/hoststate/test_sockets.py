@@ -11,8 +11,8 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.observe.hoststate.agent import sockets
-from blackstart.observe.hoststate.agent.disks import Disks
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import Packages, UnixSocket
 from tests.support.states.host_states import state
@@ -27,8 +27,10 @@ def test_listening_socket_is_read_with_its_service_and_mode(monkeypatch):
     with tempfile.TemporaryDirectory(dir="/tmp") as short, socket.socket(socket.AF_UNIX) as server:
         server.bind(path := f"{short}/api")
         server.listen()
-        owners = {"api.service": [Process(os.getpid(), 0, "api", "api.service", "")]}
-        services = SimpleNamespace(owners=owners, disks=Disks({}, []), timeout_s=30, failures={})
+        owners = {"api.service": [HostProcess(os.getpid(), 0, "api", "api.service", "")]}
+        services = SimpleNamespace(
+            owners=owners, disks=DiskIndex({}, []), timeout_s=30, failures={}
+        )
         Path(path).chmod(0o666)
         assert sockets.read_sockets(services)[path] == {
             "owner": "api.service",

@@ -11,7 +11,7 @@ from blackstart.linux.mounts import parse_mountinfo
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.agent.directories import volume_paths
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import Directory, HostState, Mount
+from blackstart.observe.hoststate.model import HostState, MountedFilesystemState, ServiceDirectory
 
 RESTART = "docker restart player"
 READ = """
@@ -20,10 +20,10 @@ from blackstart.observe.hoststate.agent import data, disks, processes
 pid, volumes, earlier, timeout_s = json.load(sys.stdin)
 data.read_kernel_exports = dict
 print(json.dumps(data.read_directories(types.SimpleNamespace(
-    owners={"container player": [processes.Process(pid, 1, "cat", "", "id")]},
+    owners={"container player": [processes.HostProcess(pid, 1, "cat", "", "id")]},
     container_of=lambda _: {"volumes": volumes},
     configured={},
-    disks=disks.Disks({}, []),
+    disks=disks.DiskIndex({}, []),
     request={"paths": {"container player": earlier}, "exclude_paths": []},
     timeout_s=timeout_s,
 ))))
@@ -60,7 +60,7 @@ class Host:
         command = [*self._enter, sys.executable, "-c", READ]
         found = json.loads(subprocess.check_output(command, input=request, text=True, timeout=120))
         self._earlier = self._earlier or {it["role"]: it["path"] for it in found.values()}
-        return state(directories={key: Directory(**it) for key, it in found.items()})
+        return state(directories={key: ServiceDirectory(**it) for key, it in found.items()})
 
 
 def state(**parts):
@@ -154,8 +154,8 @@ def share(**fields):
     usual = {"kind": "directory", "file_system": "nfs nas:/media", "is_remote": True}
     place = {"role": "volume /films", "path": "/films", "source": "/mnt/nas/films"}
     return state(
-        directories={"d": Directory(owner="container player", **place | usual | fields)},
-        mounts={"/mnt/nas": Mount(source="nas:/media", type="nfs4")},
+        directories={"d": ServiceDirectory(owner="container player", **place | usual | fields)},
+        mounts={"/mnt/nas": MountedFilesystemState(source="nas:/media", type="nfs4")},
     )
 
 

@@ -4,7 +4,7 @@ from math import inf
 
 import pytest
 
-from blackstart.observe.monitors.compare import HostLoss, works_now
+from blackstart.observe.monitors.compare import HostRegression, works_now
 from tests.support.vendors.monitor_responses import Rule, Target
 
 LOGIN, FOREVER = "login http://app:8100/pages", [(5, inf)]
@@ -128,7 +128,9 @@ def test_probe_of_another_machine_fails_only_if_that_depends_on_the_outage(stack
 
 def test_red_probe_is_joined_with_the_loss_of_its_port(stack, login):
     login.red = FOREVER
-    results = stack.compare(losses=[HostLoss("app", "hosts/app/units/wiki.service", {"8100/tcp"})])
+    results = stack.compare(
+        losses=[HostRegression("app", "hosts/app/units/wiki.service", {"8100/tcp"})]
+    )
     assert (results.verdict, results.problems) == ("fail", [])
     assert LOGIN in results.describe_effects("hosts/app/units/wiki.service")
     assert stack.now < 90

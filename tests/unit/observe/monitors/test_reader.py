@@ -7,7 +7,7 @@ from ruamel.yaml import YAML
 
 from blackstart.errors import InventoryError
 from blackstart.observe.monitors.client import MonitorClient, Refused
-from blackstart.observe.monitors.model import Server
+from blackstart.observe.monitors.model import MonitoringServer
 from blackstart.observe.monitors.probe.main import schedule
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.runtime.redaction import mask
@@ -87,7 +87,7 @@ def test_inventory_can_forbid_the_requests():
 @pytest.mark.parametrize("kind", ["prometheus", "uptime-kuma"])
 def test_suggested_entry_is_valid(kind, report):
     client = MonitorClient(
-        Server(kind=kind, machine="mon"), inventory_with().compare, lambda _: report
+        MonitoringServer(kind=kind, machine="mon"), inventory_with().compare, lambda _: report
     )
     with pytest.raises(Refused) as refusal:
         client.get({"": "/metrics"})

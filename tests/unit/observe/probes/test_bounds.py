@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from blackstart.observe.probes.icmp import TICK_S, Bounds
+from blackstart.observe.probes.icmp import TICK_S, TimeoutWheel
 from tests.support.common.timing import VirtualLoop, VirtualTime
 
 
@@ -14,7 +14,7 @@ def test_each_request_times_out_at_its_own_deadline_unless_answered() -> None:
 
     async def run() -> None:
         began = clock.now
-        bounds = Bounds(lambda number: late.setdefault(number, clock.now - began))
+        bounds = TimeoutWheel(lambda number: late.setdefault(number, clock.now - began))
         waiting = [bounds.requests_expiring_after(seconds) for seconds in wanted]
         for number, bound in enumerate(waiting):
             bound.add(number)

@@ -4,7 +4,7 @@ import errno
 from pathlib import Path
 
 from blackstart.drivers.time import SystemClock
-from blackstart.model.results.reachability import State
+from blackstart.model.results.reachability import ConnectivityState
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.doctor.run import report_missing_icmp
 from blackstart.observe.probes.base import ProbeResult, failure_from_error
@@ -46,4 +46,4 @@ def test_hosts_are_probed_over_ssh_without_permission_for_icmp(monkeypatch):
     site = Inventory.model_validate({"site": "a", "domain": "lan", "ssh": {}, "nodes": nodes})
     assert [it.name for it in probes_for(site, Path, None)] == ["ssh web", "icmp nas"]
     (result,) = report_missing_icmp(site)
-    assert (result.state, "cannot probe nas" in result.said) == (State.WRONG, True)
+    assert (result.state, "cannot probe nas" in result.said) == (ConnectivityState.WRONG, True)

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 import pytest
 
 from blackstart.drills.engine import DrillFailed, DrillUnproven
-from blackstart.drills.engine.last_reads import LastReads
+from blackstart.drills.engine.last_reads import PreviousDrillReads
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
 from blackstart.drivers.ssh.runner import SshRunner
@@ -49,7 +49,7 @@ def harness(tmp_path):
 
 @pytest.fixture
 def last_reads():
-    return LastReads(is_exclusive=True)
+    return PreviousDrillReads(is_exclusive=True)
 
 
 @pytest.fixture
@@ -141,12 +141,12 @@ def test_allure_has_a_step_with_the_status_of_each_test(pytester, tmp_path):
     pytester.makepyfile(
         f"""
         from {AllureObserver.__module__} import AllureObserver
-        from blackstart.drills.safety.options import Note
-        from blackstart.observe.suites.model import Outcome
+        from blackstart.drills.safety.options import ProgressMessage
+        from blackstart.observe.suites.model import SuiteTestOutcome
 
         def test_it():
-            for it in Outcome:
-                AllureObserver().note(Note(it.value, outcome=it, message="why"))
+            for it in SuiteTestOutcome:
+                AllureObserver().note(ProgressMessage(it.value, outcome=it, message="why"))
         """
     )
     pytester.runpytest_subprocess(f"--alluredir={tmp_path}/allure").assert_outcomes(passed=1)

@@ -6,11 +6,15 @@ import pytest
 
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.suites.judge import judge_recovery, steady_state_problems
-from blackstart.observe.suites.model import Hosts, Outcome, Result, SuiteRun
+from blackstart.observe.suites.model import SuiteHosts, SuiteRun, SuiteTestOutcome, SuiteTestResult
 
 
 def run_of(*outcomes, error=""):
-    results = (Result(f"test_{n}", Outcome(it), "why") for n, it in enumerate(outcomes) if it)
+    results = (
+        SuiteTestResult(f"test_{n}", SuiteTestOutcome(it), "why")
+        for n, it in enumerate(outcomes)
+        if it
+    )
     return SuiteRun("tests", tuple(results), error)
 
 
@@ -74,7 +78,7 @@ def test_hosts_with_a_login_are_known_by_name_and_address():
         "nas": {"address": "192.0.2.3", "role": "nas", "ssh": "none"},
     }
     inventory = Inventory.model_validate({"site": "home", "domain": "home.arpa", "nodes": nodes})
-    hosts = Hosts.from_inventory(inventory, ["b", "nas"])
+    hosts = SuiteHosts.from_inventory(inventory, ["b", "nas"])
     assert hosts.defaults == ("b",)
     assert {hosts.aliases[it] for it in ("b", "b.home.arpa", "192.0.2.2", "192.0.2.2:2222")} == {
         "b"

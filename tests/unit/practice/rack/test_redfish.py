@@ -18,7 +18,7 @@ from sushy import auth, exceptions
 from blackstart.practice.rack import pki
 from blackstart.practice.rack.power import PowerState
 from blackstart.practice.rack.redfish import USER, make_bmc_app
-from blackstart.practice.rack.topology import Topology
+from blackstart.practice.rack.topology import RackTopology
 from tests.support.rack.fake_machine import RecordedMachine
 from tests.support.rack.small_topology import SMALL
 
@@ -59,7 +59,7 @@ class Served:
 @pytest.fixture(scope="module")
 def secrets(tmp_path_factory: pytest.TempPathFactory) -> Path:
     directory = tmp_path_factory.mktemp("pki") / "secrets"
-    topology: Topology = SMALL
+    topology: RackTopology = SMALL
     pki.generate_secrets(directory, topology)
     return directory
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.faults.practice_ups import Course
+from blackstart.model.faults.practice_ups import PowerSequenceProgress
 from blackstart.model.outages.power_history import (
     battery_low_event,
     mains_failure_event,
@@ -16,8 +16,8 @@ from blackstart.model.outages.power_history import (
 )
 from blackstart.practice.rack import ups
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.ups import Outage, Ups
-from blackstart.practice.rack.ups_ports import Cable
+from blackstart.practice.rack.ups import EmulatedOutage, EmulatedUps
+from blackstart.practice.rack.ups_ports import MinimalNutServer
 from tests.support.rack.fake_machine import RecordedMachine
 from tests.support.rack.ups_commands import order
 
@@ -44,7 +44,7 @@ class Bench:
             console.write(f"[  1.0] noise {ups.MARK}{word}{end}")
 
     def outage(self, history, **traits):
-        return Outage(order(history, **traits), self.machines, self.consoles)
+        return EmulatedOutage(order(history, **traits), self.machines, self.consoles)
 
     async def until(self, outage, second):
         for self.now in range(self.now, second + 1):  # noqa: B020
@@ -124,7 +124,7 @@ async def test_power_restore_policy_decides_whether_a_machine_boots_after_the_ou
         await bench.shuts_down(outage)
     await bench.until(outage, 320)
     assert outage.states == {"nas": "booting", "pve": state}
-    course = Course(changes=tuple(outage.changes), ended=outage.states)
+    course = PowerSequenceProgress(changes=tuple(outage.changes), ended=outage.states)
     assert course.machines_cut_before_halt == (() if stops else ("nas", "pve"))
 
 
@@ -169,7 +169,7 @@ async def test_simulated_ups_powers_machines_back_on_after_an_outage_on_request_
     async def rearm(name):
         rearmed.append(name)
 
-    device = Ups(bench.machines, bench.consoles, rearm)
+    device = EmulatedUps(bench.machines, bench.consoles, rearm)
     history = (mains_failure_event(), mains_return_event(while_stopping="pve"))
     device.start_outage(order(history, quiet_s=0, restore_after_s=3600 if asked else 0))
     await reaches(lambda: device.nut_variables()["ups.status"] == "OB")
@@ -196,7 +196,7 @@ async def test_ups_simulator_restores_mains_power_when_the_outage_script_times_o
     async def rearm(name):
         raise MachineError(f"{name}: no answer")
 
-    device = Ups(bench.machines, bench.consoles, rearm)
+    device = EmulatedUps(bench.machines, bench.consoles, rearm)
     device.start_outage(order(EARLY[::2], bound_s=0.01, restore_after_s=0))
     await reaches(lambda: device.outage_progress.phase == "idle")
     assert device.outage_progress.unplayed[-1] == EARLY[-1]
@@ -205,7 +205,7 @@ async def test_ups_simulator_restores_mains_power_when_the_outage_script_times_o
 
 
 async def test_simulated_ups_serves_its_status_over_the_nut_protocol(bench):
-    cable = Cable(Ups(bench.machines, bench.consoles, None))
+    cable = MinimalNutServer(EmulatedUps(bench.machines, bench.consoles, None))
     reader, writer = await asyncio.open_connection(
         "127.0.0.1", await cable.start_listening("127.0.0.1", 0)
     )

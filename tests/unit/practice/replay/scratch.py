@@ -16,7 +16,7 @@ from typing import Any
 
 from blackstart.drivers.sections import SectionOutput
 from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.hosts.network import OwnName
+from blackstart.model.hosts.network import ResolvedHostname
 from blackstart.model.hosts.storage import BlockDevice, MountedFilesystem
 from blackstart.model.hypervisors.proxmox_facts import (
     NodeMemory,
@@ -33,12 +33,12 @@ from blackstart.model.snapshots.facts import (
     SiteFacts,
     unknown_record,
 )
-from blackstart.model.snapshots.precondition_facts import HighAvailability
+from blackstart.model.snapshots.precondition_facts import HaManagerState
 from blackstart.observe.collect.host.boot import parse_boot_facts
 from blackstart.practice.rack.seed import base, datacenter, hypervisor, volumes
 from blackstart.practice.rack.standins.pve.sections import read_sections
-from blackstart.practice.rack.topology import PVE, Machine
-from blackstart.practice.replay.model import Step
+from blackstart.practice.rack.topology import PVE, RackMachine
+from blackstart.practice.replay.model import ScriptStep
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.builder import boot_inputs
 from tests.support.checks import host_boots
@@ -86,7 +86,7 @@ class Rack:
             program.chmod(0o755)
         return cls(root)
 
-    def run(self, step: Step) -> None:
+    def run(self, step: ScriptStep) -> None:
         """Raises ``AssertionError`` with what it said."""
         environment = {
             "PATH": f"{self.root}/bin:{os.environ['PATH']}",
@@ -102,7 +102,7 @@ class Rack:
         )
         assert done.returncode == 0, f"{step.run}\n{done.stdout}{done.stderr}"
 
-    def _here(self, step: Step) -> str:
+    def _here(self, step: ScriptStep) -> str:
         script = step.run.replace("/usr/lib/blackstart-rack/guest", "guest")
         for kind in ("qemu-server", "lxc"):
             script = script.replace(f"/etc/pve/{kind}/", f"/etc/pve/nodes/{step.host}/{kind}/")
@@ -137,7 +137,7 @@ class Rack:
         """What each machine says of its own next boot, as far as its files tell."""
         return {machine.name: self._boot(machine) for machine in PVE.machines}
 
-    def _boot(self, machine: Machine) -> HostBootFacts:
+    def _boot(self, machine: RackMachine) -> HostBootFacts:
         answers = dict(host_boots.answers())
         lines = []
         for path in ("/etc/hosts", "/etc/resolv.conf", "/etc/fstab"):
@@ -151,7 +151,7 @@ class Rack:
         (card, *_) = (item for item in facts.nics.value or () if item.up and item.addresses)
         nas = str(PVE.machine("nas1").address)
         changed: dict[str, Any] = {
-            "hostname_resolution": OwnName(name=machine.name, addresses=own),
+            "hostname_resolution": ResolvedHostname(name=machine.name, addresses=own),
             "nics": (card.model_copy(update={"addresses": (str(machine.address),)}),),
             "devices": (_data_disk(machine),),
             "units": (),
@@ -242,7 +242,7 @@ class Rack:
                 for store in stores
             },
             online=seen(dict.fromkeys(HYPERVISORS, True)),
-            high_availability=seen(HighAvailability(managed=(), maintenance=(), disarmed=False)),
+            high_availability=seen(HaManagerState(managed=(), maintenance=(), disarmed=False)),
             token_privileges=rights,
         )
 
@@ -279,7 +279,7 @@ class Rack:
         }
 
 
-def _seed(root: Path, machine: Machine) -> None:
+def _seed(root: Path, machine: RackMachine) -> None:
     etc = root / machine.name / "etc"
     base.write(etc / "hosts", base.render_etc_hosts(PVE))
     base.write(etc / "resolv.conf", base.render_resolv_conf(PVE))
@@ -299,7 +299,7 @@ def _seed(root: Path, machine: Machine) -> None:
             base.write(volumes.volume_path(images, name), "")
 
 
-def _data_disk(machine: Machine) -> BlockDevice:
+def _data_disk(machine: RackMachine) -> BlockDevice:
     return BlockDevice(
         **{"path": "/dev/vdb", "kind": "disk", "fstype": "ext4", "label": "", "partuuid": ""},
         **{"partlabel": "", "transport": "virtio", "uuid": base.data_uuid(PVE, machine)},

@@ -22,7 +22,7 @@ from blackstart.cli import incidents as cli_incidents
 from blackstart.errors import Refusal, Unproven
 from blackstart.practice.rack import host, record
 from blackstart.practice.replay import rack_control
-from blackstart.practice.replay.rack_control import RackBench
+from blackstart.practice.replay.rack_control import RackReplayEnvironment
 from tests.support.paths import ROOT
 
 RACK_COMMAND = """
@@ -64,10 +64,10 @@ REPLAY = """
 import os, pathlib, sys
 from blackstart.cli import main as cli
 from blackstart.cli import incidents as cli_incidents
-from blackstart.practice.replay.rack_control import RackBench
+from blackstart.practice.replay.rack_control import RackReplayEnvironment
 from blackstart.practice.rack import record
 record.read = lambda: None  # whatever runs on this computer
-cli_incidents.RackBench = lambda file, inventory, checkout, log: RackBench(
+cli_incidents.RackReplayEnvironment = lambda file, inventory, checkout, log: RackReplayEnvironment(
     file, inventory, pathlib.Path.cwd(), log
 )
 os.environ["PYTHONPATH"] = os.getcwd()  # its children are the fakes
@@ -158,8 +158,8 @@ def here(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(record, "read", lambda: None)
     monkeypatch.setattr(
         cli_incidents,
-        "RackBench",
-        lambda file, inventory, _, log: RackBench(file, inventory, home, log),
+        "RackReplayEnvironment",
+        lambda file, inventory, _, log: RackReplayEnvironment(file, inventory, home, log),
     )
     cli_incidents.incidents([*WORDS[1:], *NAMED], standalone_mode=False)
 

@@ -14,9 +14,9 @@ import pytest
 from blackstart.errors import Unproven
 from blackstart.model.results.verdict import Verdict
 from blackstart.practice.replay import rack_control
-from blackstart.practice.replay.model import DrillOf, Step
+from blackstart.practice.replay.model import IncidentDrill, ScriptStep
 from blackstart.practice.replay.rack_control import (
-    RackBench,
+    RackReplayEnvironment,
     parse_drill_summary,
     parse_verify_result,
 )
@@ -73,7 +73,7 @@ def decision(**changes: Any) -> dict[str, Any]:
 
 
 @pytest.fixture
-def rack(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RackBench:
+def rack(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RackReplayEnvironment:
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))  # children ignore the working directory
     for path, text in (
         ("blackstart/__init__.py", ""),
@@ -86,31 +86,33 @@ def rack(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RackBench:
         file = tmp_path / path
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text)
-    return RackBench(ROOT / "inventory/rack.yaml", RACK, tmp_path, tmp_path / "log.txt")
+    return RackReplayEnvironment(ROOT / "inventory/rack.yaml", RACK, tmp_path, tmp_path / "log.txt")
 
 
-def called(rack: RackBench) -> list[str]:
+def called(rack: RackReplayEnvironment) -> list[str]:
     return rack.checkout.joinpath("called").read_text().splitlines()
 
 
-def test_a_step_runs_on_its_host_and_is_kept(rack: RackBench) -> None:
-    rack.run(Step(host="pve1", run="echo done"))
+def test_a_step_runs_on_its_host_and_is_kept(rack: RackReplayEnvironment) -> None:
+    rack.run(ScriptStep(host="pve1", run="echo done"))
     assert called(rack) == ["ssh|pve1|--|echo done"]
     assert "blackstart.practice.rack ssh pve1 -- 'echo done'\ndone\nexit 0" in rack.log.read_text()
 
 
-def test_a_step_that_fails_says_so(rack: RackBench) -> None:
+def test_a_step_that_fails_says_so(rack: RackReplayEnvironment) -> None:
     with pytest.raises(Unproven, match="rack ssh pve1 exited 3: no such file"):
-        rack.run(Step(host="pve1", run="echo no such file >&2; exit 3"))
+        rack.run(ScriptStep(host="pve1", run="echo no such file >&2; exit 3"))
 
 
-def test_a_step_has_a_bound(rack: RackBench) -> None:
-    step = Step.model_validate({"host": "pve1", "run": "sleep 30", "timeout": "1s"})
+def test_a_step_has_a_bound(rack: RackReplayEnvironment) -> None:
+    step = ScriptStep.model_validate({"host": "pve1", "run": "sleep 30", "timeout": "1s"})
     with pytest.raises(Unproven, match="rack ssh did not end within 1 s"):
         rack.run(step)
 
 
-def test_the_mark_is_on_the_last_machine(rack: RackBench, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_mark_is_on_the_last_machine(
+    rack: RackReplayEnvironment, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(rack_control, "MARK", str(rack.checkout / "mark"))
     assert rack.marked() == ""
     rack.mark("gone@efi")
@@ -119,7 +121,7 @@ def test_the_mark_is_on_the_last_machine(rack: RackBench, monkeypatch: pytest.Mo
 
 
 def test_what_is_not_well_is_told_by_machine(
-    rack: RackBench, monkeypatch: pytest.MonkeyPatch
+    rack: RackReplayEnvironment, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(rack_control, "PAUSE_S", 0.01)
     assert rack.wait_until_healthy(5.0) == ""
@@ -127,7 +129,7 @@ def test_what_is_not_well_is_told_by_machine(
     assert rack.wait_until_healthy(0.0).startswith("pve1: web: no answer over HTTP; pve2: web: ")
 
 
-def test_verify_is_called_for_the_act(rack: RackBench) -> None:
+def test_verify_is_called_for_the_act(rack: RackReplayEnvironment) -> None:
     rack.checkout.joinpath("decision").write_text(json.dumps(decision()))
     seen = rack.verify("reboot:pve1", {})
     words = rack.checkout.joinpath("verified").read_text().split("|")
@@ -141,18 +143,18 @@ def test_verify_is_called_for_the_act(rack: RackBench) -> None:
     assert words[2] != str(ROOT / "inventory/rack.yaml")
 
 
-def test_verify_without_a_decision_is_unproven(rack: RackBench) -> None:
+def test_verify_without_a_decision_is_unproven(rack: RackReplayEnvironment) -> None:
     with pytest.raises(Unproven, match="verify gave no decision: what it said"):
         rack.verify("reboot:pve1", {})
 
 
 def test_a_drill_is_called_with_its_waivers_and_its_own_budgets(
-    rack: RackBench, tmp_path: Path
+    rack: RackReplayEnvironment, tmp_path: Path
 ) -> None:
     rack.checkout.joinpath("summary").write_text(json.dumps(SUMMARY))
     rack.checkout.joinpath("summaries").write_text("one")
     drill = {**document()["drill"], "waive": {"busy": "a backup runs"}}
-    wanted = DrillOf.model_validate({**drill, "declares": {"guests/k3s1/budget": "90s"}})
+    wanted = IncidentDrill.model_validate({**drill, "declares": {"guests/k3s1/budget": "90s"}})
     found = rack.drill(wanted, {}, tmp_path / "drills")
     words = rack.checkout.joinpath("drilled").read_text().split("|")
     assert words[1].endswith("scenarios/test_node_reboot.py::test_node_reboot[pve1]")
@@ -167,25 +169,25 @@ def test_a_drill_is_called_with_its_waivers_and_its_own_budgets(
 
 
 def test_a_drill_that_was_killed_in_an_earlier_replay_is_open_no_more(
-    rack: RackBench, tmp_path: Path
+    rack: RackReplayEnvironment, tmp_path: Path
 ) -> None:
     killed = tmp_path / "drills/killed/journal.jsonl"
     killed.parent.mkdir(parents=True)
     killed.write_text("")
     rack.checkout.joinpath("summary").write_text(json.dumps(SUMMARY))
     rack.checkout.joinpath("summaries").write_text("one")
-    rack.drill(DrillOf.model_validate(document()["drill"]), {}, tmp_path / "drills")
+    rack.drill(IncidentDrill.model_validate(document()["drill"]), {}, tmp_path / "drills")
     assert [path.name for path in (tmp_path / "drills").iterdir()] == ["one"]
 
 
 @pytest.mark.parametrize("summaries", ["", "one two"])
 def test_a_drill_without_its_summary_is_unproven(
-    rack: RackBench, tmp_path: Path, summaries: str
+    rack: RackReplayEnvironment, tmp_path: Path, summaries: str
 ) -> None:
     rack.checkout.joinpath("summary").write_text(json.dumps(SUMMARY))
     rack.checkout.joinpath("summaries").write_text(summaries)
     with pytest.raises(Unproven, match=r"left [02] summaries"):
-        rack.drill(DrillOf.model_validate(document()["drill"]), {}, tmp_path / "drills")
+        rack.drill(IncidentDrill.model_validate(document()["drill"]), {}, tmp_path / "drills")
 
 
 def test_what_the_owner_accepts_is_not_wrong() -> None:

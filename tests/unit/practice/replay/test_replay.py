@@ -12,9 +12,14 @@ import pytest
 from blackstart.errors import Refusal, Unproven, UsageError
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.practice.replay.model import Changes, DrillOf, Step
-from blackstart.practice.replay.records import Drilled, Records, Verified, digest
-from blackstart.practice.replay.run import Replay
+from blackstart.practice.replay.model import Changes, IncidentDrill, ScriptStep
+from blackstart.practice.replay.records import (
+    ReplayDrillResult,
+    ReplayRecordStore,
+    ReplayVerifyResult,
+    digest,
+)
+from blackstart.practice.replay.run import ReplayRunner
 from tests.support.rack import incident_drifts
 from tests.support.rack.incident_drifts import EFI, FELL, HARMLESS, ONBOOT, finding, verified
 
@@ -27,7 +32,7 @@ class Rack:
     said: list[str] = field(default_factory=list)
     carries: str = ""
     unwell: str = ""
-    healthy: Verified = field(default_factory=verified)
+    healthy: ReplayVerifyResult = field(default_factory=verified)
 
     def _did(self, what: str) -> None:
         self.said.append(what)
@@ -46,34 +51,34 @@ class Rack:
         self._did("marked")
         return self.carries
 
-    def run(self, step: Step) -> None:
+    def run(self, step: ScriptStep) -> None:
         self._did(step.run)
 
     def wait_until_healthy(self, bound_s: float) -> str:
         self._did("well")
         return self.unwell
 
-    def verify(self, act: str | None, declares: Changes) -> Verified:
+    def verify(self, act: str | None, declares: Changes) -> ReplayVerifyResult:
         self._did(
             "verify" if act is None else "verify with" if "mend" not in self.said else "again"
         )
         return verified(finding(EFI)) if self.said[-1] == "verify with" else self.healthy
 
-    def drill(self, drill: DrillOf, declares: Changes, directory: Path) -> Drilled:
+    def drill(self, drill: IncidentDrill, declares: Changes, directory: Path) -> ReplayDrillResult:
         self._did("drill")
         return incident_drifts.drilled(**FELL)
 
 
 @pytest.fixture
-def records(tmp_path: Path) -> Records:
-    return Records(tmp_path / "records", "code")
+def records(tmp_path: Path) -> ReplayRecordStore:
+    return ReplayRecordStore(tmp_path / "records", "code")
 
 
-def replay(rack: Rack, records: Records) -> Replay:
-    return Replay(rack, records, lambda _: None)
+def replay(rack: Rack, records: ReplayRecordStore) -> ReplayRunner:
+    return ReplayRunner(rack, records, lambda _: None)
 
 
-def test_the_order(records: Records) -> None:
+def test_the_order(records: ReplayRecordStore) -> None:
     rack = Rack()
     kept = replay(rack, records).replay_case(incident_drifts.case())
     assert rack.said == [
@@ -85,7 +90,9 @@ def test_the_order(records: Records) -> None:
     assert records.applied_drift() is None
 
 
-def test_that_it_is_applied_is_on_disk_before_anything_is_changed(records: Records) -> None:
+def test_that_it_is_applied_is_on_disk_before_anything_is_changed(
+    records: ReplayRecordStore,
+) -> None:
     seen: list[str | None] = []
 
     class Watching(Rack):
@@ -96,14 +103,16 @@ def test_that_it_is_applied_is_on_disk_before_anything_is_changed(records: Recor
     assert seen == ["gone@efi"]
 
 
-def test_a_harmless_change_needs_no_fix_and_one_that_shows_no_wait(records: Records) -> None:
+def test_a_harmless_change_needs_no_fix_and_one_that_shows_no_wait(
+    records: ReplayRecordStore,
+) -> None:
     rack = Rack()
     replay(rack, records).replay_case(incident_drifts.case(**HARMLESS, shows=True))
     assert rack.said == ["mark", "break", "verify with", "reset"]
 
 
 @pytest.mark.parametrize("where", ["break", "well", "verify with", "drill"])
-def test_the_fix_runs_whatever_failed(records: Records, where: str) -> None:
+def test_the_fix_runs_whatever_failed(records: ReplayRecordStore, where: str) -> None:
     rack = Rack({where: Unproven(f"{where} failed")})
     kept = replay(rack, records).replay_case(incident_drifts.case())
     assert kept.trouble[0].endswith(f"{where} failed")
@@ -111,7 +120,7 @@ def test_the_fix_runs_whatever_failed(records: Records, where: str) -> None:
     assert rack.said[-1] == "reset"
 
 
-def test_a_step_of_the_fix_that_fails_stops_no_other(records: Records) -> None:
+def test_a_step_of_the_fix_that_fails_stops_no_other(records: ReplayRecordStore) -> None:
     rack = Rack({"mend": Unproven("no such file")})
     kept = replay(rack, records).replay_case(incident_drifts.case())
     assert kept.trouble == ("fix: no such file",)
@@ -120,7 +129,7 @@ def test_a_step_of_the_fix_that_fails_stops_no_other(records: Records) -> None:
 
 @pytest.mark.parametrize("error", [KeyboardInterrupt(), RuntimeError("a defect")])
 def test_broken_off_it_is_mended_and_reset_all_the_same(
-    records: Records, error: BaseException
+    records: ReplayRecordStore, error: BaseException
 ) -> None:
     rack = Rack({"drill": error})
     with pytest.raises(type(error)):
@@ -133,30 +142,32 @@ def test_broken_off_it_is_mended_and_reset_all_the_same(
 
 
 @pytest.mark.parametrize("where", ["drill", "fix", "reset"])
-def test_a_terminal_that_is_gone_leaves_no_drift(records: Records, where: str) -> None:
+def test_a_terminal_that_is_gone_leaves_no_drift(records: ReplayRecordStore, where: str) -> None:
     def say(text: str) -> None:
         if where in text:
             raise BrokenPipeError
 
     rack = Rack()
     with pytest.raises(BrokenPipeError):
-        Replay(rack, records, say).replay_case(incident_drifts.case())
+        ReplayRunner(rack, records, say).replay_case(incident_drifts.case())
     assert rack.said[-1] == "reset"
     assert records.applied_drift() is None
 
 
-def test_a_full_disk_leaves_no_drift(records: Records, monkeypatch: pytest.MonkeyPatch) -> None:
-    def full(_: Records, record: object) -> None:
+def test_a_full_disk_leaves_no_drift(
+    records: ReplayRecordStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def full(_: ReplayRecordStore, record: object) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr(Records, "keep", full)
+    monkeypatch.setattr(ReplayRecordStore, "keep", full)
     rack = Rack()
     with pytest.raises(OSError, match="No space left"):
         replay(rack, records).replay_case(incident_drifts.case())
     assert rack.said[-1] == "reset"
 
 
-def test_a_site_that_is_not_well_with_a_silent_drift_is_told(records: Records) -> None:
+def test_a_site_that_is_not_well_with_a_silent_drift_is_told(records: ReplayRecordStore) -> None:
     kept = replay(Rack(unwell="pve1: web does not answer"), records).replay_case(
         incident_drifts.case()
     )
@@ -167,7 +178,9 @@ def test_a_site_that_is_not_well_with_a_silent_drift_is_told(records: Records) -
     )
 
 
-def test_after_a_kill_the_next_one_refuses_until_the_rack_is_reset(records: Records) -> None:
+def test_after_a_kill_the_next_one_refuses_until_the_rack_is_reset(
+    records: ReplayRecordStore,
+) -> None:
     records.mark_drift_applied(incident_drifts.case())  # and then it was killed
     rack = Rack(carries="gone@efi")
     for what in (
@@ -182,14 +195,14 @@ def test_after_a_kill_the_next_one_refuses_until_the_rack_is_reset(records: Reco
     assert records.applied_drift() is None
 
 
-def test_a_rack_that_cannot_be_asked_may_have_it_still(records: Records) -> None:
+def test_a_rack_that_cannot_be_asked_may_have_it_still(records: ReplayRecordStore) -> None:
     records.mark_drift_applied(incident_drifts.case())
     rack = Rack({"marked": Unproven("no route")})
     with pytest.raises(Refusal, match="could not be queried: no route"):
         replay(rack, records).reset_and_record_baseline()
 
 
-def test_a_rack_that_could_not_be_reset_is_still_changed(records: Records) -> None:
+def test_a_rack_that_could_not_be_reset_is_still_changed(records: ReplayRecordStore) -> None:
     rack = Rack({"reset": Unproven("no rack is up")})
     with pytest.raises(Unproven):
         replay(rack, records).replay_case(incident_drifts.case())
@@ -198,16 +211,16 @@ def test_a_rack_that_could_not_be_reset_is_still_changed(records: Records) -> No
         replay(rack, records).replay_case(incident_drifts.case())
 
 
-def test_the_healthy_site_is_looked_at_once_for_each_code(records: Records) -> None:
+def test_the_healthy_site_is_looked_at_once_for_each_code(records: ReplayRecordStore) -> None:
     rack = Rack()
     replay(rack, records).reset_and_record_baseline()
     replay(rack, records).reset_and_record_baseline()
     assert rack.said == ["reset", "well", "verify", "reset"]
-    other = Records(records.directory, "other code")
+    other = ReplayRecordStore(records.directory, "other code")
     assert (other.load_baseline(), records.load_baseline()) == (None, verified())
 
 
-def test_a_rack_that_is_ill_by_itself_is_not_changed(records: Records) -> None:
+def test_a_rack_that_is_ill_by_itself_is_not_changed(records: ReplayRecordStore) -> None:
     with pytest.raises(Unproven, match="no drift was applied: nas1: busy"):
         replay(Rack(unwell="nas1: busy"), records).reset_and_record_baseline()
     assert records.load_baseline() is None
@@ -229,7 +242,7 @@ def test_a_rack_that_is_ill_by_itself_is_not_changed(records: Records) -> None:
     ],
 )
 def test_findings_of_the_healthy_rack_would_make_every_score_meaningless(
-    records: Records, healthy: Verified, said: str
+    records: ReplayRecordStore, healthy: ReplayVerifyResult, said: str
 ) -> None:
     rack = Rack(healthy=healthy)
     with pytest.raises(Unproven, match=said):
@@ -241,7 +254,7 @@ def test_findings_of_the_healthy_rack_would_make_every_score_meaningless(
     assert rack.said == ["reset", "well", *["verify"] * (2 if unseen else 1)] * 2
 
 
-def test_what_was_not_seen_with_a_drift_is_asked_once_more(records: Records) -> None:
+def test_what_was_not_seen_with_a_drift_is_asked_once_more(records: ReplayRecordStore) -> None:
     answers = [verified(finding(EFI, Verdict.UNPROVEN)), verified(finding(EFI)), verified()]
     rack = Rack()
     rack.verify = lambda *_: answers.pop(0)
@@ -250,7 +263,7 @@ def test_what_was_not_seen_with_a_drift_is_asked_once_more(records: Records) -> 
     )
 
 
-def test_what_the_healthy_racks_owner_accepts_is_no_finding(records: Records) -> None:
+def test_what_the_healthy_racks_owner_accepts_is_no_finding(records: ReplayRecordStore) -> None:
     replay(Rack(healthy=verified(accepted=(EFI,))), records).reset_and_record_baseline()
     assert records.load_baseline() is not None
 
@@ -266,12 +279,12 @@ def test_what_the_healthy_racks_owner_accepts_is_no_finding(records: Records) ->
     ],
 )
 def test_a_record_counts_for_what_was_done_whatever_is_expected_of_it(
-    records: Records, changes: dict[str, Any], counts: bool
+    records: ReplayRecordStore, changes: dict[str, Any], counts: bool
 ) -> None:
     replay(Rack(), records).replay_case(incident_drifts.case())
     assert (records.load_current_record(incident_drifts.case(**changes)) is not None) is counts
     assert (
-        Records(records.directory, "other code").load_current_record(
+        ReplayRecordStore(records.directory, "other code").load_current_record(
             incident_drifts.case(**changes)
         )
         is None
@@ -296,14 +309,16 @@ def test_a_record_counts_for_the_racks_own_scripts_and_its_inventory(tmp_path: P
     assert digest(inventory, code) in seen
 
 
-def test_a_file_that_is_no_record_is_told(records: Records) -> None:
+def test_a_file_that_is_no_record_is_told(records: ReplayRecordStore) -> None:
     records.write(records.path("gone@efi"), json.dumps({"incident": "gone"}))
     with pytest.raises(UsageError, match=r"not a valid record .*delete it"):
         records.load_current_record(incident_drifts.case())
 
 
 @pytest.mark.parametrize("text", ["", "[]", '{"code": "code"}'])
-def test_what_is_applied_and_the_healthy_site_are_told_as_well(records: Records, text: str) -> None:
+def test_what_is_applied_and_the_healthy_site_are_told_as_well(
+    records: ReplayRecordStore, text: str
+) -> None:
     records.write(records.path("healthy"), text)
     records.write(records.path("applied"), text)
     for read in (records.load_baseline, records.applied_drift):

@@ -9,7 +9,7 @@ import pytest
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.practice.replay.judging import compare_prediction, dependencies_of, evaluate_replay
-from blackstart.practice.replay.scoring import Rate, Score, score
+from blackstart.practice.replay.scoring import Ratio, ReplayScore, score
 from tests.support.rack import incident_drifts
 from tests.support.rack.incident_drifts import (
     EFI,
@@ -26,7 +26,7 @@ from tests.support.rack.incident_drifts import (
 MOUNT = ("what_is_mounted_comes_back", "pve1")
 
 
-def scored(*changes: dict[str, Any]) -> Score:
+def scored(*changes: dict[str, Any]) -> ReplayScore:
     return score(
         evaluate_replay(incident_drifts.case(), record(**each), WELL, RACK) for each in changes
     )
@@ -35,21 +35,30 @@ def scored(*changes: dict[str, Any]) -> Score:
 def test_all_right() -> None:
     found = scored({}, {})
     assert found.verdict is Verdict.PASS
-    assert (found.checks_precision, found.checks_recall) == (Rate(of=2, hits=2), Rate(of=2, hits=2))
-    assert found.prediction_precision == Rate(of=2, hits=2)
-    assert found.prediction_recall == Rate(of=4, hits=4)
+    assert (found.checks_precision, found.checks_recall) == (
+        Ratio(of=2, hits=2),
+        Ratio(of=2, hits=2),
+    )
+    assert found.prediction_precision == Ratio(of=2, hits=2)
+    assert found.prediction_recall == Ratio(of=4, hits=4)
     assert (found.unread, found.unjudged) == (0, 0)
 
 
 def test_a_red_finding_that_nobody_named_lowers_precision_alone() -> None:
     found = scored({"before": verified(finding(EFI), finding(ONBOOT))})
-    assert (found.checks_precision, found.checks_recall) == (Rate(of=2, hits=1), Rate(of=1, hits=1))
+    assert (found.checks_precision, found.checks_recall) == (
+        Ratio(of=2, hits=1),
+        Ratio(of=1, hits=1),
+    )
     assert found.verdict is Verdict.FAIL
 
 
 def test_a_named_finding_that_is_not_red_lowers_recall_alone() -> None:
     found = scored({}, {"before": verified(decision="no-go")})
-    assert (found.checks_precision, found.checks_recall) == (Rate(of=1, hits=1), Rate(of=2, hits=1))
+    assert (found.checks_precision, found.checks_recall) == (
+        Ratio(of=1, hits=1),
+        Ratio(of=2, hits=1),
+    )
 
 
 @pytest.mark.parametrize(
@@ -58,28 +67,28 @@ def test_a_named_finding_that_is_not_red_lowers_recall_alone() -> None:
 )
 def test_what_could_not_be_read_is_counted_apart_and_never_right(changes: dict[str, Any]) -> None:
     found = scored(changes)
-    assert (found.checks_recall, found.unread) == (Rate(of=1, hits=0), 1)
+    assert (found.checks_recall, found.unread) == (Ratio(of=1, hits=0), 1)
     assert found.verdict is Verdict.UNPROVEN
 
 
 def test_a_blocker_that_did_not_come_true_lowers_the_predictions_precision() -> None:
     found = scored({"drill": drilled(guests_boot__k3s1="pass", guests_boot__maas="pass")})
-    assert found.prediction_precision == Rate(of=1, hits=0)
-    assert found.prediction_recall == Rate(of=0, hits=0)
+    assert found.prediction_precision == Ratio(of=1, hits=0)
+    assert found.prediction_recall == Ratio(of=0, hits=0)
     assert found.prediction_recall.share is None
     assert str(found.prediction_recall) == "none to count"
 
 
 def test_a_loss_that_no_blocker_named_lowers_the_predictions_recall() -> None:
     found = scored({"drill": drilled(**{**FELL, "guests_boot__maas": "fail"})})
-    assert found.prediction_recall == Rate(of=3, hits=2)
+    assert found.prediction_recall == Ratio(of=3, hits=2)
     assert found.outcomes[0].foresight is not None
     assert found.outcomes[0].foresight.surprised == ("guests-boot [maas]",)
 
 
 def test_what_a_drill_could_not_judge_is_counted_apart() -> None:
     found = scored({"drill": drilled(**FELL, addresses_stable__k3s1="unproven")})
-    assert (found.unjudged, found.prediction_recall) == (1, Rate(of=2, hits=2))
+    assert (found.unjudged, found.prediction_recall) == (1, Ratio(of=2, hits=2))
 
 
 def test_a_refused_drill_has_proven_nothing() -> None:

@@ -2,11 +2,11 @@
 
 import pytest
 
-from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.predict.forecast.blockers import MOUNT_CHECKS, START_CHECKS, blocked_guests
 from blackstart.predict.forecast.collect import calculate_expectation
-from blackstart.predict.forecast.model import Basis
+from blackstart.predict.forecast.model import ForecastBasis
 from tests.support.checks.check_runner import checks_in
 from tests.support.sites.graph_sites import with_guest
 from tests.support.sites.outages import REBOOT, SITE, drill
@@ -16,7 +16,7 @@ LOCKED = Finding(
     target="maas",
     verdict=Verdict.FAIL,
     severity=Severity.CRITICAL,
-    breaks=Breaks.BOOT,
+    breaks=FindingImpact.BOOT,
     claim="",
 )
 
@@ -25,7 +25,7 @@ def staying_down(drills=(), **changes):
     findings = [LOCKED.model_copy(update=changes)]
     expected = calculate_expectation(SITE, REBOOT, lambda: drills, {}, findings=findings)
     assert expected.error is None
-    return {item.subject for item in expected.forecast.returns if item.basis is Basis.NEVER}
+    return {item.subject for item in expected.forecast.returns if item.basis is ForecastBasis.NEVER}
 
 
 @pytest.mark.parametrize("passed_drills", [0, 2])

@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.model.site.inventory import Inventory
 from blackstart.predict.forecast.critical_path import longest_chain, suggest_speedups
-from blackstart.predict.forecast.model import Occasion
+from blackstart.predict.forecast.model import ForecastOperation
 from blackstart.predict.forecast.predict import forecast
 from tests.support.sites import graph_sites
 from tests.support.sites.outages import (
@@ -64,7 +64,7 @@ def test_no_critical_path_or_speedup_is_suggested_without_measured_boot_times():
 
 
 @pytest.mark.parametrize(
-    "occasion", [REBOOT, COLD_START, Occasion(fault="upgrade")], ids=lambda it: it.fault
+    "occasion", [REBOOT, COLD_START, ForecastOperation(fault="upgrade")], ids=lambda it: it.fault
 )
 def test_no_startup_change_is_suggested_for_a_site_that_already_boots_efficiently(occasion):
     known = sources(SITE, [drill(REBOOT), drill(COLD_START)] * 3, pve1=journal_of_pve1())

@@ -6,9 +6,14 @@ import pytest
 
 from blackstart.predict.forecast import report
 from blackstart.predict.forecast.critical_path import longest_chain
-from blackstart.predict.forecast.expectation import Expectation
-from blackstart.predict.forecast.model import Basis, Forecast, Interval, Return
-from blackstart.predict.forecast.past_boots import Shutdown
+from blackstart.predict.forecast.expectation import ExplainedForecast
+from blackstart.predict.forecast.model import (
+    Forecast,
+    ForecastBasis,
+    PredictionInterval,
+    RecoveryForecast,
+)
+from blackstart.predict.forecast.past_boots import ShutdownTimings
 from blackstart.predict.forecast.predict import forecast
 from blackstart.predict.forecast.scoring import score
 from tests.support.sites.outages import (
@@ -42,7 +47,7 @@ def one_slow_boot():
 
 def one_slow_shutdown():
     past = journal_of_pve1(3)
-    slow = past.boots[1].model_copy(update={"shutdown": Shutdown(took_s=3000)})
+    slow = past.boots[1].model_copy(update={"shutdown": ShutdownTimings(took_s=3000)})
     return with_boots(past, past.boots[0], slow, past.boots[2])
 
 
@@ -55,8 +60,8 @@ def test_too_wide_downtime_forecast_is_shown_as_unknown_and_excluded_from_accura
     known = sources(pve1=journal())
     made = forecast(known, REBOOT)
     node = next(it for it in made.returns if it.subject == "node/pve1")
-    assert (node.basis, node.back, node.gone) == (Basis.UNKNOWN, None, None)
-    assert report.lines(Expectation(forecast=made), everything=False) == [
+    assert (node.basis, node.back, node.gone) == (ForecastBasis.UNKNOWN, None, None)
+    assert report.lines(ExplainedForecast(forecast=made), everything=False) == [
         ("downtime", f"{report.NOT_KNOWN}: {report.TOO_WIDE}; the last boot of pve1 took 70s")
     ]
     assert score(made, drill(REBOOT).measured).scored_count == 0
@@ -75,17 +80,25 @@ def test_forecast_quotes_the_latest_drill_instead_of_a_range_when_recovery_times
 def test_forecast_with_a_very_wide_interval_is_excluded_from_accuracy_statistics(
     lower_s, upper_s, counted
 ):
-    back = Interval(lower_s=lower_s, likely_s=lower_s, upper_s=upper_s)
-    made = only(Return(subject="node/pve1", basis=Basis.BOOTS, source="2 boots", back=back))
+    back = PredictionInterval(lower_s=lower_s, likely_s=lower_s, upper_s=upper_s)
+    made = only(
+        RecoveryForecast(
+            subject="node/pve1", basis=ForecastBasis.BOOTS, source="2 boots", back=back
+        )
+    )
     scored = score(made, drill(REBOOT).measured)
     assert (scored.scored_count, len(scored.relative_interval_widths)) == (counted, counted)
 
 
 @pytest.mark.parametrize("everything", [False, True])
 def test_downtime_forecast_for_a_single_host_prints_its_time_range_once(everything):
-    back = Interval(lower_s=36, likely_s=40, upper_s=50)
-    made = only(Return(subject="node/pve1", basis=Basis.BOOTS, source="2 boots", back=back))
-    lines = report.lines(Expectation(forecast=made), everything=everything)
+    back = PredictionInterval(lower_s=36, likely_s=40, upper_s=50)
+    made = only(
+        RecoveryForecast(
+            subject="node/pve1", basis=ForecastBasis.BOOTS, source="2 boots", back=back
+        )
+    )
+    lines = report.lines(ExplainedForecast(forecast=made), everything=everything)
     assert "".join(text for _, text in lines).count("36s to 50s") == 1
 
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.model.snapshots.precondition_facts import HighAvailability, Managed
+from blackstart.model.snapshots.precondition_facts import HaManagedGuest, HaManagerState
 from blackstart.predict.forecast.collect import calculate_expectation
 from blackstart.predict.forecast.predict import RESTARTED_ELSEWHERE
 from tests.support.sites.graph_sites import seen
@@ -15,8 +15,8 @@ def expectation(kind="qemu", occasion=REBOOT, drills=(), **status):
     maas = SITE.inventory.guests["maas"].model_copy(update={"kind": kind})
     inventory = SITE.inventory.model_copy(update={"guests": SITE.inventory.guests | {"maas": maas}})
     sid = f"{'vm' if kind == 'qemu' else 'ct'}:{maas.vmid}"
-    ha = HighAvailability(
-        managed=(Managed(sid=sid, node="pve1", state="started"),),
+    ha = HaManagerState(
+        managed=(HaManagedGuest(sid=sid, node="pve1", state="started"),),
         **{"maintenance": (), "disarmed": False, "shutdown_policy": "migrate"} | status,
     )
     given = replace(SITE, inventory=inventory, high_availability=seen(ha))

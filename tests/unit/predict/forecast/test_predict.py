@@ -6,15 +6,15 @@ from random import Random
 
 import pytest
 
-from blackstart.model.outages.operation import Act
+from blackstart.model.outages.operation import PlannedOperation
 from blackstart.predict.forecast.model import (
-    Basis,
     Forecast,
-    Interval,
-    Measured,
-    Occasion,
-    Outcome,
-    Seen,
+    ForecastBasis,
+    ForecastOperation,
+    ForecastOutcome,
+    MeasuredOutage,
+    MeasuredOutages,
+    PredictionInterval,
 )
 from blackstart.predict.forecast.predict import forecast
 from blackstart.predict.forecast.scoring import score, summarise_accuracy
@@ -48,7 +48,7 @@ def holds(known, occasion, given=SITE, **how):
 
 def test_service_without_timing_data_shows_its_recovery_timeout_instead_of_a_forecast():
     web = returns(sources(), REBOOT)["service/app2"]
-    assert (web.basis, web.back, web.budget_s) == (Basis.BUDGET, None, 300)
+    assert (web.basis, web.back, web.budget_s) == (ForecastBasis.BUDGET, None, 300)
     assert web.not_before_s >= 30, "maas has up=30"
     assert "not a forecast" in web.source
 
@@ -57,7 +57,7 @@ def test_reboot_forecast_lists_the_guests_of_a_hypervisor_and_the_mounts_of_a_na
     names = returns(sources(), REBOOT)
     assert {"node/pve1", "guest/maas", "dns/maas", "dhcp/maas", "mount/pve1-vms"} <= {*names}
     assert not {"guest/k3s1", "dns/dns2", "mount/pve2-vms"} & {*names}, "k3s1 keeps its lease"
-    nas = returns(sources(), Occasion(fault="reboot", target="nas1"))
+    nas = returns(sources(), ForecastOperation(fault="reboot", target="nas1"))
     assert {*nas} == {"node/nas1", "mount/pve1-vms", "mount/pve2-vms"}
 
 
@@ -66,8 +66,10 @@ def test_downtime_forecast_range_narrows_as_more_reboot_drills_are_recorded():
     for count in (1, 2, 3, 20):
         known = sources(drills=[drill(REBOOT)] * count)
         assert holds(known, REBOOT)
-        dns = returns(known, Occasion.from_operation(Act(kind="reboot", node="pve1")))["dns/maas"]
-        assert (dns.basis, dns.source.split()[0]) == (Basis.DRILLS, str(count))
+        dns = returns(
+            known, ForecastOperation.from_operation(PlannedOperation(kind="reboot", node="pve1"))
+        )["dns/maas"]
+        assert (dns.basis, dns.source.split()[0]) == (ForecastBasis.DRILLS, str(count))
         assert dns.gone.lower_s <= 20 <= dns.gone.upper_s
         widths.append(dns.back.width_s)
     assert widths == sorted(widths, reverse=True)
@@ -82,7 +84,9 @@ def test_cold_start_timings_are_used_to_forecast_power_cuts_guest_stops_and_rebo
     known = sources(given, [drill(COLD_START)])
     assert holds(known, occasion)
     bases = {item.basis for item in forecast(known, occasion).returns}
-    assert bases == {Basis.ESTIMATE if occasion is REBOOT else Basis.OTHER_DRILLS}, "its shutdown"
+    assert bases == {
+        ForecastBasis.ESTIMATE if occasion is REBOOT else ForecastBasis.OTHER_DRILLS
+    }, "its shutdown"
 
 
 def test_reboot_downtime_is_forecast_from_systemd_journals_when_no_drill_has_run():
@@ -91,62 +95,68 @@ def test_reboot_downtime_is_forecast_from_systemd_journals_when_no_drill_has_run
     assert str(scored) == "9 of 9 recovery times were within the forecast range (1 had no forecast)"
     by_name = returns(known, REBOOT)
     dns, app = by_name["dns/maas"], by_name["guest/app2"]
-    assert dns.basis is Basis.BOOTS
+    assert dns.basis is ForecastBasis.BOOTS
     assert dns.back.likely_s == pytest.approx(25 + 40 + 10 + 16 + 16 + 6, abs=0.5)
     assert "4 boots of pve1" in dns.source
     assert "4 boots of maas" in dns.source
     assert by_name["guest/maas"].gone.likely_s == pytest.approx(20)
-    assert (app.basis, "other virtual machines" in app.source) == (Basis.ESTIMATE, True)
-    assert by_name["service/app2"].basis is Basis.BUDGET
+    assert (app.basis, "other virtual machines" in app.source) == (ForecastBasis.ESTIMATE, True)
+    assert by_name["service/app2"].basis is ForecastBasis.BUDGET
 
 
 def test_forecast_from_a_single_boot_says_that_shutdown_and_firmware_times_are_assumed():
     node = returns(sources(pve1=journal_of_pve1(1)), REBOOT)["node/pve1"]
-    assert node.basis is Basis.ESTIMATE
+    assert node.basis is ForecastBasis.ESTIMATE
     assert (
         node.source == "a typical shutdown time, the current boot of pve1, a typical firmware time"
     )
     past = journal_of_pve1(1)
     efi = past.model_copy(update={"boots": (past.boots[0].model_copy(update={"firmware_s": 40}),)})
     node = returns(sources(pve1=efi), COLD_START)["node/pve1"]
-    assert (node.basis, node.back.likely_s) == (Basis.PRESENT_BOOT, 50)
+    assert (node.basis, node.back.likely_s) == (ForecastBasis.PRESENT_BOOT, 50)
 
 
 def test_downtime_forecast_prefers_drill_measurements_to_systemd_journals():
     known = sources(drills=[drill(COLD_START)], pve1=journal_of_pve1(), maas=journal_of_maas())
-    assert returns(known, COLD_START)["dns/maas"].basis is Basis.DRILLS
-    power_cut = Occasion(fault="power-cut", target="pve1")
-    assert returns(known, power_cut)["dns/maas"].basis is Basis.OTHER_DRILLS
+    assert returns(known, COLD_START)["dns/maas"].basis is ForecastBasis.DRILLS
+    power_cut = ForecastOperation(fault="power-cut", target="pve1")
+    assert returns(known, power_cut)["dns/maas"].basis is ForecastBasis.OTHER_DRILLS
 
 
 def test_upgrade_downtime_of_a_service_is_forecast_from_the_reboot_of_its_own_node():
     known = sources(drills=[drill(REBOOT), drill(OTHER_REBOOT)])
-    by_name = returns(known, Occasion(fault="upgrade"))
+    by_name = returns(known, ForecastOperation(fault="upgrade"))
     assert (by_name["dns/maas"].during, by_name["dns/dns2"].during) == ("pve1", "pve2")
     assert by_name["dns/maas"].back == returns(known, REBOOT)["dns/maas"].back
     assert (by_name["mount/pve1-vms"].during, by_name["mount/pve1-vms"].back) == ("nas1", None)
 
 
 def test_restore_test_duration_is_forecast_from_earlier_restores_of_the_same_guest():
-    occasion = Occasion(fault="rehearsal", target="pve1", held=True, copies=("maas", "vault"))
-    seen = {"copy/maas": Seen(gone_s=0, lower_s=90, upper_s=90)}
-    measured = Measured(held_s=120, seen=seen)
+    occasion = ForecastOperation(
+        fault="rehearsal", target="pve1", held=True, copies=("maas", "vault")
+    )
+    seen = {"copy/maas": MeasuredOutage(gone_s=0, lower_s=90, upper_s=90)}
+    measured = MeasuredOutages(held_s=120, seen=seen)
     past = drill(REBOOT).model_copy(update={"occasion": occasion, "measured": measured})
     by_name = returns(sources(drills=[past]), occasion)
     assert (by_name["copy/maas"].back.likely_s, by_name["copy/maas"].counted_from) == (90, "start")
-    assert by_name["copy/vault"].basis is Basis.UNKNOWN
+    assert by_name["copy/vault"].basis is ForecastBasis.UNKNOWN
 
 
 def test_forecast_ignores_drills_of_another_scenario_with_the_same_fault():
-    docker = Occasion(fault="service-restart", target="app1", scenario="test_docker_restart")
-    measured = Measured(seen={"service/app1": Seen(gone_s=0, lower_s=9, upper_s=10)})
+    docker = ForecastOperation(
+        fault="service-restart", target="app1", scenario="test_docker_restart"
+    )
+    measured = MeasuredOutages(
+        seen={"service/app1": MeasuredOutage(gone_s=0, lower_s=9, upper_s=10)}
+    )
     past = drill(REBOOT).model_copy(update={"occasion": docker, "measured": measured})
     known = sources(drills=[past])
     assert [(it.subject, it.basis) for it in forecast(known, docker).returns] == [
-        ("service/app1", Basis.DRILLS)
+        ("service/app1", ForecastBasis.DRILLS)
     ]
     other = docker.model_copy(update={"scenario": "test_k3s_restart"})
-    assert returns(known, other)["service/app1"].basis is Basis.BUDGET
+    assert returns(known, other)["service/app1"].basis is ForecastBasis.BUDGET
 
 
 # --- What gets no number.
@@ -156,26 +166,33 @@ def test_forecast_says_that_a_guest_with_onboot_off_will_not_return_after_a_rebo
     off = graph_sites.with_guest(SITE, "maas", onboot=graph_sites.seen(False))
     by_name = returns(sources(off, [drill(COLD_START)]), REBOOT)
     for name in ("guest/maas", "dns/maas", "service/app2"):  # app2 gets no lease
-        assert (by_name[name].basis, by_name[name].back) == (Basis.NEVER, None)
+        assert (by_name[name].basis, by_name[name].back) == (ForecastBasis.NEVER, None)
         assert by_name[name].source == "maas: onboot is 0, so its node does not start it"
     assert by_name["node/pve1"].back is not None
     stop = GUEST_STOP.model_copy(update={"target": "maas"})
-    assert returns(sources(off), stop)["guest/maas"].basis is Basis.BUDGET, "the drill starts it"
+    assert returns(sources(off), stop)["guest/maas"].basis is ForecastBasis.BUDGET, (
+        "the drill starts it"
+    )
 
 
 def test_boot_cycle_between_two_hosts_blocks_a_cold_start_but_not_a_power_cut_of_one():
     known = sources(graph_sites.by_name(SITE, "pve1", "pve2"), [drill(OTHER_REBOOT)])
-    assert returns(known, COLD_START)["guest/dns2"].basis is Basis.NEVER
+    assert returns(known, COLD_START)["guest/dns2"].basis is ForecastBasis.NEVER
     assert returns(known, POWER_CUT)["guest/dns2"].back is not None
 
 
 def test_forecast_is_unknown_for_an_unreadable_or_unrecovered_guest():
     unread = returns(sources(graph_sites.unreadable(SITE, "vault"), [drill(COLD_START)]), REBOOT)
-    assert (unread["guest/vault"].basis, unread["guest/vault"].back) == (Basis.UNKNOWN, None)
-    failed = measuring(drill(REBOOT), guest_vault=Seen(gone_s=8, lower_s=600, upper_s=None))
+    assert (unread["guest/vault"].basis, unread["guest/vault"].back) == (
+        ForecastBasis.UNKNOWN,
+        None,
+    )
+    failed = measuring(
+        drill(REBOOT), guest_vault=MeasuredOutage(gone_s=8, lower_s=600, upper_s=None)
+    )
     vault = returns(sources(drills=[drill(REBOOT), failed]), REBOOT)["guest/vault"]
     assert (vault.basis, vault.source) == (
-        Basis.UNKNOWN,
+        ForecastBasis.UNKNOWN,
         "it did not recover in drill a-test_node_reboot",
     )
 
@@ -224,7 +241,7 @@ def test_migrated_guest_is_not_forecast_from_drills_on_its_old_node():
     moved = graph_sites.with_guest(SITE, "vault", node=graph_sites.seen("pve2"))
     known = sources(moved, [drill(REBOOT), drill(OTHER_REBOOT)])
     assert "guest/vault" not in returns(known, REBOOT)
-    assert returns(known, OTHER_REBOOT)["guest/vault"].basis is Basis.ESTIMATE
+    assert returns(known, OTHER_REBOOT)["guest/vault"].basis is ForecastBasis.ESTIMATE
     assert holds(known, OTHER_REBOOT, moved)
 
 
@@ -306,13 +323,13 @@ def test_forecast_range_covers_a_faster_boot_after_a_single_node_outage_than_a_s
 
 def test_guest_restart_forecast_is_not_inflated_by_a_cold_start_spent_waiting_for_the_nas():
     cold = drill(COLD_START.model_copy(update={"later_s": {"node/nas1": 200.0}}))
-    late = Seen(gone_s=0, lower_s=300, upper_s=300.5)
+    late = MeasuredOutage(gone_s=0, lower_s=300, upper_s=300.5)
     assert holds(sources(drills=[measuring(cold, guest_app1=late, service_app1=late)]), GUEST_STOP)
 
 
 def test_forecast_prefers_the_guest_journal_to_a_drill_in_which_the_nas_was_late():
     cold = drill(COLD_START.model_copy(update={"later_s": {"node/nas1": 200.0}}))
-    late = measuring(cold, guest_app1=Seen(gone_s=0, lower_s=300, upper_s=300.5))
+    late = measuring(cold, guest_app1=MeasuredOutage(gone_s=0, lower_s=300, upper_s=300.5))
     back = returns(sources(drills=[late], app1=journal_of_maas()), GUEST_STOP)["guest/app1"].back
     assert back.lower_s < 16 < back.upper_s < 30
 
@@ -336,7 +353,7 @@ def narrowed(made: Forecast, by: float) -> Forecast:
         lower_s, upper_s = (
             back.likely_s + (it - back.likely_s) / by for it in (back.lower_s, back.upper_s)
         )
-        return Interval(lower_s=lower_s, likely_s=back.likely_s, upper_s=upper_s)
+        return PredictionInterval(lower_s=lower_s, likely_s=back.likely_s, upper_s=upper_s)
 
     changed = (it.model_copy(update={"back": it.back and narrow(it.back)}) for it in made.returns)
     return made.model_copy(update={"returns": tuple(changed)})
@@ -419,19 +436,21 @@ def test_forecast_accuracy_counts_only_recoveries_that_were_both_forecast_and_me
 @pytest.mark.parametrize(
     ("lower_s", "upper_s", "outcome"),
     [
-        (16, 17, Outcome.WITHIN),
-        (2, 3, Outcome.EARLY),
-        (60, 61, Outcome.LATE),
-        (60, None, Outcome.LATE),
-        (10, None, Outcome.NOT_MEASURED),
-        (0, 33, Outcome.NOT_MEASURED),
+        (16, 17, ForecastOutcome.WITHIN),
+        (2, 3, ForecastOutcome.EARLY),
+        (60, 61, ForecastOutcome.LATE),
+        (60, None, ForecastOutcome.LATE),
+        (10, None, ForecastOutcome.NOT_MEASURED),
+        (0, 33, ForecastOutcome.NOT_MEASURED),
     ],
 )
 def test_measured_recovery_is_rated_early_late_or_within_the_forecast_range(
     lower_s, upper_s, outcome
 ):
     made = forecast(sources(drills=[drill(GUEST_STOP)] * 5), GUEST_STOP)
-    measured = Measured(seen={"guest/app1": Seen(gone_s=0, lower_s=lower_s, upper_s=upper_s)})
+    measured = MeasuredOutages(
+        seen={"guest/app1": MeasuredOutage(gone_s=0, lower_s=lower_s, upper_s=upper_s)}
+    )
     assert score(made, measured).returns[0].outcome is outcome
 
 

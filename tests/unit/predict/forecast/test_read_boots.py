@@ -12,7 +12,13 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.predict.forecast.past_boots import Boot, PastBoots, Restart, Span, boots_with_host
+from blackstart.predict.forecast.past_boots import (
+    BootTimings,
+    PastBoots,
+    TimeSpan,
+    UnitRestartTiming,
+    boots_with_host,
+)
 from blackstart.predict.forecast.read_boots import (
     EXITED,
     FINISHED,
@@ -92,8 +98,8 @@ def past(*journals: Journal, host: str = "pve1", head: str = "", **sections: str
     return fact.value
 
 
-def span(begun_s: float, done_s: float) -> Span:
-    return Span(begun_s=begun_s, done_s=done_s)
+def span(begun_s: float, done_s: float) -> TimeSpan:
+    return TimeSpan(begun_s=begun_s, done_s=done_s)
 
 
 NEXT = DAY + HOUR + 20 + 45
@@ -248,7 +254,10 @@ def test_unit_stop_counts_as_a_restart_only_when_directly_followed_by_a_start() 
     journal.stop("app.service", 600, 602).say(602, STARTED, "app.service")
     entries = re.split(r"\n(?=__REALTIME)", "\n".join(journal.lines))
     assert past(Journal(), restarts="\n".join(reversed(entries))).restarts == {
-        "app.service": (Restart(stop_s=3, start_s=7), Restart(stop_s=2, start_s=0))
+        "app.service": (
+            UnitRestartTiming(stop_s=3, start_s=7),
+            UnitRestartTiming(stop_s=2, start_s=0),
+        )
     }
 
 
@@ -262,13 +271,15 @@ def test_current_boot_is_read_from_systemd_when_the_journal_lacks_it() -> None:
         *("ActiveEnterTimestampMonotonic=9000000000", "Id=restarted.service", ""),
         *("Id=off.service", "ActiveEnterTimestampMonotonic=0"),
     ]
-    expected = Boot(began_at=DAY, firmware_s=31, finished_s=40, units={"ssh.service": span(9, 10)})
+    expected = BootTimings(
+        began_at=DAY, firmware_s=31, finished_s=40, units={"ssh.service": span(9, 10)}
+    )
     assert past(journal) == PastBoots(boots=(expected,), persistent=False)
 
 
 def test_guest_boot_is_paired_with_the_host_boot_that_shortly_preceded_it() -> None:
-    def boots(*began_s: float, **guests: Span) -> PastBoots:
-        made = (Boot(began_at=DAY + it, finished_s=40, guests=guests) for it in began_s)
+    def boots(*began_s: float, **guests: TimeSpan) -> PastBoots:
+        made = (BootTimings(began_at=DAY + it, finished_s=40, guests=guests) for it in began_s)
         return PastBoots(boots=tuple(made))
 
     def ties(host: PastBoots, guest: PastBoots) -> list[tuple[float, float]]:
@@ -319,4 +330,4 @@ def test_boot_and_shutdown_times_are_parsed_from_a_recorded_journal_of_a_slow_vm
     assert first.guests == {"dns": span(63.44, 63.44)}
     assert ([it.took_s for it in boots.shutdowns], gaps_s(boots)) == ([244.51], (89.71,))
     assert (first.unusual, second.unusual) == ((), ("slow start",))
-    assert boots.restarts == {"ssh.service": (Restart(stop_s=0.06, start_s=0.65),)}
+    assert boots.restarts == {"ssh.service": (UnitRestartTiming(stop_s=0.06, start_s=0.65),)}

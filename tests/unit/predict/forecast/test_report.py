@@ -6,21 +6,30 @@ import pytest
 
 from blackstart.model.results.finding import Finding, decide
 from blackstart.predict.forecast import report as forecast
-from blackstart.predict.forecast.expectation import Expectation
-from blackstart.predict.forecast.model import Basis, Forecast, Occasion, Return
+from blackstart.predict.forecast.expectation import ExplainedForecast
+from blackstart.predict.forecast.model import (
+    Forecast,
+    ForecastBasis,
+    ForecastOperation,
+    RecoveryForecast,
+)
 from blackstart.reports import verify
 from tests.support.reports.forecasts import between, expectation
 from tests.support.verify.sample_findings import INVENTORY, TODAY
 from tests.support.verify.sample_sites import SITES
 
 FIVE = ("node/pve1", "guest/maas", "dns/maas", "guest/web", "service/web")
-BUDGET = Return(subject="mount/vms", basis=Basis.BUDGET, source="never measured", budget_s=300)
-NEVER = Return(subject="guest/off", basis=Basis.NEVER, source="onboot is 0")
+BUDGET = RecoveryForecast(
+    subject="mount/vms", basis=ForecastBasis.BUDGET, source="never measured", budget_s=300
+)
+NEVER = RecoveryForecast(subject="guest/off", basis=ForecastBasis.NEVER, source="onboot is 0")
 
 
-def only(*returns: Return) -> Expectation:
-    made = Forecast(occasion=Occasion(fault="reboot"), counted_from="start", returns=returns)
-    return Expectation(forecast=made)
+def only(*returns: RecoveryForecast) -> ExplainedForecast:
+    made = Forecast(
+        occasion=ForecastOperation(fault="reboot"), counted_from="start", returns=returns
+    )
+    return ExplainedForecast(forecast=made)
 
 
 def test_short_forecast_prints_downtime_the_slowest_service_and_one_way_to_speed_it_up() -> None:
@@ -75,13 +84,13 @@ def test_full_forecast_prints_all_services_boot_steps_and_undo_commands() -> Non
         (only(BUDGET), f"{forecast.NOT_KNOWN}: no past boot or drill has measured it"),
         (only(NEVER), "guest/off would not come back"),
         (
-            Expectation(error="too late"),
+            ExplainedForecast(error="too late"),
             f"{forecast.NOT_KNOWN}: no forecast could be made (too late)",
         ),
     ],
 )
 def test_forecast_headline_counts_services_without_an_estimate_separately_from_recovering_ones(
-    given: Expectation, headline: str
+    given: ExplainedForecast, headline: str
 ) -> None:
     assert forecast.headline(given) == headline
 
@@ -97,7 +106,9 @@ def test_forecast_headline_counts_services_without_an_estimate_separately_from_r
 def test_forecast_line_says_whether_recovery_counts_from_power_return_or_fault_revert(
     given: dict[str, object], words: str
 ) -> None:
-    item = Return(subject="guest/a", basis=Basis.BOOTS, source="2 boots", back=between(40, 50))
+    item = RecoveryForecast(
+        subject="guest/a", basis=ForecastBasis.BOOTS, source="2 boots", back=between(40, 50)
+    )
     assert (
         forecast.format_subject_forecast(item.model_copy(update=given))
         == f"guest/a: expected {words} (2 boots)"
@@ -108,24 +119,26 @@ def test_forecast_line_says_whether_recovery_counts_from_power_return_or_fault_r
 def test_times_that_rest_on_typical_values_are_not_printed(everything: bool) -> None:
     given = expectation(*FIVE)
     assert given.forecast is not None
-    returns = (item.model_copy(update={"basis": Basis.ESTIMATE}) for item in given.forecast.returns)
+    returns = (
+        item.model_copy(update={"basis": ForecastBasis.ESTIMATE}) for item in given.forecast.returns
+    )
     given = only(*returns).model_copy(update={"chain": given.chain})
     texts = [text for _, text in forecast.lines(given, everything=everything)]
     assert texts[0].startswith("duration unknown: not measured yet")
     assert not any("0s" in text for text in texts)
 
 
-def screen(found: list[Finding], expected: Expectation) -> tuple[verify.Line, ...]:
+def screen(found: list[Finding], expected: ExplainedForecast) -> tuple[verify.Line, ...]:
     decision = decide(found, None, INVENTORY, TODAY).model_copy(update={"act": "reboot:pve1"})
     return verify.lines(
-        verify.Report(decision, verify.sort_findings(decision, found), "lab", expected, None)
+        verify.VerifyReport(decision, verify.sort_findings(decision, found), "lab", expected, None)
     )
 
 
 @pytest.mark.parametrize("name", SITES)
 def test_forecast_lines_never_push_a_finding_off_the_one_screen_verify_output(name: str) -> None:
     whole = screen(SITES[name][0], expectation(*FIVE))
-    bare = screen(SITES[name][0], only(BUDGET.model_copy(update={"basis": Basis.NEVER})))
+    bare = screen(SITES[name][0], only(BUDGET.model_copy(update={"basis": ForecastBasis.NEVER})))
     assert {line for line in bare if line[0] != "downtime"} <= {*whole}
     height, without_forecast = (
         sum(verify.count_screen_rows(text) for _, text, _ in lines) for lines in (whole, bare)

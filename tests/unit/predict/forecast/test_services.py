@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.predict.forecast.model import Seen
+from blackstart.predict.forecast.model import MeasuredOutage
 from blackstart.predict.forecast.predict import forecast
 from blackstart.predict.forecast.services import with_observed_services
 from tests.support.reports.drill_directory import nginx_back
@@ -11,7 +11,9 @@ from tests.support.sites.recovery_times import measuring, returns
 
 
 def timed_drill():
-    return measuring(drill(REBOOT), services_pve1=Seen(gone_s=3, lower_s=400, upper_s=400))
+    return measuring(
+        drill(REBOOT), services_pve1=MeasuredOutage(gone_s=3, lower_s=400, upper_s=400)
+    )
 
 
 def test_service_forecast_ignores_drills_without_per_service_recovery_times():

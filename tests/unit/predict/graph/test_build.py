@@ -9,10 +9,10 @@ import pytest
 
 from blackstart.model.hosts.boot import HostBootFacts, HostsLine
 from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
-from blackstart.model.outages.boot_graph import BootGraph, Link, LinkKind
+from blackstart.model.outages.boot_graph import BootDependency, BootDependencyKind, BootGraph
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_record
-from blackstart.predict.graph.builder import HostNames, boot_inputs
+from blackstart.predict.graph.builder import HostNameResolution, boot_inputs
 from blackstart.reports.boot_graph.labels import title
 from tests.support.sites import graph_sites
 from tests.support.sites.graph_sites import (
@@ -29,7 +29,7 @@ from tests.support.sites.graph_sites import (
 GOLDEN = Path(__file__).parent / "golden"
 
 
-def link(graph: BootGraph, before: str, after: str) -> Link:
+def link(graph: BootGraph, before: str, after: str) -> BootDependency:
     (found,) = (item for item in graph.links if (item.before, item.after) == (before, after))
     return found
 
@@ -75,14 +75,14 @@ def test_every_edge_of_the_boot_dependency_graph_cites_its_source() -> None:
 @pytest.mark.parametrize(
     ("options", "kind"),
     [
-        ("defaults,_netdev", LinkKind.NEEDS),
-        ("defaults,_netdev,nofail", LinkKind.WANTS),
-        ("defaults,bg", LinkKind.WANTS),
-        ("defaults,x-systemd.automount", LinkKind.WANTS),
+        ("defaults,_netdev", BootDependencyKind.NEEDS),
+        ("defaults,_netdev,nofail", BootDependencyKind.WANTS),
+        ("defaults,bg", BootDependencyKind.WANTS),
+        ("defaults,x-systemd.automount", BootDependencyKind.WANTS),
     ],
 )
 def test_node_boot_requires_an_nfs_mount_unless_it_has_nofail_bg_or_automount(
-    options: str, kind: LinkKind
+    options: str, kind: BootDependencyKind
 ) -> None:
     graph = graph_sites.graph(with_fstab(inputs(), pve1=fstab(options)))
     found = link(graph, "mount/pve1-vms", "boot/pve1")
@@ -101,7 +101,7 @@ def test_boot_of_a_host_that_is_not_a_hypervisor_also_depends_on_its_nfs_mounts(
     graph = graph_sites.graph(replace(given, inventory=inventory))
     assert title(graph.by_id["boot/nas1"]) == "nas1 has booted"
     assert title(graph.by_id["boot/pve1"]) == "pve1 starts guests"
-    assert link(graph, "mount/nas1:/mnt/nas/vms", "boot/nas1").kind is LinkKind.NEEDS
+    assert link(graph, "mount/nas1:/mnt/nas/vms", "boot/nas1").kind is BootDependencyKind.NEEDS
 
 
 def test_noauto_mount_does_not_block_boot_and_is_listed_as_unknown_in_the_boot_graph() -> None:
@@ -122,7 +122,9 @@ def test_bind_or_nested_mount_depends_on_the_mount_beneath_it() -> None:
 
 def test_mount_by_a_hostname_listed_in_etc_hosts_does_not_depend_on_dns() -> None:
     given = by_name(inputs(), "pve1")
-    table = HostNames(table=seen({"nas1.lab.test": "/etc/hosts:3"}), resolvers=seen(("10.0.0.50",)))
+    table = HostNameResolution(
+        table=seen({"nas1.lab.test": "/etc/hosts:3"}), resolvers=seen(("10.0.0.50",))
+    )
     graph = graph_sites.graph(replace(given, names={**given.names, "pve1": table}))
     assert not [part for part in graph.by_id if part.startswith("name/")]
     assert linked(graph, "node/nas1", "mount/pve1-vms")
@@ -194,7 +196,9 @@ def test_guests_start_by_order_then_by_vmid_and_those_without_an_order_start_las
     given = with_guest(inputs(7), "maas", startup="up=5")  # no order
     given = with_guest(given, "vault", startup="order=3")
     graph = graph_sites.graph(with_guest(given, "k3s2", startup="3"))
-    turns = [(item.before, item.after) for item in graph.links if item.kind is LinkKind.AFTER]
+    turns = [
+        (item.before, item.after) for item in graph.links if item.kind is BootDependencyKind.AFTER
+    ]
     assert [pair for pair in turns if graph.by_id[pair[0]].host == "pve1"] == [
         ("start/docker1", "start/k3s2"),
         ("start/k3s2", "start/vault"),
@@ -274,4 +278,4 @@ def test_libvirt_guests_have_no_start_order_and_depend_on_the_mount_with_their_i
     graph = graph_sites.graph(replace(given, inventory=inventory, high_availability=None))
     assert linked(graph, "mount/pve1-vms", "start/docker1")
     assert graph.by_id["start/dns2"].never == "autostart is off, so its node does not start it"
-    assert not [item for item in graph.links if item.kind is LinkKind.AFTER]
+    assert not [item for item in graph.links if item.kind is BootDependencyKind.AFTER]

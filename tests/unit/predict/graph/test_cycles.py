@@ -8,8 +8,8 @@ import pytest
 
 from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
 from blackstart.model.results.verdict import Verdict
-from blackstart.model.snapshots.precondition_facts import HighAvailability, Managed
-from blackstart.predict.graph.builder import BootInputs
+from blackstart.model.snapshots.precondition_facts import HaManagedGuest, HaManagerState
+from blackstart.predict.graph.builder import BootGraphInputs
 from blackstart.predict.graph.cycles import (
     BootDependencyCycle,
     find_boot_dependency_cycles,
@@ -29,11 +29,11 @@ from tests.support.sites.graph_sites import (
 )
 
 
-def found(given: BootInputs) -> tuple[BootDependencyCycle, ...]:
+def found(given: BootGraphInputs) -> tuple[BootDependencyCycle, ...]:
     return find_boot_dependency_cycles(graph_sites.graph(given))
 
 
-def only_its_own(given: BootInputs) -> BootInputs:
+def only_its_own(given: BootGraphInputs) -> BootGraphInputs:
     """pve1 asks one resolver, which is its own guest."""
     names = replace(given.names["pve1"], resolvers=seen(("10.0.0.50",), "ssh pve1: resolv.conf"))
     return replace(given, names={**given.names, "pve1": names})
@@ -110,7 +110,7 @@ def test_boot_deadlock_is_found_when_a_host_requires_an_nfs_mount_from_its_own_g
     assert "nofail" in cycle.fix
 
 
-def on_a_store_by_name(name: str, **changes: str) -> BootInputs:
+def on_a_store_by_name(name: str, **changes: str) -> BootGraphInputs:
     store = StorageDefinition(name="nfs", kind="nfs", path="/mnt/pve/nfs", servers=(NAS_NAME,))
     given = only_its_own(with_guest(inputs(7), name, scsi0="nfs:1/disk.raw", **changes))
     return replace(given, stores=seen((store, *graph_sites.STORES), "api GET storage"))
@@ -147,8 +147,8 @@ def test_guest_with_onboot_off_fails_the_boot_analysis_but_does_not_block_later_
 
 
 def test_ha_managed_guest_starts_in_the_boot_graph_even_with_onboot_off() -> None:
-    managed = (Managed(sid="vm:100", node="pve1", state="started"),)
-    whole = HighAvailability(managed=managed, maintenance=(), disarmed=False)
+    managed = (HaManagedGuest(sid="vm:100", node="pve1", state="started"),)
+    whole = HaManagerState(managed=managed, maintenance=(), disarmed=False)
     off = with_guest(inputs(3), "maas", onboot=seen(False, "api GET config"))
     assert "guest/maas" in graph_sites.graph(replace(off, high_availability=seen(whole))).starting()
     unread = graph_sites.graph(replace(off, high_availability=lost("api GET ha")))
@@ -161,8 +161,8 @@ def test_start_order_of_an_ha_managed_guest_does_not_create_a_boot_cycle() -> No
     given = on_a_store_by_name("docker1", startup="order=0")
     assert len(found(given)) == 1
     for managed in ("vm:102", "vm:100"):
-        item = Managed(sid=managed, node="pve1", state="started")
-        whole = HighAvailability(managed=(item,), maintenance=(), disarmed=False)
+        item = HaManagedGuest(sid=managed, node="pve1", state="started")
+        whole = HaManagerState(managed=(item,), maintenance=(), disarmed=False)
         assert found(replace(given, high_availability=seen(whole))) == ()
 
 
@@ -170,8 +170,10 @@ def test_start_order_of_an_ha_managed_guest_does_not_create_a_boot_cycle() -> No
 def test_guest_with_ha_state_stopped_or_error_never_starts_in_the_boot_graph(
     changes: dict[str, str],
 ) -> None:
-    item = Managed.model_validate({"sid": "vm:100", "node": "pve1", "state": "started", **changes})
-    whole = HighAvailability(managed=(item,), maintenance=(), disarmed=False)
+    item = HaManagedGuest.model_validate(
+        {"sid": "vm:100", "node": "pve1", "state": "started", **changes}
+    )
+    whole = HaManagerState(managed=(item,), maintenance=(), disarmed=False)
     graph = graph_sites.graph(replace(inputs(3), high_availability=seen(whole)))
     assert (
         graph.by_id["start/maas"].never
@@ -190,6 +192,6 @@ def test_guest_with_ha_state_stopped_or_error_never_starts_in_the_boot_graph(
     ],
 )
 def test_boot_analysis_passes_if_healthy_fails_on_deadlock_and_is_unproven_without_fstab(
-    given: BootInputs, verdict: Verdict
+    given: BootGraphInputs, verdict: Verdict
 ) -> None:
     assert analyse_boot_graph(graph_sites.graph(given), given.inventory).verdict is verdict

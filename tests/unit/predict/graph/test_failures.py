@@ -6,10 +6,10 @@ from dataclasses import replace
 
 from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
 from blackstart.model.site.redundancy import declared_guest_clusters
-from blackstart.predict.graph.builder import BootInputs
+from blackstart.predict.graph.builder import BootGraphInputs
 from blackstart.predict.graph.failures import (
-    Failure,
-    Shared,
+    FailureImpact,
+    SharedFailurePoints,
     shared_failure_domains,
     single_points_of_failure,
 )
@@ -17,14 +17,14 @@ from tests.support.sites import graph_sites
 from tests.support.sites.graph_sites import by_name, inputs, seen, with_fstab, with_guest
 
 
-def failing(given: BootInputs) -> dict[str, Failure]:
+def failing(given: BootGraphInputs) -> dict[str, FailureImpact]:
     found = single_points_of_failure(
         graph_sites.graph(given), declared_guest_clusters(given.inventory)
     )
     return {item.part: item for item in found}
 
 
-def pairs(given: BootInputs) -> dict[str, Shared]:
+def pairs(given: BootGraphInputs) -> dict[str, SharedFailurePoints]:
     return {
         item.name: item
         for item in shared_failure_domains(

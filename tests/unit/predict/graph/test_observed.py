@@ -3,7 +3,7 @@
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from blackstart.model.hosts.races import Race, SurvivedDelays
+from blackstart.model.hosts.races import StartupRace, SurvivedDelays
 from blackstart.model.results.verdict import Verdict
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.observed import ObservedServices
@@ -20,7 +20,7 @@ OBSERVED = ObservedServices(
     {"pve1": ordering({APP: DISK})},
     {"pve1": SurvivedDelays(at=datetime(2026, 1, 2, tzinfo=UTC), services={REDIS: (APP,)})},
 )
-RACES = [("pve1", Race(consumer=APP, provider=VPN, delay_s=45))]
+RACES = [("pve1", StartupRace(consumer=APP, provider=VPN, delay_s=45))]
 
 
 def analyse(observed):

@@ -8,8 +8,8 @@ from graphlib import TopologicalSorter
 from hypothesis import given
 from hypothesis import strategies as st
 
-from blackstart.model.outages.boot_graph import LinkKind
-from blackstart.predict.graph.builder import BootInputs
+from blackstart.model.outages.boot_graph import BootDependencyKind
+from blackstart.predict.graph.builder import BootGraphInputs
 from blackstart.predict.graph.cycles import find_boot_dependency_cycles, parts_that_never_start
 from blackstart.predict.graph.outlook import predict_cold_start
 from tests.support.sites import graph_sites
@@ -28,7 +28,7 @@ SERVERS = st.sampled_from([NAS, NAS_NAME, "nas1", "10.0.0.50", "192.0.2.99"])
 
 
 @st.composite
-def made(draw: st.DrawFn, servers: st.SearchStrategy[str] = SERVERS) -> BootInputs:
+def made(draw: st.DrawFn, servers: st.SearchStrategy[str] = SERVERS) -> BootGraphInputs:
     """A site of some guests on some hosts, each host with its own fstab and resolvers."""
     nodes = draw(st.integers(1, 3))
     given_site = inputs(draw(st.integers(2, 12)), nodes)
@@ -57,12 +57,12 @@ def made(draw: st.DrawFn, servers: st.SearchStrategy[str] = SERVERS) -> BootInpu
 
 @given(made(st.just(NAS)))
 def test_random_site_has_no_boot_cycle_when_mounts_use_ips_and_no_guest_serves_them(
-    site: BootInputs,
+    site: BootGraphInputs,
 ) -> None:
     graph = graph_sites.graph(site)
     order: TopologicalSorter[str] = TopologicalSorter()
     for link in graph.links:
-        if link.kind is not LinkKind.WANTS:
+        if link.kind is not BootDependencyKind.WANTS:
             order.add(link.after, link.before)
     order.prepare()  # raises for a cycle
     assert not find_boot_dependency_cycles(graph)
@@ -70,7 +70,9 @@ def test_random_site_has_no_boot_cycle_when_mounts_use_ips_and_no_guest_serves_t
 
 
 @given(made())
-def test_component_that_never_starts_is_in_a_boot_cycle_or_depends_on_one(site: BootInputs) -> None:
+def test_component_that_never_starts_is_in_a_boot_cycle_or_depends_on_one(
+    site: BootGraphInputs,
+) -> None:
     graph = graph_sites.graph(site)
     waiting, found = parts_that_never_start(graph), find_boot_dependency_cycles(graph)
     assert bool(waiting) == bool(found)
@@ -80,7 +82,7 @@ def test_component_that_never_starts_is_in_a_boot_cycle_or_depends_on_one(site: 
 
 @given(made())
 def test_every_reported_boot_cycle_is_a_closed_loop_of_real_dependency_edges(
-    site: BootInputs,
+    site: BootGraphInputs,
 ) -> None:
     graph = graph_sites.graph(site)
     for cycle in find_boot_dependency_cycles(graph):
@@ -92,7 +94,7 @@ def test_every_reported_boot_cycle_is_a_closed_loop_of_real_dependency_edges(
 
 
 @given(made())
-def test_nofail_mounts_never_block_a_node_boot(site: BootInputs) -> None:
+def test_nofail_mounts_never_block_a_node_boot(site: BootGraphInputs) -> None:
     hosts = [host for host in site.inventory.nodes if host != "nas1"]
     given_site = with_fstab(site, **{host: fstab("nofail", NAS_NAME) for host in hosts})
     assert {f"boot/{host}" for host in hosts} <= graph_sites.graph(given_site).starting()
@@ -103,7 +105,7 @@ def test_nofail_mounts_never_block_a_node_boot(site: BootInputs) -> None:
     st.dictionaries(st.sampled_from(["node/pve1", "guest/maas", "dns/dns2"]), st.floats(0, 1000)),
 )
 def test_no_component_is_predicted_to_start_before_its_dependencies(
-    site: BootInputs, back_s: dict[str, float]
+    site: BootGraphInputs, back_s: dict[str, float]
 ) -> None:
     graph = graph_sites.graph(site)
     found = predict_cold_start(graph, site.inventory, [("drill", back_s)]).expected()
@@ -118,7 +120,7 @@ def test_no_component_is_predicted_to_start_before_its_dependencies(
 
 @given(made())
 def test_failing_more_nodes_never_leaves_more_services_running_in_the_boot_graph(
-    site: BootInputs,
+    site: BootGraphInputs,
 ) -> None:
     graph = graph_sites.graph(site)
     one = graph.ready(gone=("node/pve1",))

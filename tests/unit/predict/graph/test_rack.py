@@ -6,17 +6,17 @@ from pathlib import Path
 
 from blackstart.model.hosts.boot import FstabLine
 from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
-from blackstart.model.outages.boot_graph import LinkKind
+from blackstart.model.outages.boot_graph import BootDependencyKind
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.facts import ProxmoxClusterFacts, SiteFacts
-from blackstart.model.snapshots.precondition_facts import HighAvailability
+from blackstart.model.snapshots.precondition_facts import HaManagerState
 from blackstart.practice.rack.seed import corosync, datacenter, hypervisor
-from blackstart.practice.rack.topology import PVE, Guest
+from blackstart.practice.rack.topology import PVE, RackGuest
 from blackstart.predict.forecast.model import PastDrill
 from blackstart.predict.forecast.predict import forecast
 from blackstart.predict.forecast.scoring import score, summarise_accuracy
-from blackstart.predict.graph.builder import BootInputs, HostNames
-from blackstart.predict.graph.outlook import Outlook, analyse_boot_graph
+from blackstart.predict.graph.builder import BootGraphInputs, HostNameResolution
+from blackstart.predict.graph.outlook import ColdStartAnalysis, analyse_boot_graph
 from tests.support.sites import graph_sites
 from tests.support.sites.graph_sites import seen
 from tests.support.sites.outages import sources
@@ -25,7 +25,7 @@ from tests.support.sites.rack_inventory import RACK
 HYPERVISORS = ("pve1", "pve2")
 
 
-def configured(guest: Guest) -> dict[str, str]:
+def configured(guest: RackGuest) -> dict[str, str]:
     lines = datacenter.guest_configuration(PVE, guest).splitlines()
     return dict(line.split(": ", 1) for line in lines)
 
@@ -42,8 +42,8 @@ def mounts() -> tuple[FstabLine, ...]:
     )
 
 
-def inputs() -> BootInputs:
-    return BootInputs(
+def inputs() -> BootGraphInputs:
+    return BootGraphInputs(
         inventory=RACK,
         facts=SiteFacts(
             taken_at=0.0,
@@ -58,18 +58,18 @@ def inputs() -> BootInputs:
             ),
         ),
         fstab={"nas1": seen(()), **{host: seen(mounts()) for host in HYPERVISORS}},
-        names={host: HostNames(table=seen({}), resolvers=seen(())) for host in RACK.nodes},
+        names={host: HostNameResolution(table=seen({}), resolvers=seen(())) for host in RACK.nodes},
         stores=seen(
             (
                 StorageDefinition(name="local", kind="dir", path="/srv/local/vz"),
                 StorageDefinition(name="nas-vms", kind="dir", path="/mnt/nas/vms"),
             )
         ),
-        high_availability=seen(HighAvailability(managed=(), maintenance=(), disarmed=False)),
+        high_availability=seen(HaManagerState(managed=(), maintenance=(), disarmed=False)),
     )
 
 
-def rack() -> Outlook:
+def rack() -> ColdStartAnalysis:
     return analyse_boot_graph(graph_sites.graph(inputs()), RACK)
 
 
@@ -83,7 +83,7 @@ def test_boot_graph_of_the_virtual_test_rack_has_no_cycles_or_unknown_dependenci
 def test_no_guest_of_the_virtual_test_rack_needs_the_nas_to_boot() -> None:
     graph = rack().graph
     waiting = [link for link in graph.links if link.before.startswith("mount/")]
-    assert {link.kind for link in waiting} == {LinkKind.WANTS}
+    assert {link.kind for link in waiting} == {BootDependencyKind.WANTS}
     assert not any("node/nas1" in graph.behind(f"guest/{name}") for name in RACK.guests)
 
 
@@ -102,7 +102,7 @@ def test_boot_graph_of_the_test_rack_has_the_configured_guest_start_order_and_de
     turns = [
         (link.before, link.after, link.delay_s)
         for link in graph.links
-        if link.kind is LinkKind.AFTER
+        if link.kind is BootDependencyKind.AFTER
     ]
     assert ("start/maas", "start/docker1", 5.0) in turns
     assert ("start/k3s3", "start/app1", 0.0) in turns

@@ -9,7 +9,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind, Link, LinkKind, Part
+from blackstart.model.outages.boot_graph import (
+    BootComponent,
+    BootDependency,
+    BootDependencyKind,
+    BootGraph,
+    BootGraphPartKind,
+)
 from blackstart.predict.graph.cycles import find_boot_dependency_cycles
 from blackstart.reports.boot_graph.layout import _transitive_reduction
 
@@ -27,11 +33,13 @@ def distances(pairs: Pairs) -> dict[tuple[str, str], float]:
 
 
 def graph(pairs: Pairs, kind: BootGraphPartKind) -> BootGraph:
-    needs = {"kind": LinkKind.NEEDS, "why": "", "evidence": ("it says so",)}
+    needs = {"kind": BootDependencyKind.NEEDS, "why": "", "evidence": ("it says so",)}
     return BootGraph(
         site="random",
-        parts=tuple(Part(id=part, kind=kind, label=part) for part in IDS),
-        links=tuple(Link(before=one, after=other, **needs) for one, other in sorted(pairs)),
+        parts=tuple(BootComponent(id=part, kind=kind, label=part) for part in IDS),
+        links=tuple(
+            BootDependency(before=one, after=other, **needs) for one, other in sorted(pairs)
+        ),
     )
 
 

@@ -4,9 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind, Link, LinkKind, Part
-from blackstart.model.outages.boot_schedule import BootPrediction, Expected
-from blackstart.predict.graph.builder import BootInputs
+from blackstart.model.outages.boot_graph import (
+    BootComponent,
+    BootDependency,
+    BootDependencyKind,
+    BootGraph,
+    BootGraphPartKind,
+)
+from blackstart.model.outages.boot_schedule import BootPredictionInputs, PredictedReadyTime
+from blackstart.predict.graph.builder import BootGraphInputs
 from blackstart.predict.graph.outlook import critical_path, predict_cold_start
 from tests.support.sites import graph_sites
 from tests.support.sites.graph_sites import by_name, inputs, with_guest
@@ -19,11 +25,13 @@ COLD = {
 }
 
 
-def prediction(given: BootInputs, **drills: dict[str, float]) -> BootPrediction:
+def prediction(given: BootGraphInputs, **drills: dict[str, float]) -> BootPredictionInputs:
     return predict_cold_start(graph_sites.graph(given), given.inventory, list(drills.items()))
 
 
-def at(found: BootPrediction, late: dict[str, float] | None = None) -> dict[str, Expected]:
+def at(
+    found: BootPredictionInputs, late: dict[str, float] | None = None
+) -> dict[str, PredictedReadyTime]:
     return {item.part: item for item in found.expected(late)}
 
 
@@ -103,22 +111,28 @@ def test_boot_critical_path_leads_from_power_on_to_the_last_service_to_start() -
 
 
 def test_boot_times_are_predicted_even_when_start_orders_of_two_hosts_conflict() -> None:
-    def part(name: str) -> Part:
-        return Part(id=f"start/{name}", kind=BootGraphPartKind.START, label=name)
+    def part(name: str) -> BootComponent:
+        return BootComponent(id=f"start/{name}", kind=BootGraphPartKind.START, label=name)
 
-    def link(before: str, after: str, kind: LinkKind) -> Link:
+    def link(before: str, after: str, kind: BootDependencyKind) -> BootDependency:
         ends = {"before": f"start/{before}", "after": f"start/{after}"}
-        return Link(**ends, kind=kind, why="", evidence=("x",))
+        return BootDependency(**ends, kind=kind, why="", evidence=("x",))
 
     graph = BootGraph(
         site="x",
         parts=tuple(part(name) for name in ("a1", "a2", "b1", "b2")),
         links=(
-            *(link("a1", "a2", LinkKind.AFTER), link("b1", "b2", LinkKind.AFTER)),
-            *(link("b2", "a1", LinkKind.NEEDS), link("a2", "b1", LinkKind.NEEDS)),
+            *(
+                link("a1", "a2", BootDependencyKind.AFTER),
+                link("b1", "b2", BootDependencyKind.AFTER),
+            ),
+            *(
+                link("b2", "a1", BootDependencyKind.NEEDS),
+                link("a2", "b1", BootDependencyKind.NEEDS),
+            ),
         ),
     )
-    assert {item.part for item in BootPrediction(graph=graph).expected()} == set(graph.by_id)
+    assert {item.part for item in BootPredictionInputs(graph=graph).expected()} == set(graph.by_id)
 
 
 @pytest.mark.parametrize("count", [3, 10, 30])

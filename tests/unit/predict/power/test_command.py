@@ -18,7 +18,7 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.connect import wiring
-from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.sections import NOT_REACHED, SectionOutput
 from blackstart.errors import Found, Unproven, Unreachable
 from blackstart.loader.inventory import load
@@ -27,7 +27,7 @@ from blackstart.model.results.finding import FINDINGS, Finding, decide
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.observed import Observed
-from blackstart.predict.power.timeline import Axis, render_svg_file
+from blackstart.predict.power.timeline import TimeAxis, render_svg_file
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.verify.automation import publish as monitoring
@@ -59,7 +59,7 @@ class Site:
     def _connect(self, inventory: Any, **_: Any) -> Any:
         looks = {"facts": None, "readiness": HypervisorAndBmcFacts, "host_boots": self.hosts}
         site = SimpleNamespace(
-            inventory=inventory, greetings={}, runner=None, reachability=Reachability()
+            inventory=inventory, greetings={}, runner=None, reachability=UnreachableEndpoints()
         )
         return nullcontext(SimpleNamespace(**vars(site), **looks))
 
@@ -86,7 +86,7 @@ class Site:
         drills, page = self.path / "reports/drills", self.path / "status.html"
         monitoring.write_page([load(self.path / "home.yaml")], drills, page)
         shown = load_report_contents(self.path / "reports/results", drills)
-        return overview.page(shown, overview.Allure(), datetime.now(UTC)), page.read_text()
+        return overview.page(shown, overview.AllureLinks(), datetime.now(UTC)), page.read_text()
 
 
 @pytest.fixture
@@ -356,8 +356,8 @@ def test_power_chart_escapes_site_and_machine_names() -> None:
 
 
 def test_power_chart_axis_compresses_a_long_wait_on_battery() -> None:
-    axis = Axis([3000.0, 3010.0, 3100.0])
+    axis = TimeAxis([3000.0, 3010.0, 3100.0])
     assert axis.x_position(3100.0) - axis.x_position(3000.0) > 2 * axis.x_position(3000.0)
     assert len(axis.breaks) == 1
-    even = Axis([100.0, 200.0])
+    even = TimeAxis([100.0, 200.0])
     assert (even.x_position(200.0), even.breaks) == (2 * even.x_position(100.0), [])

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from blackstart.model.outages.power_history import (
-    Loss,
-    Outcome,
-    PowerStep,
+    PowerEvent,
+    PowerFailureCause,
+    PowerSequenceResult,
     battery_low_event,
     mains_failure_event,
     mains_return_event,
@@ -22,7 +22,7 @@ from blackstart.predict.power.topology import PowerSetup
 from tests.support.sites.power_setups import UNSEEN, machine, site, timer, ups
 from tests.support.vendors.nut_histories import RECORDED, SLACK_S, differences, histories
 
-History = tuple[PowerStep, ...]
+History = tuple[PowerEvent, ...]
 ALL = ("nas1", "pve1", "pve2")
 DEAF = {"cycles_on_mains": False}
 EARLY = (
@@ -37,19 +37,19 @@ def back(seconds: float) -> History:
     return mains_failure_event(), mains_return_event(after_s=seconds)
 
 
-def row(outcome: Outcome, who: str) -> list[tuple[float, str]]:
+def row(outcome: PowerSequenceResult, who: str) -> list[tuple[float, str]]:
     return [(it.at_s, it.state) for it in outcome.changes if it.who == who]
 
 
-def when(outcome: Outcome, who: str, state: str) -> list[float]:
+def when(outcome: PowerSequenceResult, who: str, state: str) -> list[float]:
     return [at_s for at_s, it in row(outcome, who) if it == state]
 
 
-def causes(losses: Mapping[str, Loss]) -> dict[str, str]:
+def causes(losses: Mapping[str, PowerFailureCause]) -> dict[str, str]:
     return {name: it.cause for name, it in losses.items()}
 
 
-def is_well(outcome: Outcome) -> bool:
+def is_well(outcome: PowerSequenceResult) -> bool:
     return not (outcome.lost or outcome.hard_cut or outcome.unproven)
 
 

@@ -15,7 +15,7 @@ from blackstart.model.outages.power_history import (
     mains_return_event,
 )
 from blackstart.predict.power.fixes import apply_edits
-from blackstart.predict.power.model import Edge, PowerOutlook
+from blackstart.predict.power.model import OutageLengthBound, PowerSimulationReport
 from blackstart.predict.power.outlook import calculate_outlook
 from blackstart.predict.power.simulate import play
 from blackstart.predict.power.topology import PowerSetup
@@ -25,7 +25,7 @@ DEAF = {"cycles_on_mains": False}
 
 
 def test_power_forecast_is_empty_without_a_ups() -> None:
-    assert calculate_outlook(PowerSetup(supplies={}, machines={})) == PowerOutlook()
+    assert calculate_outlook(PowerSetup(supplies={}, machines={})) == PowerSimulationReport()
 
 
 def test_power_forecast_of_a_healthy_site_has_all_hosts_return_whenever_mains_returns() -> None:
@@ -48,12 +48,18 @@ def test_hosts_stay_off_if_mains_returns_between_forced_shutdown_and_the_ups_out
         "If mains power returns between 5m04s and 6m31s after it fails: nas1, pve1 and pve2 "
         "stay off until switched on by hand."
     )
-    assert (dead.start, dead.end) == (Edge(at_s=303.5, margin_s=3.5), Edge(at_s=391, margin_s=6))
+    assert (dead.start, dead.end) == (
+        OutageLengthBound(at_s=303.5, margin_s=3.5),
+        OutageLengthBound(at_s=391, margin_s=6),
+    )
     assert [it.has_unexpected_loss for it in (before, dead, after)] == [False, True, False]
     assert ahead.shortest
     assert describe_power_history(ahead.shortest.history) == "mains fail, mains return 5m47s later"
     assert not calculate_outlook(apply_edits(site(ups=DEAF), dead.lost["pve1"].edits)).shortest
-    assert PowerOutlook.model_validate_json(ahead.model_dump_json()).windows[1].start == dead.start
+    assert (
+        PowerSimulationReport.model_validate_json(ahead.model_dump_json()).windows[1].start
+        == dead.start
+    )
 
 
 @pytest.mark.parametrize("changes", [{"supply": None, "watches": None}, {"watches": None}], ids=str)

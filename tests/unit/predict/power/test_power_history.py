@@ -12,16 +12,16 @@ import pytest
 from blackstart.drills.engine import DrillFailed
 from blackstart.drills.faults.power_history import play_power_events
 from blackstart.errors import Rejected, ScenarioError
-from blackstart.model.faults.practice_ups import Course
+from blackstart.model.faults.practice_ups import PowerSequenceProgress
 from blackstart.model.outages.power_history import (
-    Change,
-    PowerStep,
+    PowerEvent,
+    PowerStateChange,
     battery_low_event,
     mains_failure_event,
     mains_return_event,
 )
 from blackstart.practice.simulation.drivers import simulated_site
-from blackstart.practice.simulation.world import Lies, World
+from blackstart.practice.simulation.world import SimulatedFailures, World
 from tests.support.drills.fault_families import fault_of, site_for
 from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
@@ -50,7 +50,7 @@ def test_staged_mains_outage_is_rejected_outside_the_virtual_test_rack(world: Wo
     ],
 )
 def test_invalid_outage_sequence_raises_scenario_error(
-    history: tuple[PowerStep, ...], reason: str
+    history: tuple[PowerEvent, ...], reason: str
 ) -> None:
     with pytest.raises(ScenarioError, match=reason):
         play_power_events("lab", *history)
@@ -83,7 +83,9 @@ def test_staged_mains_outage_is_rejected_when_the_ups_values_are_unknown(world: 
 def test_host_predicted_to_stay_off_is_shown_with_a_fix_before_the_outage_is_injected(
     tmp_path: Path,
 ) -> None:
-    harness = Harness(tmp_path, World(site_for(FAMILY), Lies(restore_policy={"a1": "LastState"})))
+    harness = Harness(
+        tmp_path, World(site_for(FAMILY), SimulatedFailures(restore_policy={"a1": "LastState"}))
+    )
     assert harness.run(fault_of(FAMILY)) == "fail"
     notes = harness.watcher.notes
     before = notes[: notes.index("inject: power-history lab")]
@@ -105,8 +107,12 @@ def test_staged_mains_outage_counts_as_injected_only_if_the_host_began_to_shut_d
     world: World, states: str, trouble: str, holds: bool
 ) -> None:
     site, fault = site_of(world), fault_of(FAMILY)
-    changes = tuple(Change(at_s=at, who="a1", state=it) for at, it in enumerate(states.split()))
-    course = Course(phase="over", changes=changes, ended={"a1": changes[-1].state}, trouble=trouble)
+    changes = tuple(
+        PowerStateChange(at_s=at, who="a1", state=it) for at, it in enumerate(states.split())
+    )
+    course = PowerSequenceProgress(
+        phase="over", changes=changes, ended={"a1": changes[-1].state}, trouble=trouble
+    )
     ended = replace(site, ups=SimpleNamespace(outage_progress=lambda: course))
     assert fault.prove_active(ended, fault.plan(site)).holds is holds
 

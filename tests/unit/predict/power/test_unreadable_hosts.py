@@ -96,7 +96,7 @@ def test_power_report_advises_calibrating_the_ups_when_it_reports_no_battery_run
 
 
 def test_power_forecast_saved_by_an_older_release_loads_with_its_unproven_reasons() -> None:
-    forecast = page.Saved.model_validate_json(RELEASED.read_bytes()).forecast
+    forecast = page.SavedPowerForecast.model_validate_json(RELEASED.read_bytes()).forecast
     reasons = {gap.why for gap in forecast.gaps()}
     assert reasons == {it.missing for it in forecast.outlook.numbers if it.missing}
     assert len(reasons) == 2

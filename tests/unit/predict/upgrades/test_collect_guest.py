@@ -17,13 +17,13 @@ from urllib.parse import unquote
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.guest_shell import GuestRunner
+from blackstart.drivers.guest_shell import GuestCommandRunner
 from blackstart.errors import Rejected, TimedOut, Unproven
 from blackstart.model.site.inventory import ComposeProject, Guest, Inventory, Node
 from blackstart.predict.upgrades import collect_guest as due_upgrade
 from blackstart.predict.upgrades.collect_guest import read_guest_upgrade
 from blackstart.predict.upgrades.downloads import fetch_package
-from blackstart.predict.upgrades.model import Upgrade
+from blackstart.predict.upgrades.model import GuestUpgrade
 from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 from tests.support.servers.repositories import Registry, Web, isolate, web
 from tests.support.servers.tls_server import Reply
@@ -91,7 +91,7 @@ class Machine:
             "DPKG_ADMINDIR": f"{self.root}/var/lib/dpkg",
         }
 
-    def due(self, *, ssh: bool = True, kind: str | None = None, **more: object) -> Upgrade:
+    def due(self, *, ssh: bool = True, kind: str | None = None, **more: object) -> GuestUpgrade:
         guest = Guest.model_construct(node="pve", address="127.0.0.1", ssh=ssh, kind=kind, vmid=101)
         inventory = Inventory.model_construct(
             nodes={"pve": Node.model_construct()}, guests={"web": guest}, **more
@@ -99,7 +99,7 @@ class Machine:
         runner = LocalRunner(self.tools, self.environment)
         upgrade = read_guest_upgrade(SimpleNamespace(inventory=inventory, runner=runner), "web")
         assert set(runner.ran) == {"web" if ssh else "pve"}
-        assert Upgrade.model_validate_json(upgrade.model_dump_json()) == upgrade
+        assert GuestUpgrade.model_validate_json(upgrade.model_dump_json()) == upgrade
         return upgrade
 
     def files(self) -> dict[Path, object]:
@@ -140,7 +140,7 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Machine
         yield it
 
 
-def contents(upgrade: Upgrade) -> list[str]:
+def contents(upgrade: GuestUpgrade) -> list[str]:
     texts = []
     for package in upgrade.packages:
         with fetch_package(package) as file:
@@ -303,7 +303,7 @@ def test_upgrade_is_unproven_without_ssh_or_a_guest_agent(machine: Machine) -> N
 def test_command_run_in_a_guest_via_the_hypervisor_keeps_stdin_output_and_exit_code(
     machine: Machine, kind: str
 ) -> None:
-    inside = GuestRunner(LocalRunner(machine.tools), "pve", 101, kind)
+    inside = GuestCommandRunner(LocalRunner(machine.tools), "pve", 101, kind)
     result = inside.run("web", "cat; printf no >&2; exit 255", timeout_s=60, stdin="'$(id)' %s\n")
     assert result == CommandResult(255, "'$(id)' %s\n", "no")
 
@@ -322,7 +322,7 @@ def test_command_run_in_a_guest_via_the_hypervisor_raises_when_its_result_is_unk
     kind: str, result: CommandResult, error: type[Exception]
 ) -> None:
     with pytest.raises(error):
-        GuestRunner(ScriptedRunner({"pve": lambda _: result}), "pve", 101, kind).run(
+        GuestCommandRunner(ScriptedRunner({"pve": lambda _: result}), "pve", 101, kind).run(
             "a", ":", timeout_s=1
         )
 
@@ -354,7 +354,7 @@ class Shop:
     host: str
     insecure: bool = True
 
-    def due(self, keys: str, *, running: str = "{}/app:1", pulled: bool = True) -> Upgrade:
+    def due(self, keys: str, *, running: str = "{}/app:1", pulled: bool = True) -> GuestUpgrade:
         machine, image_id = self.machine, self.first
         config = {
             "IndexConfigs": {"hub.test": {"Official": True, "Secure": True}},
@@ -385,7 +385,7 @@ class Shop:
 @pytest.fixture
 def shop(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> Shop:
     monkeypatch.setattr(
-        due_upgrade, "read_package_upgrade", lambda _, guest, __: Upgrade(guest=guest)
+        due_upgrade, "read_package_upgrade", lambda _, guest, __: GuestUpgrade(guest=guest)
     )
     tool(machine.tools, "systemctl", ":")
     tool(machine.tools, "docker", DOCKER.format(machine.root))
@@ -393,7 +393,7 @@ def shop(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> Shop:
 
 
 def test_container_image_upgrade_is_pending_when_its_tag_points_to_a_new_digest(shop: Shop) -> None:
-    assert shop.due("image: {}/app:1") == Upgrade(guest="web")
+    assert shop.due("image: {}/app:1") == GuestUpgrade(guest="web")
     shop.registry.image("app", "new", "1")
     (image,) = shop.due("image: {}/app:1").images
     assert (image.project, image.services, image.name) == ("shop", ("web",), f"{shop.host}/app:1")

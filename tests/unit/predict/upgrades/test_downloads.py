@@ -15,8 +15,13 @@ import pytest
 from blackstart.errors import DriverError, Unproven
 from blackstart.predict.upgrades import downloads
 from blackstart.predict.upgrades.downloads import fetch_package
-from blackstart.predict.upgrades.model import Image, Package
-from blackstart.predict.upgrades.registry import Engine, Reference, Repository, fetch_image
+from blackstart.predict.upgrades.model import ContainerImage, Package
+from blackstart.predict.upgrades.registry import (
+    DockerRegistrySettings,
+    ImageReference,
+    RepositoryClient,
+    fetch_image,
+)
 from tests.support.servers.repositories import (
     DOCKER,
     OCI,
@@ -162,11 +167,11 @@ def test_netrc_credentials_are_sent_only_to_their_own_https_server(
 # --- Registries.
 
 
-def newest(server: Web, platform: str = AMD64) -> Image:
+def newest(server: Web, platform: str = AMD64) -> ContainerImage:
     url = f"{server.url}/v2/app"
-    manifest = Repository(url).fetch_manifest_if_new((), "2", platform)
+    manifest = RepositoryClient(url).fetch_manifest_if_new((), "2", platform)
     assert manifest is not None
-    return Image(
+    return ContainerImage(
         project="shop",
         services=("web",),
         reference="registry.test/app:2",
@@ -178,7 +183,7 @@ def newest(server: Web, platform: str = AMD64) -> Image:
     )
 
 
-def members(image: Image) -> dict[str, bytes]:
+def members(image: ContainerImage) -> dict[str, bytes]:
     with fetch_image(image) as file, tarfile.open(fileobj=file) as archive:
         assert len(archive.getnames()) == len(set(archive.getnames()))
         return {it.name: archive.extractfile(it).read() for it in archive}
@@ -231,7 +236,10 @@ def test_image_counts_as_up_to_date_if_its_index_manifest_or_config_digest_is_lo
     registry = Registry(server)
     digests = registry.index("app", "2", AMD64)
     for known in (*digests.values(), registry.config_of("app", digests[AMD64])):
-        assert Repository(f"{server.url}/v2/app").fetch_manifest_if_new({known}, "2", AMD64) is None
+        assert (
+            RepositoryClient(f"{server.url}/v2/app").fetch_manifest_if_new({known}, "2", AMD64)
+            is None
+        )
 
 
 @pytest.mark.parametrize("part", ["manifests/sha256", "blobs/sha256"])
@@ -331,5 +339,7 @@ def test_registry_password_is_not_sent_over_http_or_to_a_redirect(
 )
 def test_registry_urls_follow_the_docker_mirror_configuration(reference: str, urls: str) -> None:
     mirrors = ("https://mirror.test/",)
-    engine = Engine("hub.test", "index.hub.test", mirrors, ["nas:5000"], ["127.0.0.0/8"])
-    assert engine.urls(Reference.parse(reference)) == urls.split()
+    engine = DockerRegistrySettings(
+        "hub.test", "index.hub.test", mirrors, ["nas:5000"], ["127.0.0.0/8"]
+    )
+    assert engine.urls(ImageReference.parse(reference)) == urls.split()

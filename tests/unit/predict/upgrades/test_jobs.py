@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.predict.upgrades.jobs import Job, JobState
+from blackstart.predict.upgrades.jobs import JobState, JobTracker
 
 
 @pytest.mark.parametrize(
@@ -19,5 +19,5 @@ from blackstart.predict.upgrades.jobs import Job, JobState
     ],
 )
 def test_upgrade_job_is_polled_until_it_ends_times_out_or_stalls_at_a_prompt(polls, state):
-    job = Job(deadline=100, prompt_s=10)
+    job = JobTracker(deadline=100, prompt_s=10)
     assert [job.update(output, at) for at, output in polls.items()][-1] is state

@@ -18,9 +18,13 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.predict.upgrades import read_rollback as way_back
 from blackstart.predict.upgrades.collect_states import unreadable_host_reading
 from blackstart.predict.upgrades.order import upgrade_order
-from blackstart.predict.upgrades.report import GUEST_RUNS, Upgrading
-from blackstart.predict.upgrades.rollback import HostReading, kernel_rollback, snapshot_rollback
-from blackstart.predict.upgrades.store import STATES, KeptState, load_state
+from blackstart.predict.upgrades.report import GUEST_RUNS, UpgradeVerifier
+from blackstart.predict.upgrades.rollback import (
+    HostUpgradeFacts,
+    kernel_rollback,
+    snapshot_rollback,
+)
+from blackstart.predict.upgrades.store import STATES, PreUpgradeState, load_state
 from tests.support.checks.check_runner import checks_in
 from tests.support.sites.guests_without_ssh import site as site_with_guest
 from tests.support.states.upgrade_states import (
@@ -60,36 +64,36 @@ def _elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def reading(**parts) -> HostReading:
+def reading(**parts) -> HostUpgradeFacts:
     return unreadable_host_reading("not asked").model_copy(
         update={"state": state(**units(WEB) | parts)}
     )
 
 
-def before(host: HostReading, hours: int = 0) -> Upgrading:
-    run = Upgrading(SITE, None, EVENING + timedelta(hours=hours))
+def before(host: HostUpgradeFacts, hours: int = 0) -> UpgradeVerifier:
+    run = UpgradeVerifier(SITE, None, EVENING + timedelta(hours=hours))
     run.before({"box": host}, {})
     return run
 
 
-def after(host: HostReading, hours: int = 1) -> Upgrading:
-    run = Upgrading(SITE, None, EVENING + timedelta(hours=hours))
+def after(host: HostUpgradeFacts, hours: int = 1) -> UpgradeVerifier:
+    run = UpgradeVerifier(SITE, None, EVENING + timedelta(hours=hours))
     run.after({"box": host})
     return run
 
 
-def wrong(run: Upgrading) -> list[tuple[str, str, str]]:
+def wrong(run: UpgradeVerifier) -> list[tuple[str, str, str]]:
     return [
         (it.check, it.verdict, it.severity) for it in run.findings if it.verdict != Verdict.PASS
     ]
 
 
-def text(run: Upgrading) -> str:
+def text(run: UpgradeVerifier) -> str:
     return "\n".join(line for _, line in run.lines)
 
 
 def test_verify_after_upgrade_is_unproven_when_no_host_has_an_ssh_login() -> None:
-    run = Upgrading(SITE, None, EVENING)
+    run = UpgradeVerifier(SITE, None, EVENING)
     run.after({})
     assert wrong(run) == [("state_is_kept", "unproven", "critical")]
 
@@ -129,18 +133,18 @@ def test_old_pre_upgrade_state_file_is_migrated_and_data_that_it_lacks_is_not_co
     assert wrong(run) == []
     assert "databases_survive_the_upgrade" not in {it.check for it in run.findings}
     assert "not compared: answers, data and network" in text(run)
-    old, migrated = KeptState.model_validate(released), load_state(FILE)
+    old, migrated = PreUpgradeState.model_validate(released), load_state(FILE)
     assert old.model_dump(mode="json", exclude_unset=True) == released
     assert (old.format, migrated.format) == (1, 5)
     assert (migrated.state, migrated.taken_at) == (old.state, old.taken_at)
 
 
-def with_database(host: HostReading, filled: int) -> HostReading:
+def with_database(host: HostUpgradeFacts, filled: int) -> HostUpgradeFacts:
     databases = {"shop": {"tables": 9, "filled": filled}}
     server = {"owner": "web.service", "engine": "PostgreSQL", "databases": databases}
     fields = host.model_dump()
     fields["state"]["databases"] = {"source": "test", "value": {"pg": server}}
-    return HostReading.model_validate(fields)
+    return HostUpgradeFacts.model_validate(fields)
 
 
 def test_verify_after_upgrade_fails_when_a_database_was_emptied() -> None:
@@ -162,9 +166,9 @@ def test_failed_unit_and_its_closed_port_are_one_finding_that_quotes_the_log() -
 def test_unreadable_guest_is_unproven_after_an_upgrade_only_if_it_was_readable_before() -> None:
     inventory, closed = site_with_guest(), unreadable_host_reading("no guest agent")
 
-    def verdicts(guest_before: HostReading) -> list[tuple[str, str, str]]:
-        Upgrading(inventory, None, EVENING).before({"a": reading(), "web": guest_before}, {})
-        run = Upgrading(inventory, None, EVENING)
+    def verdicts(guest_before: HostUpgradeFacts) -> list[tuple[str, str, str]]:
+        UpgradeVerifier(inventory, None, EVENING).before({"a": reading(), "web": guest_before}, {})
+        run = UpgradeVerifier(inventory, None, EVENING)
         run.after({"a": reading(), "web": closed})
         return wrong(run)
 
@@ -208,7 +212,7 @@ def test_damaged_pre_upgrade_state_is_neither_used_nor_overwritten(content: str)
     ids=["upgraded", "read in part", "booting", "away"],
 )
 def test_pre_upgrade_baseline_is_not_overwritten_if_the_host_has_changed_or_is_unreadable(
-    later: HostReading,
+    later: HostUpgradeFacts,
 ) -> None:
     before(reading())
     kept = FILE.read_text()
@@ -261,7 +265,7 @@ def test_verify_rejects_invalid_before_and_after_options_with_a_usage_error(
 # --- The way back: the script runs on a directory that stands for the host's root.
 
 
-def host_with(top: Path, files: dict[str, str], **tools: str) -> HostReading:
+def host_with(top: Path, files: dict[str, str], **tools: str) -> HostUpgradeFacts:
     files = {"proc/self/mounts": "/dev/sda1 / ext4 rw 0 0\n", **files}
     files |= {f"bin/{name.replace('_', '-')}": f"#!/bin/sh\n{it}\n" for name, it in tools.items()}
     for name, content in files.items():
@@ -278,7 +282,7 @@ def host_with(top: Path, files: dict[str, str], **tools: str) -> HostReading:
     menu, root = way_back.parse_rollback_options(
         sections.split_output(way_back.SECTIONS, "t", done.stdout, done.stderr)
     )
-    return HostReading(state=state(), menu=menu, root=root)
+    return HostUpgradeFacts(state=state(), menu=menu, root=root)
 
 
 def grub(release: str) -> dict[str, str]:
@@ -334,7 +338,7 @@ def test_upgrade_steps_have_sudo_unless_the_login_is_root(tmp_path, user, sudo) 
     nodes = {"box": {"address": "192.0.2.11", "role": "host"}}
     login = {"user": user, "key": "file:/key"}
     site = Inventory.model_validate({"site": "a", "domain": "a.test", "ssh": login, "nodes": nodes})
-    run = Upgrading(site, None, EVENING)
+    run = UpgradeVerifier(site, None, EVENING)
     run.before({"box": host_with(tmp_path, grub(RUNNING), apt_get="", grub_reboot="")}, {})
     assert f"once: {sudo}{GRUB_REBOOT}" in text(run)
     assert f"on box: {sudo}apt-get dist-upgrade && {sudo}systemctl reboot" in text(run)
@@ -395,7 +399,7 @@ def test_stopped_guest_makes_verify_after_upgrade_fail_but_other_warnings_do_not
         about = {"target": "box", "claim": "it holds", "problem": "it does not", "fix": "fix it"}
         warning = Finding(check=check, verdict="fail", severity="warning", breaks="boot", **about)
         return decide(
-            Upgrading.escalate_stopped_guests([warning]), None, SITE, EVENING.date()
+            UpgradeVerifier.escalate_stopped_guests([warning]), None, SITE, EVENING.date()
         ).verdict
 
     assert verdict(GUEST_RUNS) is Verdict.FAIL

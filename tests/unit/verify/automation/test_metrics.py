@@ -15,15 +15,15 @@ from ruamel.yaml import YAML
 
 from blackstart.cli.main import blackstart
 from blackstart.loader.inventory import load
-from blackstart.model.faults.strength import Strength
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.summary import write_summary
-from blackstart.reports.findings.store import Book, load_current_findings
+from blackstart.reports.findings.store import FindingStore, load_current_findings
 from blackstart.reports.history.record import history
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.verify.automation import publish as monitoring
-from blackstart.verify.automation.metrics import Decided, Gauge, metrics, watch_metrics
+from blackstart.verify.automation.metrics import Gauge, LatestDecision, metrics, watch_metrics
 from blackstart.verify.automation.watch.state import WatchState
 from tests.support.paths import ROOT
 from tests.support.reports.drill_directory import WALL, Story, make, nginx_back
@@ -32,7 +32,7 @@ TODAY = date(2026, 3, 1)
 DOCS = ROOT / "docs"
 DASHBOARD, ALERTS, MANUAL = DOCS / "grafana.json", DOCS / "alerts.yaml", DOCS / "monitoring.md"
 LATE = Judgement(name="services", target="web", verdict=Verdict.FAIL, reason="no answer")
-LONG = Strength(values={"duration": 300.0})
+LONG = FaultStrength(values={"duration": 300.0})
 TEXT = r'"(?:[^"\\\n]|\\[\\"n])*"'
 NAME = r"[a-z][a-z0-9_]*"
 SAMPLE = re.compile(rf"({NAME})\{{({NAME}={TEXT}(?:,{NAME}={TEXT})*)\}} (-?[0-9.]+(?:e[+-]?\d+)?)")
@@ -84,7 +84,7 @@ def text(rack: Inventory, tmp_path_factory: pytest.TempPathFactory) -> str:
     past = history(rack, folder / "drills", TODAY)
     ran = datetime(2026, 2, 1, tzinfo=UTC)
     watch = WatchState(site="rack", verdict=Verdict.FAIL, last_run=ran, deadline=ran)
-    decided = Decided("no-go", ran, {"reboot:pve1": "no-go"})
+    decided = LatestDecision("no-go", ran, {"reboot:pve1": "no-go"})
     return metrics(rack, past, book, decided, TODAY) + watch_metrics(watch)
 
 
@@ -253,5 +253,7 @@ def test_unwritable_metrics_file_is_reported_without_raising(
 
 
 def test_site_without_drills_has_no_drill_metrics(rack: Inventory, tmp_path: Path) -> None:
-    found = parsed(metrics(rack, history(rack, tmp_path, TODAY), Book(site="rack"), None, TODAY))
+    found = parsed(
+        metrics(rack, history(rack, tmp_path, TODAY), FindingStore(site="rack"), None, TODAY)
+    )
     assert set(found) == {"blackstart_findings_open", "blackstart_findings_overdue"}

@@ -18,11 +18,20 @@ from blackstart.loader.inventory import load
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Notify
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.findings.store import Book, findings_file, update_under_lock, with_new_runs
+from blackstart.reports.findings.store import (
+    FindingStore,
+    findings_file,
+    update_under_lock,
+    with_new_runs,
+)
 from blackstart.runtime.redaction import register_secret
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.verify.automation import notify as telling
-from blackstart.verify.automation.message import Message, compose_drill_message, compose_message
+from blackstart.verify.automation.message import (
+    Notification,
+    compose_drill_message,
+    compose_message,
+)
 from tests.support.reports.drill_directory import REBOOT_OF_PVE1, Story, make
 from tests.support.servers.notification_receiver import Receiver
 
@@ -204,7 +213,7 @@ def late_finding(drills: Path, site: str) -> None:
     """A drill that found something, with an owner and a date that has passed."""
     make(drills, Story(extra=(failed("services", "web", "no answer"),)), 1)
 
-    def owned(book: Book) -> Book:
+    def owned(book: FindingStore) -> FindingStore:
         late = {"owner": "anna", "due": date(2026, 1, 31)}
         found = (item.model_copy(update=late) for item in with_new_runs(book, drills).findings)
         return book.model_copy(update={"findings": tuple(found)})
@@ -216,7 +225,7 @@ def test_drill_notification_lists_overdue_action_items_on_its_last_line(tmp_path
     site, drills = load(resolve_shipped("inventory/rack.yaml")), tmp_path / "drills"
     late_finding(drills, site.site)
     with pytest.MonkeyPatch.context() as patched:
-        told: list[Message] = []
+        told: list[Notification] = []
         patched.setattr(
             telling, "send_with_heartbeat", lambda _, message: told.append(message) or ()
         )

@@ -18,7 +18,7 @@ from blackstart.model.faults.strength import KEY, STEP
 from blackstart.plugin.drill_options import is_ci_job
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.outlook import next_drill_time, read_outlook
-from blackstart.verify.automation.schedule import Pause, Schedule
+from blackstart.verify.automation.schedule import DrillSchedule, SchedulePause
 
 NOW = datetime.now(UTC)
 SCENARIO = """\
@@ -51,7 +51,7 @@ def _site(tmp_path, monkeypatch):
 
 def schedule(*words, **fields):
     paths = {"inventory": str(Path("lab.yaml").absolute()), "directory": str(Path.cwd())}
-    return Schedule(
+    return DrillSchedule(
         name="weekly",
         site="lab",
         calendar="daily",
@@ -135,7 +135,7 @@ def test_outlook_is_unproven_during_a_drill():
 
 def test_next_drill_is_the_first_after_a_pause(monkeypatch):
     monkeypatch.setattr(systemd, "next_elapse", lambda _, after: after + timedelta(hours=3))
-    due = next_drill_time(schedule(pauses=[Pause.parse("2000-01-01..2099-01-06")]))
+    due = next_drill_time(schedule(pauses=[SchedulePause.parse("2000-01-01..2099-01-06")]))
     assert f"{due:%F}" == "2099-01-07"
 
 

@@ -16,8 +16,8 @@ from blackstart.errors import UsageError
 from blackstart.reports.history.record import missed_runs
 from blackstart.verify.automation import schedule_result, systemd
 from blackstart.verify.automation.schedule import (
-    Pause,
-    Schedule,
+    DrillSchedule,
+    SchedulePause,
     cron_command,
     format_service,
     format_timer,
@@ -27,17 +27,17 @@ from blackstart.verify.automation.schedule import (
 ODD = "my $HOME 100% \"site\" 'x' \\ é"
 
 
-def odd(tmp_path: Path) -> Schedule:
+def odd(tmp_path: Path) -> DrillSchedule:
     directory = tmp_path / ODD
     directory.mkdir()
-    return Schedule(
+    return DrillSchedule(
         name="weekly",
         site="home",
         inventory=str(directory / "home.yaml"),
         directory=str(directory),
         calendar="Sat 03:00",
         jitter_s=900,
-        pauses=(Pause.parse("2026-12-24..2027-01-06"), Pause.parse("2027-05-01")),
+        pauses=(SchedulePause.parse("2026-12-24..2027-01-06"), SchedulePause.parse("2027-05-01")),
         words=("-k", ODD),
     )
 
@@ -101,7 +101,7 @@ def test_schedule_pause_includes_its_first_and_last_day(
 @pytest.mark.parametrize("text", ["2027-01-06..2026-12-24", "christmas", "2026-12-24..", "..", ""])
 def test_invalid_date_range_for_a_schedule_pause_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=r"\S"):
-        Pause.parse(text)
+        SchedulePause.parse(text)
 
 
 def test_next_run_time_from_systemd_analyze_is_parsed_as_utc_in_any_time_zone() -> None:
@@ -206,7 +206,7 @@ def test_schedule_status_shows_the_recorded_drill_result_or_unknown_when_systemd
 def test_scheduled_run_on_an_excluded_date_is_recorded_as_skipped(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    always = Pause.parse("2000-01-01..2999-01-01")
+    always = SchedulePause.parse("2000-01-01..2999-01-01")
     wanted = odd(tmp_path).model_copy(update={"pauses": (always,)})
     (tmp_path / "blackstart-weekly.service").write_text(format_service(wanted, "python"))
     monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)

@@ -21,22 +21,22 @@ from blackstart.drivers import mqtt, notify
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.results.cause import Cause
-from blackstart.model.results.finding import Breaks, Finding, Severity, decide
-from blackstart.model.results.schedule_outlook import Obstacle, Outlook
+from blackstart.model.results.finding import Finding, FindingImpact, Severity, decide
+from blackstart.model.results.schedule_outlook import RunPrecheck, RunRefusalReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import VerifyResult
 from blackstart.reports.findings.store import findings_file, update_under_lock, with_new_runs
 from blackstart.reports.findings.tracked_finding import UNDECLARED, run_of_verify
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.notify import DRILLS
-from blackstart.verify.automation.schedule import Schedule, format_service
+from blackstart.verify.automation.schedule import DrillSchedule, format_service
 from blackstart.verify.automation.watch import run, schedules, verifying
 from blackstart.verify.automation.watch.compare import compare_findings
-from blackstart.verify.automation.watch.fingerprint import Fingerprint
-from blackstart.verify.automation.watch.run import RunOptions, run_watch
+from blackstart.verify.automation.watch.fingerprint import HostFingerprint
+from blackstart.verify.automation.watch.run import WatchOptions, run_watch
 from blackstart.verify.automation.watch.server import serving_status
 from blackstart.verify.automation.watch.state import lock_state, read_state, state_file, write_state
-from blackstart.verify.verification.evidence import Evidence
+from blackstart.verify.verification.evidence import VerifyEvidence
 from blackstart.verify.verification.record import SiteRecord
 from tests.support.servers.notification_receiver import Receiver
 
@@ -44,7 +44,11 @@ pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
 
 
 def finding(check, target, verdict=Verdict.FAIL, problem="", **more):
-    fields = {"severity": Severity.CRITICAL, "breaks": Breaks.BOOT, "claim": "A claim."} | more
+    fields = {
+        "severity": Severity.CRITICAL,
+        "breaks": FindingImpact.BOOT,
+        "claim": "A claim.",
+    } | more
     return Finding(check=check, target=target, verdict=verdict, problem=problem, **fields)
 
 
@@ -92,7 +96,7 @@ class Site:
                 verdict = self.twin_verdict if host == "nas" else Verdict.PASS
                 findings.append(finding("twin_boots", host, verdict, "GRUB finds no kernel"))
         inventory, now = load(file), datetime.now(UTC)
-        of_twins = Evidence(now, [it for it in findings if it.is_of_twin])
+        of_twins = VerifyEvidence(now, [it for it in findings if it.is_of_twin])
         recorded = SiteRecord(inventory, DRILLS).add(of_twins, {})
         findings += [it for it in recorded if it.is_of_twin and it.notes]
         return VerifyResult(
@@ -107,15 +111,15 @@ class Site:
         usual = {"kernel": {"running": "6.1"}, "packages": {"nginx": "1"}, "files": {"/etc/a": "1"}}
         now = datetime.now(UTC)
         return {
-            "nas": Fingerprint(at=now, **usual | self.parts),
-            "pve": Fingerprint(at=now, **usual),
+            "nas": HostFingerprint(at=now, **usual | self.parts),
+            "pve": HostFingerprint(at=now, **usual),
         }
 
     def night(self, *findings, **options):
         """Run the watch once, and return the notifications that it sent."""
         self.findings, self.commands = list(findings), []
         self.receiver.got.clear()
-        run_watch(RunOptions(self.file, **{"calendar": "04:30"} | options), self.fingerprints)
+        run_watch(WatchOptions(self.file, **{"calendar": "04:30"} | options), self.fingerprints)
         return [body for method, body in self.receiver.got if method == "POST"]
 
     def titles(self, *findings, **options):
@@ -362,7 +366,7 @@ def test_cause_that_also_blocks_a_schedule_is_sent_once_with_its_whole_fix(site,
         f"  blockers: finding 0123abcd: {lost.problem}".replace("; on", " (last read now); on")
     ]
     monkeypatch.setattr(run, "track_schedules", lambda *_: ((), lines))
-    options = RunOptions(site.file)
+    options = WatchOptions(site.file)
     site.findings = [lost]
     body = run_watch(options, site.fingerprints).notification.body
     assert body.count("notes failed") == 1
@@ -377,7 +381,7 @@ def test_finding_whose_declaration_was_removed_is_not_called_fixed():
 def test_obstacle_to_a_scheduled_drill_is_sent_once_and_again_after_it_returns(site, monkeypatch):
     units = site.file.parent
     for name, inventory in (("monthly", site.file), ("other", units / "other.yaml")):
-        stored = Schedule(
+        stored = DrillSchedule(
             name=name, site="home", inventory=str(inventory), directory="/", calendar="monthly"
         )
         (units / f"blackstart-{name}.service").write_text(format_service(stored, "python"))
@@ -388,7 +392,9 @@ def test_obstacle_to_a_scheduled_drill_is_sent_once_and_again_after_it_returns(s
     monkeypatch.setattr(schedules, "next_drill_time", lambda _: datetime.now(UTC))
 
     def night(*texts, error=None):
-        outlook = Outlook(obstacles=[Obstacle(key="consent", text=text) for text in texts])
+        outlook = RunPrecheck(
+            obstacles=[RunRefusalReason(key="consent", text=text) for text in texts]
+        )
         monkeypatch.setattr(
             schedules, "read_outlook", Mock(return_value=outlook, side_effect=error)
         )

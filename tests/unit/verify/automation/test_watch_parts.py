@@ -17,7 +17,7 @@ from blackstart.verify.automation.schedule import list_timer_files
 from blackstart.verify.automation.watch import verifying
 from blackstart.verify.automation.watch.compare import mask_measurements
 from blackstart.verify.automation.watch.fingerprint import (
-    Fingerprint,
+    HostFingerprint,
     describe_changes,
     read_fingerprints,
 )
@@ -144,7 +144,7 @@ def test_host_change_detection_reports_content_mode_and_symlink_changes_but_not_
 
 def test_unreadable_package_list_is_not_reported_as_a_host_change():
     now = datetime.now(UTC)
-    before, after = Fingerprint(at=now, packages={"nginx": "1"}), Fingerprint(at=now)
+    before, after = HostFingerprint(at=now, packages={"nginx": "1"}), HostFingerprint(at=now)
     assert describe_changes(before, after)["packages"] == []
     assert after.filled_from(before).digest == before.digest
 

@@ -19,7 +19,7 @@ import pytest
 
 from blackstart.cli.report import read_report_status
 from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
-from blackstart.drills.invariants.came_back import HostRecord, judge_host
+from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
 from blackstart.drills.safety.guards.blockers import NoKnownBlocker
 from blackstart.drills.safety.journal import Journal
 from blackstart.loader.inventory import load, parse
@@ -130,7 +130,7 @@ class DrilledHome(Home):
         stored = {when: state.model_dump(mode="json") for when, state in states.items()}
         (directory / "host-states.json").write_text(json.dumps({"hosts": {"nas": stored}}))
         if ending != "killed":
-            self._judge(journal, inventory, HostRecord(**states, error="timed out"))
+            self._judge(journal, inventory, HostStatesAroundFault(**states, error="timed out"))
             write_summary(directory)
         journal.close()
         if ending == "recorded":

@@ -2,10 +2,10 @@
 
 import pytest
 
-from blackstart.model.hosts.races import ConfirmedRace, Race, RaceTest, SurvivedDelays
+from blackstart.model.hosts.races import ConfirmedRace, RaceTestResult, StartupRace, SurvivedDelays
 from blackstart.model.results.finding import CAME_BACK, SERVICE_ANSWERS, Severity
 from blackstart.model.values.observed import unknown_fact
-from blackstart.observe.hoststate.model import Container, Mount
+from blackstart.observe.hoststate.model import ContainerState, MountedFilesystemState
 from blackstart.reports.findings.tracked_finding import NEWLY_HIDDEN
 from blackstart.verify.verification.evidence import MAX_BOOTS, running_items
 from blackstart.verify.verification.races import race_findings
@@ -34,12 +34,12 @@ from tests.support.verify.stored_findings import (
 
 def test_running_services_and_mounts_are_listed_without_failed_or_transient_ones():
     docker = {
-        it: Container(name=it, image="", image_id="", status=it) for it in ("running", "dead")
+        it: ContainerState(name=it, image="", image_id="", status=it) for it in ("running", "dead")
     }
     found = state(
         **units({A: unit(), B: unit("failed"), "c.scope": unit(file="transient")}),
         **engines(pod={}),
-        mounts={"/srv": Mount(source="", type="xfs")},
+        mounts={"/srv": MountedFilesystemState(source="", type="xfs")},
         containers=docker,
     )
     assert running_items(found) == {A, "/srv", "running", "pod"}
@@ -258,7 +258,7 @@ def test_finding_that_is_no_longer_reported_is_closed_by_a_full_run_but_not_a_pa
     assert bool(book.findings[0].closed) is is_closed
 
 
-LOST_RACE = ConfirmedRace(race=Race(consumer=A, provider="db", delay_s=45), fix="order them")
+LOST_RACE = ConfirmedRace(race=StartupRace(consumer=A, provider="db", delay_s=45), fix="order them")
 
 
 @pytest.mark.parametrize(
@@ -272,7 +272,7 @@ LOST_RACE = ConfirmedRace(race=Race(consumer=A, provider="db", delay_s=45), fix=
 def test_recorded_survivors_of_boot_races_are_replaced_only_by_a_test_with_a_result(
     result, survivors
 ):
-    test = RaceTest(host="nas", **result)
+    test = RaceTestResult(host="nas", **result)
     earlier = {"nas": SurvivedDelays(at=day(0), services={"db": (A,)})}
     book = recorded(run(*race_findings(test), races={"nas": test}), survived=earlier)
     assert book.survived["nas"].services == survivors

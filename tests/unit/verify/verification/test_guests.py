@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.observe.hoststate.guests.model import Event
+from blackstart.observe.hoststate.guests.model import GuestEvent
 from blackstart.verify.verification import stops
 from blackstart.verify.verification.previous_boot import PreviousBoot
 from tests.support.states.host_states import nginx, state
@@ -71,5 +71,5 @@ def test_later_failure_of_another_unit_in_a_guest_is_not_attributed_to_the_reboo
 
 
 def test_guest_that_the_owner_stopped_is_reported_with_a_start_command_instead_of_as_a_loss(runs):
-    stopped = container(status="stopped", event=Event(kind="stopped"))
+    stopped = container(status="stopped", event=GuestEvent(kind="stopped"))
     assert runs(rebooted(stopped), node(container())) == [("fail", "pct start 200")]

@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.verify.verification.losses import without_repairs
-from blackstart.verify.verification.stored_states import GoodState, Snapshot
+from blackstart.verify.verification.stored_states import HostStateSnapshot, PreRebootBaseline
 from tests.support.states.host_states import rules, state
 from tests.support.verify.scripted_host import ENABLED, NGINX
 
@@ -25,7 +25,7 @@ def test_port_that_a_repair_has_reopened_is_no_loss_of_the_next_boot():
         state(**rules()),
     )
     result = assess("nas", blocked, repaired)
-    snapshot = Snapshot(at=datetime.now(UTC), boot_id="0", state=repaired)
+    snapshot = HostStateSnapshot(at=datetime.now(UTC), boot_id="0", state=repaired)
     for port, losses in ((80, 0), (81, 1)):
-        older = GoodState(snapshot=snapshot, missing=(f"firewall/{port}/tcp",))
+        older = PreRebootBaseline(snapshot=snapshot, missing=(f"firewall/{port}/tcp",))
         assert len(without_repairs(result, [older]).losses) == losses

@@ -6,18 +6,18 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from blackstart.observe.hoststate.model import HostState, Unit
+from blackstart.observe.hoststate.model import HostState, SystemdUnit
 from blackstart.verify.verification.losses import local_time
-from blackstart.verify.verification.neighbours import Neighbourhood
+from blackstart.verify.verification.neighbours import NeighbourHosts
 from blackstart.verify.verification.observation import HostObservation, ObservationRequest
 from blackstart.verify.verification.previous_boot import PreviousBoot
 from blackstart.verify.verification.stored_states import (
     PLAN_LASTS,
-    GoodState,
-    HostMemory,
+    HostStateSnapshot,
     NeighbourReboot,
     PlannedReboot,
-    Snapshot,
+    PreRebootBaseline,
+    StoredHostRecord,
 )
 from tests.support.common.matchers import Ending
 from tests.support.verify.scripted_host import PHOTOS
@@ -138,7 +138,7 @@ def test_loss_from_an_earlier_reboot_of_another_host_does_not_fail_this_reboot(h
 
 def test_loss_on_another_host_is_reported_with_the_time_at_which_the_service_ended(home, app):
     def state_with_failed_service():
-        failed = Unit(active="failed", sub="failed", file="enabled", ended_s=600)
+        failed = SystemdUnit(active="failed", sub="failed", file="enabled", ended_s=600)
         healthy.units.value.units[PHOTOS] = failed
         return healthy
 
@@ -173,11 +173,11 @@ MINUTE = timedelta(minutes=1)
 
 
 def read_at(at):
-    return Snapshot(at=at, boot_id="old", state=HostState())
+    return HostStateSnapshot(at=at, boot_id="old", state=HostState())
 
 
 def neighbourhood(unreachable=(), **memories):
-    return Neighbourhood(ObservationRequest(memories=memories, began=day(2)), {}, unreachable)
+    return NeighbourHosts(ObservationRequest(memories=memories, began=day(2)), {}, unreachable)
 
 
 @pytest.mark.parametrize(
@@ -195,16 +195,17 @@ def test_state_of_a_peer_is_its_baseline_only_if_read_between_the_last_run_and_t
     file_format, at, is_baseline
 ):
     hosts = neighbourhood(
-        app=HostMemory(latest=read_at(at)), nas=HostMemory(format=file_format, boot=boot())
+        app=StoredHostRecord(latest=read_at(at)),
+        nas=StoredHostRecord(format=file_format, boot=boot()),
     )
     assert (hosts.baseline("app") is not None) is is_baseline
 
 
 def test_peer_is_compared_for_the_announced_reboot_when_two_hosts_have_rebooted():
     hosts = neighbourhood(
-        app=HostMemory(latest=read_at(day(1))),
-        other=HostMemory(boot=boot()),
-        nas=HostMemory(boot=boot(), planned=PlannedReboot(at=day(1.4), boot_id="old")),
+        app=StoredHostRecord(latest=read_at(day(1))),
+        other=StoredHostRecord(boot=boot()),
+        nas=StoredHostRecord(boot=boot(), planned=PlannedReboot(at=day(1.4), boot_id="old")),
     )
     assert hosts.baseline("app").beside.host == "nas"
 
@@ -219,29 +220,31 @@ def test_peer_is_compared_for_the_announced_reboot_when_two_hosts_have_rebooted(
         ({"planned": PlannedReboot(at=day(2), boot_id="old")}, [], True),
         ({"planned": PlannedReboot(at=day(2), boot_id="older")}, [], False),
         ({"planned": PlannedReboot(at=day(2) - PLAN_LASTS, boot_id="old")}, [], False),
-        ({"good": [GoodState(snapshot=read_at(day(0)))]}, [], True),
+        ({"good": [PreRebootBaseline(snapshot=read_at(day(0)))]}, [], True),
     ],
 )
 def test_earlier_state_of_a_peer_is_kept_while_a_host_is_about_to_reboot_recently_down_or_booting(
     nas, unreachable, is_pinned
 ):
-    app = HostMemory(pinned=read_at(day(0)), latest=read_at(day(1)))
-    hosts = neighbourhood(unreachable, app=app, nas=HostMemory(latest=read_at(day(0)), **nas))
+    app = StoredHostRecord(pinned=read_at(day(0)), latest=read_at(day(1)))
+    hosts = neighbourhood(unreachable, app=app, nas=StoredHostRecord(latest=read_at(day(0)), **nas))
     assert hosts.prepare("app").pinned == (app.pinned if is_pinned else None)
 
 
 @pytest.mark.parametrize(("stored", "expected"), [("nas", ["nas"]), ("other", ["other", "nas"])])
 def test_peer_gets_exactly_one_baseline_for_each_reboot_of_another_host(stored, expected):
-    good = GoodState(snapshot=read_at(day(1)), beside=NeighbourReboot(host=stored, at=boot().at))
+    good = PreRebootBaseline(
+        snapshot=read_at(day(1)), beside=NeighbourReboot(host=stored, at=boot().at)
+    )
     hosts = neighbourhood(
-        app=HostMemory(latest=read_at(day(1)), good=[good]), nas=HostMemory(boot=boot())
+        app=StoredHostRecord(latest=read_at(day(1)), good=[good]), nas=StoredHostRecord(boot=boot())
     )
     assert [kept.beside.host for kept in hosts.prepare("app").good] == expected
 
 
 def test_reboot_lists_peers_without_a_login_or_a_current_state_as_not_compared():
-    seen = {"nas": HostObservation(state=HostState(), memory=HostMemory(boot=boot()))}
-    hosts = neighbourhood(app=HostMemory(latest=read_at(day(1))))
+    seen = {"nas": HostObservation(state=HostState(), memory=StoredHostRecord(boot=boot()))}
+    hosts = neighbourhood(app=StoredHostRecord(latest=read_at(day(1))))
     hosts = replace(hosts, rebooted=seen, without_login=["router"])
     peers = hosts.complete("nas", seen).memory.boot.neighbours
     assert {name: coverage.not_compared for name, coverage in peers.items()} == {

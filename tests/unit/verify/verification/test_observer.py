@@ -5,10 +5,15 @@ from datetime import timedelta
 import pytest
 
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.model import LONGEST_BOOT_S, Container, HostState, Ports
+from blackstart.observe.hoststate.model import (
+    LONGEST_BOOT_S,
+    ContainerState,
+    HostState,
+    ListeningPorts,
+)
 from blackstart.verify.verification.previous_boot import PreviousBoot
 from blackstart.verify.verification.reboots import UNREAD_FOR, boot_budget_s
-from blackstart.verify.verification.stored_states import GoodState, NeighbourReboot
+from blackstart.verify.verification.stored_states import NeighbourReboot, PreRebootBaseline
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import site
 from tests.support.states.host_states import state
@@ -80,7 +85,7 @@ def test_reboot_gets_no_verdict_while_a_service_is_starting_within_the_boot_budg
 
 
 def test_service_still_down_since_an_earlier_reboot_is_reported_as_failed_without_waiting(host):
-    good = GoodState(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",))
+    good = PreRebootBaseline(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",))
     seen = host.observe(host_state("activating", "failed"), 0, [good], snapshot(boot_id="new"))
     assert [(it.verdict, it.items) for it in seen.findings] == [("fail", (A,))]
     assert (host.slept_s, host.asked, seen.memory.boot, seen.memory.good) == (0, [], None, (good,))
@@ -103,13 +108,13 @@ def test_unreadable_host_state_is_critical_in_verify_after_reboot_and_otherwise_
         (
             None,
             None,
-            host_state("failed", ports=Ports(listeners={})),
+            host_state("failed", ports=ListeningPorts(listeners={})),
             [("ports/80/tcp", f"units/{A}")],
         ),
         (("ports",), UNREAD_FOR - SECOND, UNREAD, [("ports",)]),
         (("ports",), UNREAD_FOR, UNREAD, []),
         (("ports",), SECOND, WELL, []),
-        (("ports",), SECOND, host_state(ports=Ports(listeners={})), [("ports/80/tcp",)]),
+        (("ports",), SECOND, host_state(ports=ListeningPorts(listeners={})), [("ports/80/tcp",)]),
         (("ports/80/tcp",), 2 * UNREAD_FOR, UNREAD, [("ports/80/tcp",)]),
         ((f"units/{A}",), SECOND, UNREAD, []),
     ],
@@ -117,14 +122,14 @@ def test_unreadable_host_state_is_critical_in_verify_after_reboot_and_otherwise_
 def test_pre_reboot_baseline_is_kept_while_a_regression_or_recent_read_error_persists(
     host, missing, age, found, left
 ):
-    good = GoodState(snapshot=snapshot(), judged_at=age and NOW - age, missing=missing)
+    good = PreRebootBaseline(snapshot=snapshot(), judged_at=age and NOW - age, missing=missing)
     seen = host.observe(found, good=[good], latest=None)
     assert [it.missing for it in seen.memory.good] == left
     assert {it.verdict == "pass" for it in seen.findings} == {not left and age != UNREAD_FOR}
 
 
 def docker(status, age_s=None):
-    web = Container(name="web-1", image="", image_id="", status=status, age_s=age_s)
+    web = ContainerState(name="web-1", image="", image_id="", status=status, age_s=age_s)
     return {"containers": {"web": web, "db": web.model_copy(update={"name": "db-1"})}}
 
 
@@ -153,7 +158,7 @@ def test_stopped_service_is_only_a_warning_if_the_owner_stopped_it_before_the_re
         (snapshot(age=SECOND), WELL, "pass", "was less than a minute old)"),
         (
             snapshot(),
-            host_state("failed", ports=Ports(listeners={})),
+            host_state("failed", ports=ListeningPorts(listeners={})),
             "fail",
             "1 of 2 units and 0 of 1 port came back...",
         ),
@@ -189,7 +194,7 @@ def test_reboot_is_called_a_power_loss_only_if_the_shutdown_was_unclean(host, cl
 
 
 def test_second_reboot_fails_while_a_service_lost_in_the_first_is_still_missing(host):
-    good = GoodState(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",))
+    good = PreRebootBaseline(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",))
     boot = host.observe(STOPPED, good=[good], latest=snapshot(STOPPED)).memory.boot
     assert (boot.verdict, boot.summary) == (
         "fail",
@@ -258,14 +263,14 @@ def test_host_state_is_reread_unless_a_previous_state_has_stable_values_and_the_
 
 
 def test_baselines_of_earlier_boots_are_not_discarded_while_the_host_is_still_booting(host):
-    seen = host.observe(STARTING, 0, [GoodState(snapshot=snapshot(boot_id="older"))])
+    seen = host.observe(STARTING, 0, [PreRebootBaseline(snapshot=snapshot(boot_id="older"))])
     assert [it.snapshot.boot_id for it in seen.memory.good] == ["older", "old"]
 
 
 def test_failed_unit_is_reported_once_when_it_regressed_against_two_stored_baselines(host):
-    good = GoodState(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",))
-    without_port = host_state(ports=Ports(listeners={}))
-    found = host_state("failed", ports=Ports(listeners={}))
+    good = PreRebootBaseline(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",))
+    without_port = host_state(ports=ListeningPorts(listeners={}))
+    found = host_state("failed", ports=ListeningPorts(listeners={}))
     assert len(host.observe(found, good=[good], latest=snapshot(without_port)).findings) == 1
 
 
@@ -292,14 +297,16 @@ def test_service_lost_in_the_reboot_of_a_peer_is_awaited_for_the_boot_budget_of_
 ):
     app = {"address": "127.0.0.9", "role": "host", "boot_budget": "60s"}
     host.inventory = Inventory.model_validate(SITE | {"nodes": INVENTORY.nodes | {"app": app}})
-    good = GoodState(snapshot=current(), beside=NeighbourReboot(host=rebooted, at=NOW))
+    good = PreRebootBaseline(snapshot=current(), beside=NeighbourReboot(host=rebooted, at=NOW))
     host.observe(STOPPED, good=[good], latest=current(), is_awaited=True)
     assert host.slept_s == pytest.approx(waited_s)
 
 
 def test_reboot_passes_although_a_service_lost_in_the_reboot_of_a_peer_is_still_missing(host):
     beside = NeighbourReboot(host="app", at=NOW - timedelta(hours=1))
-    good = GoodState(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",), beside=beside)
+    good = PreRebootBaseline(
+        snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",), beside=beside
+    )
     memory = host.observe(STOPPED, good=[good], latest=snapshot(STOPPED)).memory
     assert (memory.boot.verdict, memory.good[0]) == ("pass", good)
 

@@ -11,12 +11,12 @@ from blackstart.drills.safety.open_drills import register_open_drill
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.hosts.races import RACES, Race
+from blackstart.model.hosts.races import RACES, StartupRace
 from blackstart.model.outages.operation import parse_act
 from blackstart.model.results.finding import (
     CAME_BACK,
     OPEN_FAULT,
-    Breaks,
+    FindingImpact,
     Severity,
     decide,
     deduplicate_findings,
@@ -29,14 +29,14 @@ from blackstart.reports.findings.store import findings_file, read, update_under_
 from blackstart.reports.findings.tracked_finding import NEWLY_HIDDEN, OWNER
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.verify.verification import open_failures
-from blackstart.verify.verification.evidence import Evidence
+from blackstart.verify.verification.evidence import VerifyEvidence
 from blackstart.verify.verification.record import HOST_FINDINGS, SiteRecord, findings_file_of_host
 from blackstart.verify.verification.status import read_site_status, result_file
 from blackstart.verify.verification.stored_states import (
-    GoodState,
-    HostMemory,
     NeighbourReboot,
     PlannedReboot,
+    PreRebootBaseline,
+    StoredHostRecord,
     memory_file,
     named_hosts_directory,
     read_memory,
@@ -51,7 +51,7 @@ INVENTORY, DRILLS = Inventory.model_validate(SITE), Path("drills")
 
 
 def races(*consumers):
-    lost = tuple(Race(consumer=name, provider="db", delay_s=45) for name in consumers)
+    lost = tuple(StartupRace(consumer=name, provider="db", delay_s=45) for name in consumers)
     return stored("verify", RACES, races=lost)
 
 
@@ -173,15 +173,15 @@ LOSS, CHECK = stored("verify", CAME_BACK), stored("verify", "check")
 def test_old_baseline_is_discarded_once_the_owner_has_closed_the_related_finding(
     home, item, judged_at, is_kept
 ):
-    memory = HostMemory(good=[GoodState(snapshot=snapshot(), judged_at=judged_at)])
-    SiteRecord(INVENTORY, DRILLS).add(Evidence(day(0), []), {"nas": memory})
+    memory = StoredHostRecord(good=[PreRebootBaseline(snapshot=snapshot(), judged_at=judged_at)])
+    SiteRecord(INVENTORY, DRILLS).add(VerifyEvidence(day(0), []), {"nas": memory})
     store(findings_file(DRILLS, "rack"), item)
     assert len(SiteRecord(INVENTORY, DRILLS).read_memories()["nas"].good) == is_kept
 
 
 def test_closing_a_finding_accepts_only_the_reported_losses_of_the_hosts_own_reboot(home):
     def lost(key, judged, **more):
-        return GoodState(snapshot=snapshot(), judged_at=day(judged), missing=(key,), **more)
+        return PreRebootBaseline(snapshot=snapshot(), judged_at=day(judged), missing=(key,), **more)
 
     good = [
         lost("units/later", 3),
@@ -189,7 +189,7 @@ def test_closing_a_finding_accepts_only_the_reported_losses_of_the_hosts_own_reb
         lost("units/own", 1, confirm_at=day(4)),
     ]
     record = SiteRecord(INVENTORY, DRILLS)
-    record.add(Evidence(day(0), []), {"nas": HostMemory(good=good, boot=boot())})
+    record.add(VerifyEvidence(day(0), []), {"nas": StoredHostRecord(good=good, boot=boot())})
     store(findings_file(DRILLS, "rack"), closed(LOSS, 2))
     memory = record.read_memories()["nas"]
     assert memory.boot.accepted == ("units/own",)
@@ -213,8 +213,8 @@ def test_damaged_state_of_one_host_does_not_hide_that_of_the_next(home):
 def test_concurrent_verify_runs_keep_the_host_state_that_was_read_last(home, first, second, kept):
     for name, number in (("first", first), ("second", second)):
         plan = PlannedReboot(at=day(9), boot_id="plan") if name == "first" else None
-        memory = HostMemory(at=day(number), latest=snapshot(boot_id=name), planned=plan)
-        SiteRecord(INVENTORY, DRILLS).add(Evidence(day(0), []), {"nas": memory})
+        memory = StoredHostRecord(at=day(number), latest=snapshot(boot_id=name), planned=plan)
+        SiteRecord(INVENTORY, DRILLS).add(VerifyEvidence(day(0), []), {"nas": memory})
     found = read_memory(memory_file(INVENTORY, "nas"))
     assert (found.latest.boot_id, found.planned.boot_id) == (kept, "plan")
 
@@ -226,7 +226,7 @@ def test_per_host_findings_file_stores_only_the_reboot_and_twin_failures_of_that
         failure(check=CAME_BACK),
         failure(check=TWIN, target="x"),
     ]
-    SiteRecord(INVENTORY, DRILLS, "nas").add(Evidence(day(0), found), {})
+    SiteRecord(INVENTORY, DRILLS, "nas").add(VerifyEvidence(day(0), found), {})
     book = read(findings_file_of_host("nas", ""))
     assert [it.key[1:] for it in book.findings] == [(TWIN, "nas"), (CAME_BACK, "nas")]
 
@@ -251,7 +251,7 @@ def test_merging_host_findings_into_site_findings_keeps_the_newer_record_of_a_tw
 ):
     store(findings_file(DRILLS, "rack"), *(it.model_copy(update={"problem": "own"}) for it in own))
     store(named_file(), named.model_copy(update={"problem": "named"}))
-    SiteRecord(INVENTORY, DRILLS).add(Evidence(day(2), []), {"nas": HostMemory()})
+    SiteRecord(INVENTORY, DRILLS).add(VerifyEvidence(day(2), []), {"nas": StoredHostRecord()})
     found = read(findings_file(DRILLS, "rack")).findings
     assert [it.problem for it in found] == ([problem] if problem else [])
 
@@ -260,7 +260,7 @@ def test_unwritable_findings_file_of_a_host_gives_a_warning(home):
     named_hosts_directory().parent.mkdir(parents=True, exist_ok=True)
     named_hosts_directory().touch()
     record = SiteRecord(INVENTORY, DRILLS)
-    record.add(Evidence(day(0), [failure(check=TWIN)]), {"nas": HostMemory()})
+    record.add(VerifyEvidence(day(0), [failure(check=TWIN)]), {"nas": StoredHostRecord()})
     assert record.warnings == [Ending("could not be saved: ...")]
 
 
@@ -312,7 +312,7 @@ def test_site_status_is_unproven_when_the_result_file_or_findings_file_is_corrup
 
 def test_blockers_and_warnings_are_listed_with_the_most_urgent_first():
     found = [
-        failure(check="a", breaks=Breaks.DATA, harms=("cold-start",)),
+        failure(check="a", breaks=FindingImpact.DATA, harms=("cold-start",)),
         failure(check="b", severity=Severity.WARNING),
         failure(check="c", harms=("cold-start",)),
     ]
@@ -364,5 +364,5 @@ def test_host_state_is_not_replaced_while_the_findings_cannot_be_saved(home, mon
         raise OSError("disk full")
 
     monkeypatch.setattr("blackstart.verify.verification.record.update_under_lock", refuse)
-    SiteRecord(INVENTORY, DRILLS).add(Evidence(day(0), []), {"nas": HostMemory()})
+    SiteRecord(INVENTORY, DRILLS).add(VerifyEvidence(day(0), []), {"nas": StoredHostRecord()})
     assert not memory_file(INVENTORY, "nas").exists()

@@ -4,13 +4,15 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.drills.preconditions.problem import Effect, Problem
+from blackstart.drills.preconditions.problem import PreconditionProblem, PreconditionSeverity
 from blackstart.reports.findings.store import findings_file, read
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.verification import run as running
 from blackstart.verify.verification.preconditions import NOT_EVALUATED, WORK
 
-BACKUP = Problem(effect=Effect.BLOCKS, key="nas/restic", text="nas: restic is running", fix="wait")
+BACKUP = PreconditionProblem(
+    effect=PreconditionSeverity.BLOCKS, key="nas/restic", text="nas: restic is running", fix="wait"
+)
 
 
 @pytest.fixture

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.model import Container, HostState
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.model import ContainerState, HostState
 from blackstart.verify.verification.previous_boot import (
     FAILED,
     SHUTDOWN,
@@ -16,7 +16,7 @@ from blackstart.verify.verification.previous_boot import (
     parse_previous_boot,
 )
 
-WEB = Container(name="web", image="", image_id="", status="running", id="a" * 12)
+WEB = ContainerState(name="web", image="", image_id="", status="running", id="a" * 12)
 SCOPE, OTHER_SCOPE = (f"docker-{digit * 64}.scope" for digit in "ab")
 ITEMS = LostItems(10, 400, {"app": ("db",)}, [WEB])
 
@@ -118,8 +118,8 @@ def test_stop_of_a_user_unit_is_not_attributed_to_the_system_unit_of_the_same_na
     stop = entry(50, STOPPED).replace('"UNIT"', '"USER_UNIT"')
     previous = parsed(LostItems(10, 400, {"app": (), "user:app": ()}, []), units=[stop])
     problems = [
-        Problem(part="user_units", text="", subject="media/app", owner="app"),
-        Problem(part="podman", text="", subject="wiki", needs=("app",)),
-        Problem(part="units", text="", subject="app"),
+        StateRegression(part="user_units", text="", subject="media/app", owner="app"),
+        StateRegression(part="podman", text="", subject="wiki", needs=("app",)),
+        StateRegression(part="units", text="", subject="app"),
     ]
     assert [previous.excuses(problem, HostState()) for problem in problems] == [True, True, False]

@@ -10,7 +10,7 @@ import pytest
 from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.model import Container
+from blackstart.observe.hoststate.model import ContainerState
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.verify.automation.watch.reboots import (
     MOST_REJECTIONS,
@@ -19,10 +19,10 @@ from blackstart.verify.automation.watch.reboots import (
 )
 from blackstart.verify.verification import maintenance
 from blackstart.verify.verification.previous_boot import (
-    Boot,
+    CurrentBoot,
     PreviousBoot,
 )
-from blackstart.verify.verification.stored_states import HostMemory
+from blackstart.verify.verification.stored_states import StoredHostRecord
 from tests.support.verify.rebooting_host import NOW, snapshot
 from tests.support.verify.scripted_host import NGINX, PHOTOS, VirtualTime
 
@@ -227,12 +227,12 @@ def test_verification_after_a_reboot_waits_briefly_for_other_hosts_to_return(hom
 def test_slow_shutdown_does_not_count_toward_the_boot_timeout(monkeypatch, shutdown_s, verdict):
     def read_boot(*_):
         is_stopping = clock.now < shutdown_s
-        return Boot("old" if is_stopping else "new", NOW, is_stopping=is_stopping)
+        return CurrentBoot("old" if is_stopping else "new", NOW, is_stopping=is_stopping)
 
     clock, lines = VirtualTime(), []
     monkeypatch.setattr(maintenance, "time", clock)
     monkeypatch.setattr(maintenance, "read_boot", read_boot)
-    memory = HostMemory(latest=snapshot())
+    memory = StoredHostRecord(latest=snapshot())
     failure = maintenance.wait_for_reboot(None, "nas", memory, 300, lines.append)
     assert (failure and failure.verdict, lines[1:]) == (verdict, ["nas is shutting down"])
 
@@ -243,7 +243,9 @@ def test_warnings_of_a_reboot_have_a_line_each_and_the_json_has_every_change(hom
     def with_new_images_and_settings():
         image = f"app:{home.boot.id}"
         containers = {
-            name: Container(name=name, image=image, image_id=image, status="running", age_s=3590)
+            name: ContainerState(
+                name=name, image=image, image_id=image, status="running", age_s=3590
+            )
             for name in "abcdefg"
         }
         sysctls = {f"net/setting_{name}": home.boot.id for name in containers}

@@ -23,7 +23,7 @@ from blackstart.reports.findings.tracked_finding import id_of
 from blackstart.reports.verify import acceptance_entries
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation.watch.state import read_state
-from blackstart.verify.verification.evidence import Evidence
+from blackstart.verify.verification.evidence import VerifyEvidence
 from blackstart.verify.verification.record import SiteRecord
 from tests.support.reports.drill_directory import Story, make
 from tests.support.verify.scripted_host import ENABLED, NGINX, PHOTOS, finding
@@ -169,7 +169,7 @@ def test_risk_acceptance_for_one_unit_does_not_hide_a_failure_of_another_unit():
 
 
 def test_slow_verify_run_does_not_close_a_finding_that_a_newer_run_opened(home):
-    slow = Evidence(datetime.now(UTC), [finding(ENABLED)], {"nas": home.state()})
+    slow = VerifyEvidence(datetime.now(UTC), [finding(ENABLED)], {"nas": home.state()})
     home.disabled.add(NGINX)
     home.run("verify")
     (result,) = SiteRecord(load(home.file), DRILLS).add(slow, {})

@@ -8,10 +8,10 @@ import pytest
 
 from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.changes import Problem
-from blackstart.observe.hoststate.model import Listener, Ports
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.model import Listener, ListeningPorts
 from blackstart.verify.verification.previous_boot import PreviousBoot
-from blackstart.verify.verification.removals import Removal, find_removals, removal_scripts
+from blackstart.verify.verification.removals import PackageRemoval, find_removals, removal_scripts
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import units
 from tests.support.verify.scripted_host import PHOTOS
@@ -21,10 +21,13 @@ PACKAGES = {"broker.service": "broker", "web.service": "web-common", "mail.servi
 BEFORE = state(**units(packages=PACKAGES)).model_copy(update={"taken_at": SINCE})
 PROTOCOLS = ("pop3 110/tcp pop-3", "pop3s 995/tcp", "imaps 993/tcp")
 LOST = [
-    *(Problem(part="units", text="", subject=name) for name in ("broker.service", "web.service")),
-    Problem(part="units", text="", subject="db@15-main.service"),
     *(
-        Problem(part="ports", text="", subject=port, port=port, owner="mail.service")
+        StateRegression(part="units", text="", subject=name)
+        for name in ("broker.service", "web.service")
+    ),
+    StateRegression(part="units", text="", subject="db@15-main.service"),
+    *(
+        StateRegression(part="ports", text="", subject=port, port=port, owner="mail.service")
         for port in ("110/tcp", "993/tcp", "995/tcp")
     ),
 ]
@@ -96,7 +99,10 @@ def test_plugin_takes_only_the_ports_of_its_protocol(tmp_path):
 
 def test_tolerated_port_does_not_cover_another_port_of_its_service():
     listeners = dict.fromkeys(("110/tcp", "993/tcp"), Listener(unit="mail.service"))
-    before, after = state(ports=Ports(listeners=listeners)), state(ports=Ports(listeners={}))
+    before, after = (
+        state(ports=ListeningPorts(listeners=listeners)),
+        state(ports=ListeningPorts(listeners={})),
+    )
     assert "; likewise, port 993/tcp" in assess("nas", before, after).losses[0].reason
     entry = Tolerance(path="hosts/nas/ports/110/tcp", reason="removed", until=date.max)
     (loss,) = assess("nas", before, after, tolerate=[entry]).losses
@@ -114,6 +120,8 @@ def test_gate_after_a_reboot_names_the_removed_package(home, is_named, exit_code
     home.run("verify --before reboot:nas")
     home.broken.add(PHOTOS)
     home.reboot()
-    home.previous = PreviousBoot(True, removals={f"units/{PHOTOS}": Removal("album", is_named)})
+    home.previous = PreviousBoot(
+        True, removals={f"units/{PHOTOS}": PackageRemoval("album", is_named)}
+    )
     done = home.run("verify --after reboot:nas")
     assert (done.exit_code, text in " ".join(done.output.split())) == (exit_code, True)

@@ -6,14 +6,14 @@ from blackstart.loader.inventory import parse
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.comparison import Rules
-from blackstart.observe.hoststate.guests.model import Guest, Hypervisor
-from blackstart.observe.hoststate.model import Container, System
+from blackstart.observe.hoststate.comparison import ComparisonOptions
+from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
+from blackstart.observe.hoststate.model import ContainerState, OsVersion
 from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.reports.drill.summary import stored_summary
 from blackstart.reports.findings.drill_runs import finding_ids
 from blackstart.reports.findings.store import load_current_findings
-from blackstart.reports.findings.tracked_finding import Deficiency
+from blackstart.reports.findings.tracked_finding import TrackedFinding
 from blackstart.verify.verification.rereading import judge_item
 from tests.support.reports.stored_site import TEXT, StoredSite, failing
 from tests.support.states.host_states import state
@@ -32,12 +32,12 @@ def of_user(parts):
 
 
 def container(status, restart):
-    web = Container(name="web", image="web", image_id="1", status=status, restart=restart)
+    web = ContainerState(name="web", image="web", image_id="1", status=status, restart=restart)
     return {"containers": {"web": web}}
 
 
 def guest(status, autostart):
-    machine = Guest(
+    machine = GuestState(
         manager="libvirt",
         id="vm",
         is_vm=True,
@@ -48,20 +48,20 @@ def guest(status, autostart):
     )
     return {
         "guests": (machine.key,) if status == "running" else (),
-        "hypervisor": Hypervisor(guests={machine.key: machine}, uptime_s=9999),
+        "hypervisor": HypervisorState(guests={machine.key: machine}, uptime_s=9999),
     }
 
 
 def reading(*parts, boots="122", **changes):
     before, after, now = (
-        state(system=System(kernel="6", boot_id=boot), **own)
+        state(system=OsVersion(kernel="6", boot_id=boot), **own)
         for boot, own in zip(boots, parts, strict=True)
     )
     (path,) = (path_of("nas", loss) for loss in compare(before, after).lost)
-    finding = Deficiency.model_construct(claim="came-back", target="nas", item=path).with_details(
-        paths=(path,)
-    )
-    result = judge_item(finding, before, after, now.model_copy(update=changes), Rules())
+    finding = TrackedFinding.model_construct(
+        claim="came-back", target="nas", item=path
+    ).with_details(paths=(path,))
+    result = judge_item(finding, before, after, now.model_copy(update=changes), ComparisonOptions())
     return result and (result.works, result.is_cause_gone)
 
 
@@ -146,6 +146,6 @@ def test_each_side_effect_of_a_service_fault_is_a_finding_that_is_read_again(tmp
     site.break_service("service-restart", "docker", extra=tuple(effects))
     before, now = state(**NO_POLICY[0]), state(**container("running", "always"), **service(DOWN))
     findings = load_current_findings(site.drills, "home").findings
-    readings = (judge_item(finding, before, None, now, Rules()) for finding in findings)
+    readings = (judge_item(finding, before, None, now, ComparisonOptions()) for finding in findings)
     assert [(own.works, own.is_cause_gone) for own in readings] == [(True, True), (False, False)]
-    assert not judge_item(findings[0], now, None, now, Rules()).is_cause_gone
+    assert not judge_item(findings[0], now, None, now, ComparisonOptions()).is_cause_gone

@@ -17,8 +17,8 @@ from blackstart.reports.findings.store import findings_file, read
 from blackstart.reports.verify import explain_finding, lines
 from blackstart.verify.verification import run as running
 from blackstart.verify.verification.blockers import drill_blockers
-from blackstart.verify.verification.checks import AFTER, BEFORE, CHECKS, Target
-from blackstart.verify.verification.request import Twins, VerifyRequest
+from blackstart.verify.verification.checks import AFTER, BEFORE, CHECKS, VerifyTarget
+from blackstart.verify.verification.request import TwinResults, VerifyRequest
 from blackstart.verify.verification.run import run_verify, save_result
 from blackstart.verify.verification.status import read_site_status, result_file
 from blackstart.verify.verification.stored_states import memory_file, read_memory
@@ -34,7 +34,7 @@ WAITED = REBOOTED | {"waited": (finding(CAME_BACK, Verdict.FAIL, "away"),)}
 
 def request_of(home, named=False, checks=CHECKS[1], **options):
     inventory = load(home.file)
-    target = Target(
+    target = VerifyTarget(
         inventory, "" if named else str(home.file), (named and home.read_named()) or None
     )
     text = options.get("before") or options.get("after")
@@ -252,7 +252,7 @@ def test_exemption_for_a_check_that_runs_only_occasionally_is_not_reported_as_un
     request = request_of(home, **options)
     entry = NotApplicable.model_construct(check=check, targets=("nas",), reason="known")
     inventory = request.target.inventory.model_copy(update={"not_applicable": (entry,)})
-    decision = run_verify(replace(request, target=Target(inventory))).report.decision
+    decision = run_verify(replace(request, target=VerifyTarget(inventory))).report.decision
     assert [it.severity for it in decision.warnings] == [Severity.WARNING] * is_needless
     assert decision.unseen == ()
 
@@ -285,7 +285,7 @@ def test_twin_boot_waits_for_the_checks_to_finish_only_when_verifying_after_a_re
 
     def boot_twins(*arguments):
         seen.extend((len(calls), arguments[-1]().site))
-        return Twins()
+        return TwinResults()
 
     monkeypatch.setattr(running, "run_checks", run_checks)
     verify(home, boot_twins=boot_twins, **options)
@@ -325,7 +325,7 @@ def test_checks_are_repeated_only_if_they_timed_out_while_a_twin_was_running(
     def boot_twins(_inventory, _act, _local, _command, run_checks):
         run_checks()
         home.more = [finding("slow")]
-        return Twins(booted=booted)
+        return TwinResults(booted=booted)
 
     cause = Cause("nas", "no answer", timed_out=timed_out)
     home.more = [finding("slow", Verdict.UNPROVEN, "no answer", because=cause)]
@@ -369,7 +369,7 @@ def test_report_lists_once_what_a_twin_did_not_compare_before_or_after_an_upgrad
         return {"coverage": {"not_compared": gaps}}
 
     twin = stage("smbd: idle") | {"upgrade": stage("smbd: idle", "nmbd: UDP")}
-    twins = Twins(document={"twins": {"nas": twin}})
+    twins = TwinResults(document={"twins": {"nas": twin}})
     assert verify(home, boot_twins=lambda *_: twins, everything=everything).report.twins == expected
 
 

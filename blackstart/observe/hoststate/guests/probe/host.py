@@ -15,7 +15,7 @@ Report = dict[str, Any]
 """The fields of a record in ``observe.hoststate.guests.model``."""
 
 
-class Host:
+class HypervisorProbeContext:
     """The hypervisor, and what is requested from it.
 
     Attributes:

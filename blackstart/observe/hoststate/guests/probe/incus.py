@@ -15,14 +15,14 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from blackstart.observe.hoststate.guests.probe.host import Host, Report
+from blackstart.observe.hoststate.guests.probe.host import HypervisorProbeContext, Report
 from blackstart.observe.hoststate.guests.probe.network import container_activity, machine_activity
 
 _SOCKETS = ("/var/lib/incus/unix.socket", "/run/incus/unix.socket")
 _STATUSES = {"Running": "running", "Ready": "running", "Frozen": "paused"}
 
 
-def incus_guests(host: Host) -> Iterator[Callable[[], Report]]:
+def incus_guests(host: HypervisorProbeContext) -> Iterator[Callable[[], Report]]:
     """Yield a reader for each instance that runs or ran. Raises ``OSError``."""
     if _socket(host) is None:
         return
@@ -40,11 +40,11 @@ def incus_guests(host: Host) -> Iterator[Callable[[], Report]]:
             yield partial(_read_deleted, host, guest_id, is_vm=is_vm)
 
 
-def _socket(host: Host) -> Path | None:
+def _socket(host: HypervisorProbeContext) -> Path | None:
     return next(filter(Path.exists, map(host.path, _SOCKETS)), None)
 
 
-def _get(host: Host, path: str) -> bytes:
+def _get(host: HypervisorProbeContext, path: str) -> bytes:
     with closing(http.client.HTTPConnection("incus")) as connection:
         connection.sock = socket.socket(socket.AF_UNIX)
         connection.sock.settimeout(host.timeout_s)
@@ -56,7 +56,7 @@ def _get(host: Host, path: str) -> bytes:
         return response.read()
 
 
-def _query(host: Host, path: str) -> Any:
+def _query(host: HypervisorProbeContext, path: str) -> Any:
     return json.loads(_get(host, path))["metadata"]
 
 
@@ -69,7 +69,7 @@ def _unix_time(text: str) -> float:
     return datetime.fromisoformat(re.sub(r"\.\d+", "", text).replace("Z", "+00:00")).timestamp()
 
 
-def _read_deleted(host: Host, guest_id: str, *, is_vm: bool) -> Report:
+def _read_deleted(host: HypervisorProbeContext, guest_id: str, *, is_vm: bool) -> Report:
     guest: Report = {"id": guest_id, "is_vm": is_vm, "status": "absent"}
     # A daemon that has lost its database starts with an empty one, which has no storage pool.
     if _query(host, "/1.0/storage-pools") and guest_id not in host.expected_ids("", is_vm=is_vm):
@@ -77,7 +77,7 @@ def _read_deleted(host: Host, guest_id: str, *, is_vm: bool) -> Report:
     return guest
 
 
-def _read_guest(host: Host, guest_id: str, instance: Report) -> Report:
+def _read_guest(host: HypervisorProbeContext, guest_id: str, instance: Report) -> Report:
     config, status = instance["expanded_config"], _STATUSES.get(instance["status"], "stopped")
     was_running = config.get("volatile.last_state.power") == "RUNNING"
     autostart = config.get("boot.autostart", "last-state").lower()
@@ -116,7 +116,7 @@ def _read_guest(host: Host, guest_id: str, instance: Report) -> Report:
     return {**guest, "activity": activity}
 
 
-def _read_disk_counters(host: Host, instance: Report) -> Report:
+def _read_disk_counters(host: HypervisorProbeContext, instance: Report) -> Report:
     text = _get(host, f"/1.0/metrics?project={quote(instance['project'])}").decode()
     counters: Report = {}
     for field, labels, value in re.findall(r"incus_disk_(\w+_bytes)_total\{(.*)\} (\S+)", text):
@@ -127,7 +127,7 @@ def _read_disk_counters(host: Host, instance: Report) -> Report:
 
 
 def _latest_event(
-    host: Host, guest_id: str, instance: Report, *, was_running: bool
+    host: HypervisorProbeContext, guest_id: str, instance: Report, *, was_running: bool
 ) -> Report | None:
     """Return why an instance is stopped. The host's shutdown leaves it recorded as running."""
     url, started_at = _url(guest_id), _unix_time(instance["last_used_at"])
@@ -143,7 +143,7 @@ def _latest_event(
     return host.event("stopped", "Incus has recorded the stop", host.since)
 
 
-def incus_screen(host: Host, guest_id: str) -> bytes:
+def incus_screen(host: HypervisorProbeContext, guest_id: str) -> bytes:
     """Return a machine's screen, if this version of Incus can take a screenshot."""
     if "instance_console_screenshot" not in _query(host, "/1.0")["api_extensions"]:
         return b""

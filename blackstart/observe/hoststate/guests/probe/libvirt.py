@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from xml.etree import ElementTree as ET
 
-from blackstart.observe.hoststate.guests.probe.host import Host, Report
+from blackstart.observe.hoststate.guests.probe.host import HypervisorProbeContext, Report
 from blackstart.observe.hoststate.guests.probe.network import container_activity, machine_activity
 
 SHORTEST_RUN_S = 300
@@ -23,7 +23,7 @@ _LOG_ENTRY = re.compile(
 _STATUSES = {"running": "running", "blocked": "running", "pmsuspended": "asleep"}
 
 
-def libvirt_guests(host: Host) -> Iterator[Callable[[], Report]]:
+def libvirt_guests(host: HypervisorProbeContext) -> Iterator[Callable[[], Report]]:
     """Yield a reader for each guest that runs or ran."""
     for driver in ("qemu", "lxc"):
         if host.path(f"/etc/libvirt/{driver}").is_dir():
@@ -33,7 +33,7 @@ def libvirt_guests(host: Host) -> Iterator[Callable[[], Report]]:
                 yield partial(_read_guest, host, driver, name, disks.get(name, {}))
 
 
-def _read_disk_counters(host: Host) -> dict[str, Report]:
+def _read_disk_counters(host: HypervisorProbeContext) -> dict[str, Report]:
     if not host.is_active(*_DAEMONS):
         return {}
     text = host.output(*_VIRSH, "--readonly", "domstats", "--block", "--nowait", "--list-active")
@@ -47,7 +47,9 @@ def _read_disk_counters(host: Host) -> dict[str, Report]:
     }
 
 
-def _read_guest(host: Host, driver: str, name: str, disks: Mapping[str, int]) -> Report:
+def _read_guest(
+    host: HypervisorProbeContext, driver: str, name: str, disks: Mapping[str, int]
+) -> Report:
     guest: Report = {
         "id": name,
         "is_vm": driver == "qemu",
@@ -84,7 +86,7 @@ def _read_guest(host: Host, driver: str, name: str, disks: Mapping[str, int]) ->
     return guest
 
 
-def _latest_event(host: Host, driver: str, name: str) -> Report | None:
+def _latest_event(host: HypervisorProbeContext, driver: str, name: str) -> Report | None:
     """Return why a guest does not run, from its own log and from the daemon's."""
     entries = [
         (calendar.timegm(time.strptime(second, "%Y-%m-%d %H:%M:%S")) + float(fraction), reason)
@@ -109,14 +111,14 @@ def _latest_event(host: Host, driver: str, name: str) -> Report | None:
     return None
 
 
-def _autostart_error(host: Host, name: str) -> str:
+def _autostart_error(host: HypervisorProbeContext, name: str) -> str:
     daemons = (f"_COMM={daemon}" for daemon in (*_DAEMONS, "virtlxcd"))
     log = host.output("journalctl", "--boot", "-o", "cat", f"--since=@{host.since}", *daemons)
     log = re.sub(r"(?<=Child process \()(\w+=\S* )+", "", log)  # a hook's environment
     return "".join(re.findall(rf"Failed to autostart VM '{re.escape(name)}': (.*)", log)[-1:])
 
 
-def _shutdown_time(host: Host) -> float:
+def _shutdown_time(host: HypervisorProbeContext) -> float:
     """Return when the host first began to shut down after the earlier state; 0 if unknown."""
     log = host.output(
         *("journalctl", "-q", "-o", "short-unix", f"--since=@{host.since}"),
@@ -125,7 +127,7 @@ def _shutdown_time(host: Host) -> float:
     return min(map(float, re.findall(r"^\d+\.\d+", log, re.MULTILINE)), default=0.0)
 
 
-def libvirt_screen(host: Host, name: str) -> bytes:
+def libvirt_screen(host: HypervisorProbeContext, name: str) -> bytes:
     """Return a machine's screen, which ``virsh`` writes into this process's memory."""
     with os.fdopen(os.memfd_create("screen"), "rb") as memory:
         if host.is_active(*_DAEMONS):

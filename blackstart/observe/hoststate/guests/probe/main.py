@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from blackstart.observe.hoststate.guests.probe.host import Host, Report, key_of
+from blackstart.observe.hoststate.guests.probe.host import HypervisorProbeContext, Report, key_of
 from blackstart.observe.hoststate.guests.probe.incus import incus_guests, incus_screen
 from blackstart.observe.hoststate.guests.probe.libvirt import libvirt_guests, libvirt_screen
 from blackstart.observe.hoststate.guests.probe.proxmox import proxmox_guests, proxmox_screen
@@ -24,13 +24,13 @@ _STARTERS = re.compile(r" (pve-guests|libvirt-guests|libvirtd|incus|incus-startu
 
 
 def read(request: Mapping[str, Any], root: Path = Path("/")) -> Report:
-    """Return the fields of ``Hypervisor``, or the requested ``screens`` by key.
+    """Return the fields of ``HypervisorState``, or the requested ``screens`` by key.
 
     Returns nothing without root, whose partial view would look like a loss.
     """
     if os.geteuid() != root.stat().st_uid:
         return {}
-    host = Host(request, root)
+    host = HypervisorProbeContext(request, root)
     if "screens" in request:
         return _take_screenshots(host, request["screens"])
     # This comes first: a starter that ends during the read may have started another guest.
@@ -58,7 +58,7 @@ def read(request: Mapping[str, Any], root: Path = Path("/")) -> Report:
     }
 
 
-def _take_screenshots(host: Host, machines: Mapping[str, str]) -> Report:
+def _take_screenshots(host: HypervisorProbeContext, machines: Mapping[str, str]) -> Report:
     images = {}
     for guest_id, manager in machines.items():
         with suppress(OSError, ValueError):

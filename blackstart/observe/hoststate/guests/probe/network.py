@@ -11,7 +11,7 @@ import time
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 
-from blackstart.observe.hoststate.guests.probe.host import Host, Report, key_of
+from blackstart.observe.hoststate.guests.probe.host import HypervisorProbeContext, Report, key_of
 
 UEFI_FRAMES = 2
 """The frames that OVMF sends on a NIC even when it boots from a disk."""
@@ -23,7 +23,9 @@ _SIOCETHTOOL, _ETHTOOL_GTXCSUM = 0x8946, 0x16
 _RANDOM_PORTS = 32768
 
 
-def machine_activity(host: Host, guest_id: str, pid: int | str, nics: Mapping[str, str]) -> Report:
+def machine_activity(
+    host: HypervisorProbeContext, guest_id: str, pid: int | str, nics: Mapping[str, str]
+) -> Report:
     """Return a virtual machine's traffic; ``nics`` has the guest's MAC for each host interface."""
     arguments = host.arguments(pid)
     activity: Report = {"resumed": bool({"-incoming", "-loadstate"} & {*arguments})}
@@ -58,7 +60,7 @@ def offloads_checksums(tap: str) -> bool:
     return bool(value[1])
 
 
-def _known_addresses(host: Host, macs: Collection[str]) -> list[str]:
+def _known_addresses(host: HypervisorProbeContext, macs: Collection[str]) -> list[str]:
     rows = (line.split() for line in host.text("/proc/net/arp").splitlines()[1:])
     learned = (row[0] for row in rows if row[3] in macs and not row[0].startswith("169.254."))
     return [*(host.addresses[mac] for mac in macs if mac in host.addresses), *sorted(learned)]
@@ -74,7 +76,7 @@ def _interface_of(routes: str, address: str) -> str:
     return ""
 
 
-def _answers_arp(host: Host, address: str, macs: Collection[str]) -> bool:
+def _answers_arp(host: HypervisorProbeContext, address: str, macs: Collection[str]) -> bool:
     """Send an ARP request from the host's own address, to the guest's NICs only."""
     interface = _interface_of(host.text("/proc/net/route"), address)
     if not interface:
@@ -100,7 +102,7 @@ def _answers_arp(host: Host, address: str, macs: Collection[str]) -> bool:
     return False
 
 
-def container_activity(host: Host, init: int | str) -> Report:
+def container_activity(host: HypervisorProbeContext, init: int | str) -> Report:
     """Return the addresses and ports in the network namespace of a container's init."""
     directory = f"/proc/{init or 0}/net"
     if not (sockets := host.text(f"{directory}/tcp")):

@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from blackstart.observe.hoststate.guests.probe.host import Host, Report
+from blackstart.observe.hoststate.guests.probe.host import HypervisorProbeContext, Report
 from blackstart.observe.hoststate.guests.probe.network import container_activity, machine_activity
 
 _TASK = re.compile(
@@ -27,7 +27,7 @@ _MAC = re.compile(r"(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}")
 _FIRMWARE_DRIVES = re.compile("flash|efidisk|tpmstate")
 
 
-class Task(NamedTuple):
+class TaskLogEntry(NamedTuple):
     """An entry of the task log; ``ended`` is infinite while it runs."""
 
     began: int
@@ -39,7 +39,7 @@ class Task(NamedTuple):
     log_file: str
 
 
-def proxmox_guests(host: Host) -> Iterator[Callable[[], Report]]:
+def proxmox_guests(host: HypervisorProbeContext) -> Iterator[Callable[[], Report]]:
     """Yield a reader for each guest that runs or ran. Raises ``OSError`` without /etc/pve."""
     if not host.path("/etc/pve").is_dir():
         return
@@ -53,7 +53,7 @@ def proxmox_guests(host: Host) -> Iterator[Callable[[], Report]]:
                 yield partial(_read_guest, host, vmid, pids.get(vmid, ""), tasks, is_vm=is_vm)
 
 
-def _machine_pids(host: Host) -> dict[str, str]:
+def _machine_pids(host: HypervisorProbeContext) -> dict[str, str]:
     vmids = (file.stem for file in host.path("/run/qemu-server").glob("*.pid"))
     pids = {vmid: host.text(f"/run/qemu-server/{vmid}.pid").strip() for vmid in vmids}
     return {
@@ -63,7 +63,7 @@ def _machine_pids(host: Host) -> dict[str, str]:
     }
 
 
-def _container_pids(host: Host) -> dict[str, str]:
+def _container_pids(host: HypervisorProbeContext) -> dict[str, str]:
     pids = {}
     for pid, (program, _) in host.processes.items():
         if program == "lxc-start":
@@ -73,7 +73,9 @@ def _container_pids(host: Host) -> dict[str, str]:
     return pids
 
 
-def _read_guest(host: Host, vmid: str, pid: str, tasks: list[Task], *, is_vm: bool) -> Report:
+def _read_guest(
+    host: HypervisorProbeContext, vmid: str, pid: str, tasks: list[TaskLogEntry], *, is_vm: bool
+) -> Report:
     file = f"{'qemu-server' if is_vm else 'lxc'}/{vmid}.conf"
     guest: Report = {"id": vmid, "is_vm": is_vm, "event": _latest_event(host, vmid, tasks)}
     text = host.text(f"/etc/pve/{file}").partition("\n[")[0]
@@ -98,7 +100,7 @@ def _read_guest(host: Host, vmid: str, pid: str, tasks: list[Task], *, is_vm: bo
     return {**guest, **host.process(init), "activity": container_activity(host, init)}
 
 
-def _find_in_cluster(host: Host, vmid: str, file: str) -> Report:
+def _find_in_cluster(host: HypervisorProbeContext, vmid: str, file: str) -> Report:
     """Return the node that has a guest, with the status that this node has broadcast."""
     for path in host.path("/etc/pve/nodes").glob(f"*/{file}"):
         pattern = rf"^pve[^/]*-vm[^/]*/{vmid}:[^:]*:[^:]*:(running|stopped):"
@@ -107,7 +109,7 @@ def _find_in_cluster(host: Host, vmid: str, file: str) -> Report:
     return {"status": "absent"}
 
 
-def _ha_state(host: Host, vmid: str) -> str:
+def _ha_state(host: HypervisorProbeContext, vmid: str) -> str:
     pattern = rf"^(?:vm|ct): *{vmid} *$((?:\n[ \t]+.*)*)"
     section = re.search(pattern, host.text("/etc/pve/ha/resources.cfg"), re.MULTILINE)
     if section is None:
@@ -116,20 +118,22 @@ def _ha_state(host: Host, vmid: str) -> str:
     return state[1] if state else "started"
 
 
-def _has_ha_error(host: Host, sid: str) -> bool:
+def _has_ha_error(host: HypervisorProbeContext, sid: str) -> bool:
     with suppress(ValueError, LookupError, TypeError):
         services = json.loads(host.text("/etc/pve/ha/manager_status"))["service_status"]
         return bool(services[sid]["state"] == "error")
     return False
 
 
-def _missing_bridges(host: Host, config: Mapping[str, str]) -> list[str]:
+def _missing_bridges(host: HypervisorProbeContext, config: Mapping[str, str]) -> list[str]:
     nics = ",".join(value for key, value in config.items() if re.fullmatch(r"net\d+", key))
     bridges = set(re.findall(r"(?:^|,)bridge=([^,\s]+)", nics))
     return sorted(name for name in bridges if not host.path(f"/sys/class/net/{name}").exists())
 
 
-def _read_machine(host: Host, vmid: str, pid: str, config: Mapping[str, str]) -> Report:
+def _read_machine(
+    host: HypervisorProbeContext, vmid: str, pid: str, config: Mapping[str, str]
+) -> Report:
     nics = {
         f"tap{vmid}i{key[3:]}": mac[0]
         for key, value in config.items()
@@ -156,7 +160,7 @@ def _read_machine(host: Host, vmid: str, pid: str, config: Mapping[str, str]) ->
 
 
 @contextmanager
-def _monitor(host: Host, vmid: str) -> Iterator[Callable[..., Any]]:
+def _monitor(host: HypervisorProbeContext, vmid: str) -> Iterator[Callable[..., Any]]:
     """Yield a function that executes a QMP command. QEMU serves one client at a time."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(host.timeout_s)
@@ -177,7 +181,7 @@ def _monitor(host: Host, vmid: str) -> Iterator[Callable[..., Any]]:
             yield execute
 
 
-def proxmox_screen(host: Host, vmid: str) -> bytes:
+def proxmox_screen(host: HypervisorProbeContext, vmid: str) -> bytes:
     """Return a machine's screen, which QEMU writes into this process's memory."""
     with os.fdopen(os.memfd_create("screen"), "rb") as memory, _monitor(host, vmid) as execute:
         path = f"/proc/{os.getpid()}/fd/{memory.fileno()}"
@@ -185,7 +189,7 @@ def proxmox_screen(host: Host, vmid: str) -> bytes:
         return Path(path).read_bytes()
 
 
-def _read_tasks(host: Host) -> list[Task]:
+def _read_tasks(host: HypervisorProbeContext) -> list[TaskLogEntry]:
     tasks = {}
     for name in ("active", "index.1", "index"):
         for match in _TASK.finditer(host.text(f"/var/log/pve/tasks/{name}")):
@@ -197,18 +201,20 @@ def _read_tasks(host: Host) -> list[Task]:
                 status = "".join(re.findall(r"^TASK (?:ERROR: )?(.*)\n\Z", log, re.MULTILINE))
             if int(began, 16) < host.booted_at:
                 end = min(end, host.booted_at)
-            tasks[upid] = Task(int(began, 16), end, kind, guest, user, status, log_file)
+            tasks[upid] = TaskLogEntry(int(began, 16), end, kind, guest, user, status, log_file)
     return sorted(task for task in tasks.values() if task.began >= host.since)
 
 
-def _logged_cause(host: Host, task: Task) -> str:
+def _logged_cause(host: HypervisorProbeContext, task: TaskLogEntry) -> str:
     """Return the first error that a task logged before its result, or else its last line."""
     lines = [line for line in host.text(task.log_file).splitlines() if line.strip()][:-1]
     errors = (line for line in lines if re.search("(?i)error|fail|no such|cannot|unable", line))
     return next(errors, "".join(lines[-1:]))
 
 
-def _latest_event(host: Host, vmid: str, tasks: list[Task]) -> Report | None:
+def _latest_event(
+    host: HypervisorProbeContext, vmid: str, tasks: list[TaskLogEntry]
+) -> Report | None:
     """Return the latest start or stop. A stop by the host's shutdown or a backup is no event."""
     for task in (task for task in reversed(tasks) if task.guest == vmid):
         has_succeeded = task.status == "OK" or task.status.startswith("WARNINGS")

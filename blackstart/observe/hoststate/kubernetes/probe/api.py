@@ -99,7 +99,7 @@ class Kubeconfig:
         return der[start : start + der[start - 1]].decode()[12:] if start > 0 else ""
 
 
-class Api:
+class ApiServerConnection:
     """One connection to the API server. All methods raise ``OSError``."""
 
     def __init__(self, config: Kubeconfig, timeout_s: float) -> None:

@@ -10,7 +10,7 @@ from contextlib import closing, suppress
 
 from blackstart.observe.hoststate.kubernetes.probe.api import (
     DISTRIBUTIONS,
-    Api,
+    ApiServerConnection,
     Distribution,
     Json,
     Kubeconfig,
@@ -29,7 +29,10 @@ from blackstart.observe.hoststate.kubernetes.probe.pods import (
     seconds_since,
     workload_of,
 )
-from blackstart.observe.hoststate.kubernetes.probe.references import Objects, missing_on_node
+from blackstart.observe.hoststate.kubernetes.probe.references import (
+    ReferencedObjects,
+    missing_on_node,
+)
 from blackstart.observe.hoststate.kubernetes.probe.services import (
     describe_http_route,
     describe_ingress,
@@ -62,8 +65,8 @@ def read(request: Json) -> Json:
     errors = []
     for path in paths:
         try:
-            with closing(Api(Kubeconfig(path), request["timeout_s"])) as api:
-                return _Reader(api, distribution, is_server=path == distribution.admin).read(
+            with closing(ApiServerConnection(Kubeconfig(path), request["timeout_s"])) as api:
+                return _ClusterReader(api, distribution, is_server=path == distribution.admin).read(
                     with_risks=request["risks"]
                 )
         except PermissionError:
@@ -75,10 +78,12 @@ def read(request: Json) -> Json:
     return {"failed": errors[0]}
 
 
-class _Reader:
+class _ClusterReader:
     """Reads the whole cluster as an administrator, or one node's pods as its kubelet."""
 
-    def __init__(self, api: Api, distribution: Distribution, *, is_server: bool) -> None:
+    def __init__(
+        self, api: ApiServerConnection, distribution: Distribution, *, is_server: bool
+    ) -> None:
         self.api, self.distribution, self.is_server = api, distribution, is_server
         self.processes = read_processes()
         self.node = host_names()[0]
@@ -241,13 +246,13 @@ class _Reader:
         if self.is_server:
             return
         unready = [pod for pod in self.pods if not pods[pod["metadata"]["uid"]]["is_ready"]]
-        objects = Objects(self.api, unready, is_server=False)
+        objects = ReferencedObjects(self.api, unready, is_server=False)
         for pod in unready:
             pods[pod["metadata"]["uid"]]["missing"] = [*objects.missing_for(pod)]
 
     def _add_risks(self, pods: Json) -> list[Json]:
         """Give each pod what it lacks for another start, and return the edits that k3s undoes."""
-        objects = Objects(self.api, self.pods, is_server=self.is_server)
+        objects = ReferencedObjects(self.api, self.pods, is_server=self.is_server)
         for pod in (pod for pod in self.pods if pod["spec"].get("nodeName") in self.nodes):
             node, described = self.nodes[pod["spec"]["nodeName"]], pods[pod["metadata"]["uid"]]
             volumes = [*objects.volumes_of(pod)]

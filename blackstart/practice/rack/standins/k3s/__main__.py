@@ -5,22 +5,22 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from .cluster import Configuration, NotStarted, await_address
-from .members import Members
-from .server import Accounts, Server
+from .cluster import K3sServerConfig, NotStarted, await_address
+from .members import MembershipTracker
+from .server import K3sHttpsServer, TokenAccounts
 
 
 def main(path: str) -> int:
     """Serve forever, or return 1 with the reason on stderr if this server must not start."""
-    configuration = Configuration.read(Path(path))
+    configuration = K3sServerConfig.read(Path(path))
     try:
         await_address(configuration)
     except NotStarted as error:
         print(f'level=fatal msg="starting kubernetes: {error}"', file=sys.stderr)
         return 1
-    members = Members(configuration)
+    members = MembershipTracker(configuration)
     members.start_polling_peers()
-    with Server(configuration, members, Accounts.read(configuration)) as server:
+    with K3sHttpsServer(configuration, members, TokenAccounts.read(configuration)) as server:
         server.serve_forever()
     return 0
 

@@ -13,10 +13,10 @@ import threading
 import time
 from typing import NamedTuple
 
-from .cluster import Configuration, has_local_address
+from .cluster import K3sServerConfig, has_local_address
 
 
-class View(NamedTuple):
+class NodeStatusView(NamedTuple):
     """One k3s node's status, as this server sees it.
 
     ``heard`` is the Unix time of its last heartbeat, and ``since`` that of the last change of
@@ -53,21 +53,21 @@ class Peer:
             self._last, self._heard = time.monotonic(), now
         self.answers = answers
 
-    def node_status(self) -> View:
+    def node_status(self) -> NodeStatusView:
         """Return the peer's node status as the API shows it."""
         ready = self._within_grace()
         lost = not ready and self._last is not None
         since = self._heard + self._grace_s if lost else self._ready_since
-        return View(self.name, self.address, ready, self._heard, since)
+        return NodeStatusView(self.name, self.address, ready, self._heard, since)
 
     def _within_grace(self) -> bool:
         return self._last is not None and time.monotonic() - self._last < self._grace_s
 
 
-class Members:
+class MembershipTracker:
     """Tracks which servers of the cluster answer, to derive quorum and node readiness."""
 
-    def __init__(self, configuration: Configuration) -> None:
+    def __init__(self, configuration: K3sServerConfig) -> None:
         self._configuration = configuration
         self._trust = ssl.create_default_context(cafile=str(configuration.authority))
         self._peers = tuple(
@@ -93,11 +93,13 @@ class Members:
         there = 1 + sum(peer.answers for peer in self._peers)
         return there * 2 > len(self._configuration.members)
 
-    def node_statuses(self) -> list[View]:
+    def node_statuses(self) -> list[NodeStatusView]:
         """Return every node, in the order of the member list."""
         mine = self._configuration.name
         seen = {peer.name: peer.node_status() for peer in self._peers}
-        seen[mine] = View(mine, self._configuration.address, True, time.time(), self._began)
+        seen[mine] = NodeStatusView(
+            mine, self._configuration.address, True, time.time(), self._began
+        )
         return [seen[name] for name in self._configuration.members]
 
     def _poll_forever(self, peer: Peer) -> None:

@@ -14,7 +14,7 @@ ALLOC_TYPES = {0: "Auto", 1: "Static", 4: "User reserved", 5: "DHCP", 6: "Discov
 
 
 @dataclass(frozen=True, slots=True)
-class Stretch:
+class IpRange:
     """An inclusive range of IP addresses, and what MAAS uses it for."""
 
     first: IPv4Address
@@ -49,40 +49,40 @@ def find_address_record(state: State, ip: str) -> Record | None:
     return next(iter(select(state, "addresses", ip=ip)), None)
 
 
-def ranges_of(state: State, subnet: Record, kind: str) -> list[Stretch]:
+def ranges_of(state: State, subnet: Record, kind: str) -> list[IpRange]:
     """Return a subnet's IP ranges of one kind, ``dynamic`` or ``reserved``."""
     return [
-        Stretch(IPv4Address(each["start_ip"]), IPv4Address(each["end_ip"]), frozenset({kind}))
+        IpRange(IPv4Address(each["start_ip"]), IPv4Address(each["end_ip"]), frozenset({kind}))
         for each in select(state, "ipranges", subnet=subnet["id"], type=kind)
     ]
 
 
-def dynamic_range(state: State, subnet: Record, address: IPv4Address) -> Stretch | None:
+def dynamic_range(state: State, subnet: Record, address: IPv4Address) -> IpRange | None:
     """Return the dynamic range that an address is in."""
     found = (each for each in ranges_of(state, subnet, "dynamic") if address in each)
     return next(found, None)
 
 
-def used_address_ranges(state: State, subnet: Record) -> list[Stretch]:
+def used_address_ranges(state: State, subnet: Record) -> list[IpRange]:
     """Return the used address ranges of a subnet, as MAAS's ``op=reserved_ip_ranges`` does.
 
     Reserved IPs are not included. Overlapping ranges are merged and get the purposes of both;
     adjacent ranges are merged if they have the same purposes.
     """
-    whole: list[Stretch] = []
+    whole: list[IpRange] = []
     for each in sorted(_used_ranges(state, subnet), key=lambda item: (item.first, -int(item.last))):
         last = whole[-1] if whole else None
         if last is not None and each.first <= last.last:
             end = max(last.last, each.last)
-            whole[-1] = Stretch(last.first, end, last.purposes | each.purposes)
+            whole[-1] = IpRange(last.first, end, last.purposes | each.purposes)
         elif last is not None and each.first == last.last + 1 and each.purposes == last.purposes:
-            whole[-1] = Stretch(last.first, each.last, each.purposes)
+            whole[-1] = IpRange(last.first, each.last, each.purposes)
         else:
             whole.append(each)
     return whole
 
 
-def _used_ranges(state: State, subnet: Record) -> Iterator[Stretch]:
+def _used_ranges(state: State, subnet: Record) -> Iterator[IpRange]:
     network = IPv4Network(subnet["cidr"])
     if subnet["gateway_ip"]:
         yield _single_address_range(subnet["gateway_ip"], "gateway-ip")
@@ -96,9 +96,9 @@ def _used_ranges(state: State, subnet: Record) -> Iterator[Stretch]:
     yield from ranges_of(state, subnet, "reserved")
 
 
-def _single_address_range(text: str, purpose: str) -> Stretch:
+def _single_address_range(text: str, purpose: str) -> IpRange:
     address = IPv4Address(text)
-    return Stretch(address, address, frozenset({purpose}))
+    return IpRange(address, address, frozenset({purpose}))
 
 
 def add_address(state: State, now: float, **fields: object) -> Record:

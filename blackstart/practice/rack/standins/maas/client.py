@@ -12,7 +12,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from . import API_PORT, API_ROOT
-from .layout import Layout
+from .layout import MaasPaths
 from .store import State
 
 CALL_LIMIT_S = 90.0
@@ -24,7 +24,7 @@ class Refusal(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Client:
+class MaasClient:
     """A client for MAAS' API at one address, with the three parts of an API key."""
 
     address: str
@@ -35,7 +35,7 @@ class Client:
     port: int = API_PORT
 
     @classmethod
-    def of_administrator(cls, layout: Layout, state: State) -> Client:
+    def of_administrator(cls, layout: MaasPaths, state: State) -> MaasClient:
         """Create a client with the first administrator's key. Raises ``Refusal`` if
         there is none.
         """

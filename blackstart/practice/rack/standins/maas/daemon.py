@@ -10,28 +10,30 @@ from types import FrameType
 from ..pve import notify
 from . import API_PORT, VERSION
 from .dhcpd import DhcpServer
-from .images import ImageSync
-from .layout import Layout
+from .images import ImageImportRunner
+from .layout import MaasPaths
 from .monitor import ServiceMonitor
-from .oauth import Gatekeeper
-from .routing import Maas
-from .server import Api, Server
-from .store import DATABASE_LOGIN, Store
-from .units import Systemd
+from .oauth import OAuthVerifier
+from .routing import MaasHandlerContext
+from .server import MaasApiDispatcher, MaasHttpsServer
+from .store import DATABASE_LOGIN, MaasDatabase
+from .units import SystemdUnitControl
 
 EVERYWHERE = "0.0.0.0"  # noqa: S104  MAAS listens on every address too
 
 
 def main(_arguments: list[str]) -> int:
     """Serve until SIGTERM."""
-    layout = Layout()
+    layout = MaasPaths()
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(layout.certificate, layout.key)
-    store, units = Store(layout.state), Systemd()
-    maas = Maas(store, units, DhcpServer(layout.dhcpd_conf, units), ImageSync(store, layout))
+    store, units = MaasDatabase(layout.state), SystemdUnitControl()
+    maas = MaasHandlerContext(
+        store, units, DhcpServer(layout.dhcpd_conf, units), ImageImportRunner(store, layout)
+    )
     has_database = DATABASE_LOGIN in layout.regiond_conf.read_text("utf-8").splitlines()
-    api = Api(maas, Gatekeeper(), has_database=has_database)
-    server, stopping = Server((EVERYWHERE, API_PORT), api, context), threading.Event()
+    api = MaasApiDispatcher(maas, OAuthVerifier(), has_database=has_database)
+    server, stopping = MaasHttpsServer((EVERYWHERE, API_PORT), api, context), threading.Event()
 
     def stop(_signal: int, _frame: FrameType | None) -> None:
         # From another thread: shutdown() waits for the loop that this handler interrupts.

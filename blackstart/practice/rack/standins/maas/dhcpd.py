@@ -13,7 +13,7 @@ from pathlib import Path
 from ..pve.files import write_atomically
 from . import omapi
 from .client import Refusal
-from .store import Record, State, Store, by_id, find, select
+from .store import MaasDatabase, Record, State, by_id, find, select
 from .units import DHCPD, UnitControl
 
 ALGORITHM = "HMAC-MD5"
@@ -161,11 +161,11 @@ class DhcpServer:
         """Whether the configuration file exists; a restart of rackd deletes it."""
         return self._path.exists()
 
-    def _render(self, store: Store) -> str:
+    def _render(self, store: MaasDatabase) -> str:
         snippet = self._path.with_name(SNIPPET)
         return render_dhcpd_conf(store.snapshot()) + f'include "{snippet}";\n' * snippet.exists()
 
-    def add_reservation(self, store: Store, mac: str, address: str) -> None:
+    def add_reservation(self, store: MaasDatabase, mac: str, address: str) -> None:
         """Add a host to the running dhcpd and to its configuration, without a restart, like MAAS.
 
         If dhcpd refuses the host, it is restarted with the new configuration instead.
@@ -179,7 +179,7 @@ class DhcpServer:
             else:
                 write_atomically(self._path, self._render(store).encode(), ROOT_ONLY)
 
-    def sync_configuration(self, store: Store) -> None:
+    def sync_configuration(self, store: MaasDatabase) -> None:
         """Regenerate dhcpd's configuration from the state, and restart dhcpd if it changed.
 
         As in MAAS, a failed restart is only logged, and the API call that caused it still succeeds.

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 from typing import Any
 
-from blackstart.practice.rack.topology import Guest, Topology
+from blackstart.practice.rack.topology import RackGuest, RackTopology
 
 from .addresses import STATIC, USER_RESERVED, add_address
 from .images import FILETYPES, LABEL
@@ -49,7 +49,7 @@ _HARDWARE = (
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
+class InitialMaasSettings:
     """The initial settings of the MAAS stand-in that are not given by the rack's topology.
 
     - ``pool``: the host numbers of the first and last address of the dynamic range.
@@ -69,7 +69,7 @@ class Settings:
     omapi_secret: str = field(repr=False)
 
 
-def first_state(topology: Topology, settings: Settings) -> State:
+def first_state(topology: RackTopology, settings: InitialMaasSettings) -> State:
     """Build MAAS' initial state, which depends only on the topology and the settings."""
     server = next(guest for guest in topology.guests if guest.role == "maas")
     state: State = {table: [] for table in _TABLES}
@@ -109,7 +109,7 @@ def _user_record(number: int, name: str, key: str, *, administrator: bool) -> Re
     }
 
 
-def _add_network(state: State, topology: Topology, pool: tuple[int, int]) -> None:
+def _add_network(state: State, topology: RackTopology, pool: tuple[int, int]) -> None:
     network = topology.network
     resolvers = [str(g.address) for g in topology.guests if g.role in ("maas", "dns2")]
     state["fabrics"] = [{"id": 0, "name": "fabric-0"}]
@@ -148,7 +148,7 @@ def _add_network(state: State, topology: Topology, pool: tuple[int, int]) -> Non
     state["next_id"]["ipranges"] = 2
 
 
-def _add_rack_controller(state: State, server: Guest) -> None:
+def _add_rack_controller(state: State, server: RackGuest) -> None:
     """Add the guest that runs MAAS as the rack controller."""
     node: Record = {
         "system_id": RACK_ID,
@@ -203,7 +203,7 @@ def rack_attributes(hardware_uuid: str) -> dict[str, Any]:
     }
 
 
-def _reserved_ip_record(number: int, guest: Guest) -> Record:
+def _reserved_ip_record(number: int, guest: RackGuest) -> Record:
     return {
         "id": number,
         "ip": str(guest.address),
@@ -213,7 +213,7 @@ def _reserved_ip_record(number: int, guest: Guest) -> Record:
     }
 
 
-def _add_dns_names(state: State, settings: Settings, server: Guest) -> None:
+def _add_dns_names(state: State, settings: InitialMaasSettings, server: RackGuest) -> None:
     """Add all DNS names except the rack controller's own, which follows from its link."""
     for name, address in settings.names.items():
         if name != server.name:

@@ -16,9 +16,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import IO
 
-from .imagesync import MIB, Job, load_parameters
-from .layout import Layout
-from .store import Record, State, Store, allocate_id, find
+from .imagesync import MIB, ImageImportJob, load_parameters
+from .layout import MaasPaths
+from .store import MaasDatabase, Record, State, allocate_id, find
 
 STOP_LIMIT_S = 10.0
 SOURCE = "http://images.maas.io/ephemeral-v3/stable/"
@@ -28,13 +28,15 @@ EVENTS_KEPT = 1000
 IMPORTER = (sys.executable, "-m", "standins.maas", "import")
 
 
-class ImageSync:
+class ImageImportRunner:
     """Runs imports of boot images, at most one at a time. Thread-safe.
 
     ``importer`` is the command of the importing process.
     """
 
-    def __init__(self, store: Store, layout: Layout, importer: Sequence[str] = IMPORTER) -> None:
+    def __init__(
+        self, store: MaasDatabase, layout: MaasPaths, importer: Sequence[str] = IMPORTER
+    ) -> None:
         self._store = store
         self._layout = layout
         self._importer = tuple(importer)
@@ -83,7 +85,7 @@ class ImageSync:
         path = self._layout.images_directory / file["on_disk"]
         return bool(file["complete"]) and path.is_file() and path.stat().st_size == file["size"]
 
-    def _prepare_job(self) -> tuple[Job, str]:
+    def _prepare_job(self) -> tuple[ImageImportJob, str]:
         """Add new, incomplete image sets to the state, and return the import's job and version."""
         wanted = load_parameters(self._layout.image_sync_parameters_file)
         version = time.strftime("%Y%m%d.%H%M%S", time.gmtime())
@@ -103,9 +105,11 @@ class ImageSync:
                     resource["sets"][version] = {"label": LABEL, "files": files}
                     names += [file["on_disk"] for file in files.values()]
         self._remove_orphaned_files()
-        return Job(str(self._layout.images_directory), tuple(names), size, wanted), version
+        return ImageImportJob(
+            str(self._layout.images_directory), tuple(names), size, wanted
+        ), version
 
-    def _spawn_importer(self, job: Job, version: str) -> None:
+    def _spawn_importer(self, job: ImageImportJob, version: str) -> None:
         process = subprocess.Popen(
             self._importer, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )

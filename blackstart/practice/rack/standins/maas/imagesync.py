@@ -30,7 +30,7 @@ MOST_S = 600.0
 
 
 @dataclass(frozen=True, slots=True)
-class Parameters:
+class ImageImportSettings:
     """The settings of a simulated image import, from ``image-sync.json``.
 
     - ``resources``, ``concurrency``, ``mib_each``: how many files, how many at once, and their
@@ -70,40 +70,40 @@ class Parameters:
         return json.dumps(asdict(self), indent=2) + "\n"
 
 
-def load_parameters(path: Path) -> Parameters:
+def load_parameters(path: Path) -> ImageImportSettings:
     """Return the parameters in a file, or the defaults where there is none.
 
     Raises ``ValueError`` for an invalid file, ``OSError`` for an unreadable one.
     """
     if not path.exists():
-        return Parameters()
+        return ImageImportSettings()
     given = json.loads(path.read_text("utf-8"))
-    known = {field.name for field in fields(Parameters)}
+    known = {field.name for field in fields(ImageImportSettings)}
     if not isinstance(given, dict) or given.keys() - known:
         raise ValueError(f"{path.name} has keys other than {', '.join(sorted(known))}")
-    return Parameters(**given)
+    return ImageImportSettings(**given)
 
 
 @dataclass(frozen=True, slots=True)
-class Job:
+class ImageImportJob:
     """The job of one importing process: files (names below ``directory``), their size in bytes."""
 
     directory: str
     files: tuple[str, ...]
     size: int
-    parameters: Parameters
+    parameters: ImageImportSettings
 
     def to_json_line(self) -> str:
         """Serialise the job as one line for the importer's standard input."""
         return json.dumps(asdict(self)) + "\n"
 
     @classmethod
-    def parse(cls, line: str) -> Job:
+    def parse(cls, line: str) -> ImageImportJob:
         """Parse a job from the line that ``to_json_line`` wrote."""
         given = json.loads(line)
         return cls(
             given["directory"],
             tuple(given["files"]),
             given["size"],
-            Parameters(**given["parameters"]),
+            ImageImportSettings(**given["parameters"]),
         )

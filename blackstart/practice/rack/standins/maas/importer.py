@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
-from .imagesync import Job
+from .imagesync import ImageImportJob
 
 # --- The guest's memory: its limit, its use, and additional use for the image sync.
 #
@@ -63,7 +63,7 @@ class GuestMemory:
         return current - int(shown["active_file"]) - int(shown["inactive_file"])
 
 
-class Ballast:
+class MemoryBallast:
     """Anonymous memory that is held to create pressure; every page is written."""
 
     def __init__(self) -> None:
@@ -103,7 +103,7 @@ OVERTIME_S = 240
 """Added to the job's duration, as an emulated processor may be busy."""
 
 
-class Progress:
+class ImportProgress:
     """Counts the bytes that an import has written, out of its total. Thread-safe."""
 
     def __init__(self, total: int) -> None:
@@ -124,15 +124,15 @@ class Progress:
 
 def main(_arguments: list[str]) -> int:
     """Run one import job, which is read from standard input."""
-    job = Job.parse(sys.stdin.readline())
+    job = ImageImportJob.parse(sys.stdin.readline())
     signal.alarm(int(job.parameters.sync_s + job.parameters.hold_s) + OVERTIME_S)
-    run(job, GuestMemory(), Ballast())
+    run(job, GuestMemory(), MemoryBallast())
     return 0
 
 
-def run(job: Job, memory: GuestMemory, ballast: Ballast) -> None:
+def run(job: ImageImportJob, memory: GuestMemory, ballast: MemoryBallast) -> None:
     """Write the job's image files while using up memory. Raises ``OSError`` if a write fails."""
-    progress = Progress(len(job.files) * job.size)
+    progress = ImportProgress(len(job.files) * job.size)
     base = memory.used_bytes()
     room = max(0, int(job.parameters.memory_share * memory.limit_bytes()) - base)
     with ThreadPoolExecutor(job.parameters.concurrency) as pool:
@@ -149,7 +149,7 @@ def run(job: Job, memory: GuestMemory, ballast: Ballast) -> None:
     _print_report({"done": True})
 
 
-def _grow_memory_to(ballast: Ballast, memory: GuestMemory, base: int, wanted: int) -> None:
+def _grow_memory_to(ballast: MemoryBallast, memory: GuestMemory, base: int, wanted: int) -> None:
     """Grow the ballast until the guest's memory use is ``wanted`` bytes above ``base``.
 
     Memory that the downloads use counts too, so that the guest stays within its share.
@@ -157,7 +157,7 @@ def _grow_memory_to(ballast: Ballast, memory: GuestMemory, base: int, wanted: in
     ballast.allocate_more(wanted - max(ballast.size, memory.used_bytes() - base))
 
 
-def _download(job: Job, name: str, progress: Progress) -> None:
+def _download(job: ImageImportJob, name: str, progress: ImportProgress) -> None:
     """Simulate a download by slowly writing one image file of random bytes."""
     rounds = -(-len(job.files) // job.parameters.concurrency)
     lasts_s = job.parameters.sync_s / rounds

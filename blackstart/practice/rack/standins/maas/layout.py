@@ -9,7 +9,7 @@ COMMON = Path("/var/snap/maas/common/maas")
 
 
 @dataclass(frozen=True, slots=True)
-class Layout:
+class MaasPaths:
     """Files below the snap's common directory."""
 
     common: Path = COMMON
@@ -21,7 +21,7 @@ class Layout:
 
     @property
     def image_sync_parameters_file(self) -> Path:
-        """Parameters of the image sync (``imagesync.Parameters``)."""
+        """Parameters of the image sync (``imagesync.ImageImportSettings``)."""
         return self.common / "image-sync.json"
 
     @property

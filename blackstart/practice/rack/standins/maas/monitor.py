@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from dataclasses import dataclass
 
-from .routing import Maas
+from .routing import MaasHandlerContext
 from .units import NAMED, RACKD
 
 PERIOD_S = 15.0
@@ -16,7 +16,7 @@ PERIOD_S = 15.0
 class ServiceMonitor:
     """Like MAAS, starts a stopped named again, but leaves a stopped dhcpd alone."""
 
-    maas: Maas
+    maas: MaasHandlerContext
     _has_synced: bool = False
 
     def run(self, stopping: threading.Event) -> None:

@@ -37,7 +37,7 @@ class User:
     is_superuser: bool
 
 
-class Gatekeeper:
+class OAuthVerifier:
     """Verifies the OAuth signatures of requests; ``clock`` returns seconds since 1970."""
 
     def __init__(self, clock: Callable[[], float] = time.time) -> None:

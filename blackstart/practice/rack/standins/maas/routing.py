@@ -19,27 +19,27 @@ from .errors import (
     missing_credentials_error,
     unknown_operation_error,
 )
-from .images import ImageSync
+from .images import ImageImportRunner
 from .oauth import User
-from .store import Store
+from .store import MaasDatabase
 from .units import UnitControl
 
 
 @dataclass(frozen=True, slots=True)
-class Maas:
+class MaasHandlerContext:
     """What the request handlers work on: the state, the services and the image import."""
 
-    store: Store
+    store: MaasDatabase
     units: UnitControl
     dhcp: DhcpServer
-    images: ImageSync
+    images: ImageImportRunner
 
 
 @dataclass(frozen=True, slots=True)
-class Call:
+class MaasApiRequest:
     """An API request that has passed all checks; ``values`` has its query and form as text."""
 
-    maas: Maas
+    maas: MaasHandlerContext
     who: User | None
     in_path: Mapping[str, str]
     values: Mapping[str, str]
@@ -67,11 +67,11 @@ class EndpointResponse:
 
 
 DELETED = EndpointResponse("", int(HTTPStatus.NO_CONTENT), BARE_TEXT)
-Handler = Callable[[Call], Any]
+Handler = Callable[[MaasApiRequest], Any]
 
 
 @dataclass(frozen=True, slots=True)
-class Endpoint:
+class MaasRoute:
     """One operation on one API path; ``{id}`` in the path stands for an object's id.
 
     - ``admin``: only administrators may call it.
@@ -97,11 +97,11 @@ class Endpoint:
 class Router:
     """Finds the endpoint for a request's path and operation."""
 
-    def __init__(self, endpoints: Sequence[Endpoint]) -> None:
+    def __init__(self, endpoints: Sequence[MaasRoute]) -> None:
         self.endpoints = tuple(endpoints)
         self._patterns = [(_path_pattern(endpoint.path), endpoint) for endpoint in endpoints]
 
-    def match_path(self, path: str) -> tuple[list[Endpoint], Mapping[str, str]]:
+    def match_path(self, path: str) -> tuple[list[MaasRoute], Mapping[str, str]]:
         """Return the endpoints of a path, and its parameters. Raises ``Refused`` for an unknown
         path.
         """
@@ -116,7 +116,9 @@ class Router:
         return found, in_path
 
 
-def select_endpoint(endpoints: Sequence[Endpoint], method: str, operation: str | None) -> Endpoint:
+def select_endpoint(
+    endpoints: Sequence[MaasRoute], method: str, operation: str | None
+) -> MaasRoute:
     """Return the called endpoint. Raises ``Refused`` when the path has no such operation."""
     ours = [endpoint for endpoint in endpoints if endpoint.method == method]
     if not ours and operation is None:

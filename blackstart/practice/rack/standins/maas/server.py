@@ -17,18 +17,26 @@ from urllib.parse import parse_qsl, urlsplit
 
 from .endpoints import make_router
 from .errors import TEXT, Refused, missing_credentials_error, unknown_operation_error
-from .oauth import Gatekeeper, User
-from .routing import Call, Endpoint, EndpointResponse, Maas, select_endpoint
+from .oauth import OAuthVerifier, User
+from .routing import (
+    EndpointResponse,
+    MaasApiRequest,
+    MaasHandlerContext,
+    MaasRoute,
+    select_endpoint,
+)
 
 IDLE_LIMIT_S = 30.0
 MAX_BODY_BYTES = 256 * 1024
 FORM = "application/x-www-form-urlencoded"
 
 
-class Api:
+class MaasApiDispatcher:
     """Answers MAAS API requests, without any network I/O of its own."""
 
-    def __init__(self, maas: Maas, gatekeeper: Gatekeeper, *, has_database: bool = True) -> None:
+    def __init__(
+        self, maas: MaasHandlerContext, gatekeeper: OAuthVerifier, *, has_database: bool = True
+    ) -> None:
         self._has_database = has_database
         self._maas = maas
         self._gatekeeper = gatekeeper
@@ -56,11 +64,11 @@ class Api:
         endpoint = select_endpoint(endpoints, method, operation)
         endpoint.require_permission(user)
         values |= dict(parse_qsl(form, keep_blank_values=True))
-        found = endpoint.handler(Call(self._maas, user, in_path, values))
+        found = endpoint.handler(MaasApiRequest(self._maas, user, in_path, values))
         return found if isinstance(found, EndpointResponse) else EndpointResponse(found)
 
     def _authenticate(
-        self, endpoints: list[Endpoint], method: str, operation: str | None, login: str | None
+        self, endpoints: list[MaasRoute], method: str, operation: str | None, login: str | None
     ) -> User | None:
         if any(each.open_to_all and each.method == method for each in endpoints):
             return None
@@ -75,7 +83,7 @@ class Api:
 class _Handler(BaseHTTPRequestHandler):
     """Handles the HTTP requests of one keep-alive connection."""
 
-    server: Server
+    server: MaasHttpsServer
     protocol_version = "HTTP/1.1"
     server_version = "TwistedWeb/24.3.0"
     sys_version = ""
@@ -111,12 +119,14 @@ class _Handler(BaseHTTPRequestHandler):
         """Log nothing, because drills send many requests."""
 
 
-class Server(ThreadingHTTPServer):
+class MaasHttpsServer(ThreadingHTTPServer):
     """An HTTPS server that does each TLS handshake in the connection's thread, with a timeout."""
 
     daemon_threads = True
 
-    def __init__(self, address: tuple[str, int], api: Api, context: ssl.SSLContext) -> None:
+    def __init__(
+        self, address: tuple[str, int], api: MaasApiDispatcher, context: ssl.SSLContext
+    ) -> None:
         super().__init__(address, _Handler)
         self.api = api
         self._context = context

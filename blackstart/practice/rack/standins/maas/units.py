@@ -40,7 +40,7 @@ class UnitControl(Protocol):
         """Restart a unit and wait until it runs; return the error, or an empty string."""
 
 
-class Systemd:
+class SystemdUnitControl:
     """Controls units through the guest's real systemd."""
 
     def states(self, *units: str) -> Mapping[str, UnitState]:

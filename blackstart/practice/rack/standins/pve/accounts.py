@@ -111,7 +111,7 @@ def parse_accounts(text: str) -> Accounts:
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
+class AuthenticatedToken:
     """An authenticated API token, such as ``root@pam!name``, with its privileges."""
 
     subject: str
@@ -127,14 +127,14 @@ class Identity:
             raise Forbidden(f"{path}, {'|'.join(privileges)}")
 
 
-def authenticate_token(etc_pve: Path, header: str | None) -> Identity:
+def authenticate_token(etc_pve: Path, header: str | None) -> AuthenticatedToken:
     """Return the owner of the token in an ``Authorization`` header; raises ``Unauthorized``."""
     if header is None:
         raise Unauthorized("No ticket")
     if header.startswith("PVEPeer=") and hmac.compare_digest(
         header.encode(), peer_ticket(etc_pve).encode()
     ):
-        return Identity(ROOT, parse_accounts(_read_if_exists(etc_pve / "user.cfg")))
+        return AuthenticatedToken(ROOT, parse_accounts(_read_if_exists(etc_pve / "user.cfg")))
     match = _TOKEN.search(header)
     lines = _read_if_exists(etc_pve / "priv/token.cfg").splitlines()
     hashes = dict(line.split() for line in lines if line)
@@ -142,7 +142,7 @@ def authenticate_token(etc_pve: Path, header: str | None) -> Identity:
         hashes.get(match["token"], ""), hashed_token(match["value"])
     ):
         raise Unauthorized("Authentication failed!")
-    return Identity(match["token"], parse_accounts(_read_if_exists(etc_pve / "user.cfg")))
+    return AuthenticatedToken(match["token"], parse_accounts(_read_if_exists(etc_pve / "user.cfg")))
 
 
 def peer_ticket(etc_pve: Path) -> str:

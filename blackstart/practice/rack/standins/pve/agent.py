@@ -5,17 +5,17 @@ from __future__ import annotations
 from typing import Any
 
 from .errors import Died
-from .guests import Guest
-from .node import Node
+from .guests import GuestId
+from .node import EmulatedNode
 from .power import vitals_of
-from .runtime import StillRunning
+from .runtime import UnfinishedCommand
 
 Entry = dict[str, Any]
 _FAMILY = {"inet": "ipv4", "inet6": "ipv6"}
 _COUNTERS = {"bytes": "bytes", "packets": "packets", "errs": "errors", "dropped": "dropped"}
 
 
-def interfaces(node: Node, guest: Guest) -> list[Entry]:
+def interfaces(node: EmulatedNode, guest: GuestId) -> list[Entry]:
     """Answer ``guest-network-get-interfaces`` from ``ip -j -s addr`` in the guest."""
     _require_agent(node, guest)
     return [
@@ -36,11 +36,13 @@ def interfaces(node: Node, guest: Guest) -> list[Entry]:
     ]
 
 
-def execute(node: Node, guest: Guest, words: list[str], timeout_s: int, stdin: bytes) -> Entry:
+def execute(
+    node: EmulatedNode, guest: GuestId, words: list[str], timeout_s: int, stdin: bytes
+) -> Entry:
     """Answer ``guest-exec`` with the command's result, or only its pid if it is still running."""
     _require_agent(node, guest)
     ended = node.runtime.execute(guest.vmid, words, timeout_s, stdin)
-    if isinstance(ended, StillRunning):
+    if isinstance(ended, UnfinishedCommand):
         return {"pid": ended.pid}
     answer: Entry = {"exitcode": ended.exit_code, "exited": 1}
     said = {"out-data": ended.output, "err-data": ended.errors}
@@ -52,7 +54,7 @@ def addresses(link: Entry) -> list[Entry]:
     return [a for a in link.get("addr_info", []) if a.get("family") in _FAMILY and "local" in a]
 
 
-def _require_agent(node: Node, guest: Guest) -> None:
+def _require_agent(node: EmulatedNode, guest: GuestId) -> None:
     if not node.guests.config(guest).has_agent:
         raise Died("No QEMU guest agent configured")
     if not vitals_of(node, guest).running:

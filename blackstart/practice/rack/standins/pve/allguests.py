@@ -15,10 +15,10 @@ from itertools import groupby
 from .accounts import ROOT
 from .errors import Died
 from .guestconfig import GuestConfig
-from .guests import Guest
-from .node import Node, this_node
+from .guests import GuestId
+from .node import EmulatedNode, this_node
 from .power import Work, shutdown, start, task_kind, vitals_of
-from .propertystring import Startup
+from .propertystring import GuestStartupOrder
 from .tasks import OK, Task
 
 LAST = 2**31
@@ -39,7 +39,7 @@ def main(arguments: list[str]) -> int:
     return 0 if status == OK else 1
 
 
-def start_all(node: Node) -> Work:
+def start_all(node: EmulatedNode) -> Work:
     """Wait indefinitely for quorum, then start every guest that has ``onboot``, in order.
 
     A guest that fails to start does not stop the others or fail this task. The failure is in that
@@ -58,7 +58,7 @@ def start_all(node: Node) -> Work:
     return start_guests_in_order
 
 
-def stop_all(node: Node) -> Work:
+def stop_all(node: EmulatedNode) -> Work:
     """Shut every running guest down in reverse order, those with the same order together."""
 
     def shut_down_guests_in_reverse_order(task: Task) -> None:
@@ -72,7 +72,7 @@ def stop_all(node: Node) -> Work:
     return shut_down_guests_in_reverse_order
 
 
-def _await_quorum(node: Node, task: Task) -> None:
+def _await_quorum(node: EmulatedNode, task: Task) -> None:
     if node.membership().quorate:
         return
     task.log_line("waiting for quorum ...")
@@ -81,7 +81,7 @@ def _await_quorum(node: Node, task: Task) -> None:
     task.log_line("got quorum")
 
 
-def _remove_backup_locks(node: Node, task: Task) -> None:
+def _remove_backup_locks(node: EmulatedNode, task: Task) -> None:
     """Remove the guests' backup locks, which are stale after a boot."""
     for guest, config in node.guests.configs(node.name):
         if config.values.get("lock") == "backup":
@@ -92,20 +92,20 @@ def _remove_backup_locks(node: Node, task: Task) -> None:
             task.log_line(f"removed left over backup lock from '{guest.vmid}'!")
 
 
-def _start_order_key(pair: tuple[Guest, GuestConfig]) -> tuple[int, int]:
+def _start_order_key(pair: tuple[GuestId, GuestConfig]) -> tuple[int, int]:
     guest, config = pair
     order = _startup_or_default(config).order
     return (LAST if order is None else order, guest.vmid)
 
 
-def _startup_or_default(config: GuestConfig) -> Startup:
+def _startup_or_default(config: GuestConfig) -> GuestStartupOrder:
     try:
         return config.startup
     except Died:
-        return Startup()  # an unreadable line sets neither order nor delays
+        return GuestStartupOrder()  # an unreadable line sets neither order nor delays
 
 
-def _start_one(node: Node, guest: Guest, config: GuestConfig, task: Task) -> None:
+def _start_one(node: EmulatedNode, guest: GuestId, config: GuestConfig, task: Task) -> None:
     task.log_line(f"Starting {guest.title}")
     kind = task_kind(guest, "start")
     status = node.tasks.run(kind, str(guest.vmid), ROOT, start(node, guest))
@@ -118,7 +118,7 @@ def _start_one(node: Node, guest: Guest, config: GuestConfig, task: Task) -> Non
     time.sleep(DEFAULT_UP_S[guest.kind] if up_s is None else up_s)
 
 
-def _stop_one(node: Node, guest: Guest, config: GuestConfig, task: Task) -> None:
+def _stop_one(node: EmulatedNode, guest: GuestId, config: GuestConfig, task: Task) -> None:
     down_s = _startup_or_default(config).down_s
     timeout_s = DEFAULT_DOWN_S if down_s is None else down_s
     task.log_line(f"Stopping {guest.title} (timeout = {timeout_s} seconds)")

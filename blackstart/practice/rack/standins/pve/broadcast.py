@@ -11,23 +11,23 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from .layout import Layout
+from .layout import NodePaths
 
 if TYPE_CHECKING:
-    from .tasks import Tasks
+    from .tasks import TaskManager
 
 EXPIRES_S = 300
 """Proxmox VE drops a node's values this long after the last update."""
 TASKS_TOLD = 25
 
 
-class Broadcast:
+class StatusBroadcast:
     """Status values that the cluster's nodes publish to each other, such as their task lists.
 
     The latest value is kept for each node and key, and expires if it is not refreshed.
     """
 
-    def __init__(self, layout: Layout) -> None:
+    def __init__(self, layout: NodePaths) -> None:
         self._directory = layout.status
         self._node = layout.node
 
@@ -59,7 +59,7 @@ class Broadcast:
             values[path.name] = (record["at"], record["value"])
         return values
 
-    def announce_tasks(self, tasks: Tasks) -> None:
+    def announce_tasks(self, tasks: TaskManager) -> None:
         """Publish the newest tasks of this node, as ``/cluster/tasks`` shows them."""
         active = [upid.fields() for upid in tasks.active()]
         finished = [

@@ -8,8 +8,8 @@ from dataclasses import replace
 from .configkeys import GuestKind, require_valid
 from .errors import BadParameters, Died
 from .guestconfig import GuestConfig, parse_config
-from .guests import Guest, require_unlocked
-from .node import Node
+from .guests import GuestId, require_unlocked
+from .node import EmulatedNode
 from .power import vitals_of
 
 _AT_ONCE: Mapping[GuestKind, str] = {
@@ -22,7 +22,7 @@ _AT_ONCE: Mapping[GuestKind, str] = {
 
 
 def change_config(
-    node: Node, guest: Guest, values: Mapping[str, str], delete: frozenset[str]
+    node: EmulatedNode, guest: GuestId, values: Mapping[str, str], delete: frozenset[str]
 ) -> None:
     """Set ``values`` and remove the keys in ``delete`` in a guest's configuration.
 
@@ -40,7 +40,7 @@ def change_config(
         node.guests.write(guest, changed)
 
 
-def unlock(node: Node, guest: Guest) -> None:
+def unlock(node: EmulatedNode, guest: GuestId) -> None:
     """Remove the lock from a guest's configuration, whichever operation set it."""
     with node.guests.locked(guest):
         node.guests.write(guest, _with_changes(node.guests.config(guest), {}, frozenset({"lock"})))
@@ -92,7 +92,7 @@ def _free_unused_key(values: Mapping[str, str]) -> str:
     return next(f"unused{n}" for n in range(len(values) + 1) if f"unused{n}" not in values)
 
 
-def _require_new_volumes(node: Node, guest: Guest, values: Mapping[str, str]) -> None:
+def _require_new_volumes(node: EmulatedNode, guest: GuestId, values: Mapping[str, str]) -> None:
     raw = "".join(f"{key}: {text}\n" for key, text in values.items())
     for drive in parse_config(guest.kind, raw.encode()).drives():
         if drive.volume.startswith("/"):

@@ -13,7 +13,7 @@ from urllib.parse import quote, unquote
 
 from .configkeys import GuestKind, convert
 from .errors import Died
-from .propertystring import Startup, parse, parse_startup
+from .propertystring import GuestStartupOrder, parse, parse_startup
 
 PENDING = "PENDING"
 _DRIVES = ("ide", "sata", "scsi", "virtio", "efidisk", "tpmstate", "rootfs", "mp")
@@ -66,7 +66,7 @@ class GuestConfig:
         return self.values.get("onboot") == "1"
 
     @property
-    def startup(self) -> Startup:
+    def startup(self) -> GuestStartupOrder:
         """The guest's start order and delays. Raises ``Died`` if they cannot be parsed."""
         return parse_startup(self.values.get("startup", ""))
 

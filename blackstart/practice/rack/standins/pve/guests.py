@@ -13,7 +13,7 @@ from .configkeys import GuestKind
 from .errors import Died
 from .files import may_not_write, sync_directory, write_atomically
 from .guestconfig import GuestConfig, format_config, parse_config
-from .layout import Layout
+from .layout import NodePaths
 from .members import read_membership
 
 LOCK_TIMEOUT_S = 10
@@ -22,7 +22,7 @@ SHORT: dict[GuestKind, str] = {"qemu": "VM", "lxc": "CT"}
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Guest:
+class GuestId:
     """A guest's number, kind and node."""
 
     vmid: int
@@ -40,31 +40,31 @@ class Guest:
         return f"{SHORT[self.kind]} {self.vmid}"
 
 
-class Guests:
+class GuestConfigStore:
     """Reads and writes the configuration files of guests; those of other nodes are read-only."""
 
-    def __init__(self, layout: Layout) -> None:
+    def __init__(self, layout: NodePaths) -> None:
         self._layout = layout
 
-    def guest_on_this_node(self, vmid: int, kind: GuestKind) -> Guest:
+    def guest_on_this_node(self, vmid: int, kind: GuestKind) -> GuestId:
         """Return the guest with this id on this node, whether or not it exists."""
-        return Guest(vmid, kind, self._layout.node)
+        return GuestId(vmid, kind, self._layout.node)
 
-    def of_node(self, node: str, kind: GuestKind | None = None) -> list[Guest]:
+    def of_node(self, node: str, kind: GuestKind | None = None) -> list[GuestId]:
         """Return every guest with a configuration below a node, by number."""
         kinds: tuple[GuestKind, ...] = (kind,) if kind else ("qemu", "lxc")
         found = []
         for each in kinds:
             directory = self._layout.etc_pve / "nodes" / node / DIRECTORY[each]
             stems = (path.stem for path in directory.glob("*.conf"))
-            found += [Guest(int(stem), each, node) for stem in stems if stem.isdigit()]
+            found += [GuestId(int(stem), each, node) for stem in stems if stem.isdigit()]
         return sorted(found)
 
     def nodes(self) -> list[str]:
         """Return the nodes that have a directory in ``/etc/pve``, members or not."""
         return sorted(path.name for path in (self._layout.etc_pve / "nodes").glob("*"))
 
-    def config(self, guest: Guest) -> GuestConfig:
+    def config(self, guest: GuestId) -> GuestConfig:
         """Read a configuration; raises ``Died`` as the API does when there is none."""
         try:
             return parse_config(guest.kind, self._config_path(guest).read_bytes())
@@ -73,7 +73,7 @@ class Guests:
 
     def configs(
         self, node: str, kind: GuestKind | None = None
-    ) -> Iterator[tuple[Guest, GuestConfig]]:
+    ) -> Iterator[tuple[GuestId, GuestConfig]]:
         """Return every guest of a node with its configuration, except one that was just deleted."""
         for guest in self.of_node(node, kind):
             try:
@@ -81,7 +81,7 @@ class Guests:
             except Died:
                 continue
 
-    def write(self, guest: Guest, config: GuestConfig) -> None:
+    def write(self, guest: GuestId, config: GuestConfig) -> None:
         """Replace a guest's configuration. Raises ``Died`` if ``/etc/pve`` is not writable.
 
         Quorum is checked separately, because the file system becomes read-only only a moment after
@@ -89,20 +89,20 @@ class Guests:
         """
         write_atomically(self._writable_config_path(guest), format_config(config))
 
-    def remove(self, guest: Guest) -> None:
+    def remove(self, guest: GuestId) -> None:
         """Delete a configuration; raises ``Died`` as ``write`` does."""
         path = self._writable_config_path(guest)
         path.unlink()
         sync_directory(path.parent)
 
-    def _writable_config_path(self, guest: Guest) -> Path:
+    def _writable_config_path(self, guest: GuestId) -> Path:
         path = self._config_path(guest)
         if not read_membership(self._layout.members_file, self._layout.node).quorate:
             raise may_not_write(path)
         return path
 
     @contextmanager
-    def locked(self, guest: Guest) -> Iterator[None]:
+    def locked(self, guest: GuestId) -> Iterator[None]:
         """Hold the guest's lock file; raises ``Died`` when another process has it for too long."""
         path = self._layout.locks / "qemu-server" / f"lock-{guest.vmid}.conf"
         if guest.kind == "lxc":
@@ -116,11 +116,11 @@ class Guests:
                 time.sleep(0.1)
             yield
 
-    def _config_path(self, guest: Guest) -> Path:
+    def _config_path(self, guest: GuestId) -> Path:
         return self._layout.etc_pve / guest.config_name
 
 
-def require_unlocked(guest: Guest, config: GuestConfig) -> None:
+def require_unlocked(guest: GuestId, config: GuestConfig) -> None:
     """Raise ``Died`` when a backup or another operation has locked the guest's configuration."""
     lock = config.values.get("lock")
     if lock:

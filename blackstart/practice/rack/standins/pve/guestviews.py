@@ -6,16 +6,16 @@ import os
 from typing import Any
 
 from .guestconfig import GuestConfig
-from .guests import Guest
+from .guests import GuestId
 from .propertystring import parse, size_bytes
-from .runtime import Vitals
+from .runtime import GuestStatus
 
 _PRESSURE = dict.fromkeys(
     (f"pressure{what}{how}" for what in ("cpu", "io", "memory") for how in ("some", "full")), 0
 )
 
 
-def guest_list_row(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]:
+def guest_list_row(guest: GuestId, config: GuestConfig, vitals: GuestStatus) -> dict[str, Any]:
     """Return a row of ``/nodes/NODE/qemu`` or ``lxc``."""
     view: dict[str, Any] = {
         "vmid": guest.vmid,
@@ -44,7 +44,7 @@ def guest_list_row(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[st
     return view
 
 
-def current_status_json(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]:
+def current_status_json(guest: GuestId, config: GuestConfig, vitals: GuestStatus) -> dict[str, Any]:
     """Return a guest's ``status/current``: its list row, plus fields shown only for a
     single guest.
     """
@@ -63,7 +63,7 @@ def current_status_json(guest: Guest, config: GuestConfig, vitals: Vitals) -> di
     return view
 
 
-def cluster_resource_entry(guest: Guest, stats: dict[str, Any] | None) -> dict[str, Any]:
+def cluster_resource_entry(guest: GuestId, stats: dict[str, Any] | None) -> dict[str, Any]:
     """Return a guest's entry in ``/cluster/resources``, from its node's last published values."""
     view: dict[str, Any] = {
         "id": f"{guest.kind}/{guest.vmid}",
@@ -76,7 +76,7 @@ def cluster_resource_entry(guest: Guest, stats: dict[str, Any] | None) -> dict[s
     return view | stats
 
 
-def resource_stats(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]:
+def resource_stats(guest: GuestId, config: GuestConfig, vitals: GuestStatus) -> dict[str, Any]:
     """Return the values about a guest that its node publishes every ten seconds."""
     row = guest_list_row(guest, config, vitals)
     shown = (

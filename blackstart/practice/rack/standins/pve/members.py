@@ -17,7 +17,7 @@ from .errors import Died
 
 
 @dataclass(frozen=True, slots=True)
-class Member:
+class MemberNode:
     """A cluster node; ``node_id`` is its corosync id, or 0 if there is no cluster."""
 
     name: str
@@ -27,7 +27,7 @@ class Member:
 
 
 @dataclass(frozen=True, slots=True)
-class Cluster:
+class ClusterInfo:
     """A cluster's name and quorum state; ``version`` is corosync's configuration version."""
 
     name: str
@@ -40,8 +40,8 @@ class Membership:
     """The members by name, and the cluster; ``cluster`` is None for a standalone node."""
 
     node: str
-    members: Mapping[str, Member] = field(default_factory=dict)
-    cluster: Cluster | None = None
+    members: Mapping[str, MemberNode] = field(default_factory=dict)
+    cluster: ClusterInfo | None = None
 
     @property
     def quorate(self) -> bool:
@@ -82,10 +82,10 @@ def read_membership(path: Path, node: str) -> Membership:
     return Membership(
         node=node,
         members={
-            name: Member(name, entry["id"], bool(entry["online"]), entry.get("ip", ""))
+            name: MemberNode(name, entry["id"], bool(entry["online"]), entry.get("ip", ""))
             for name, entry in content["nodelist"].items()
         },
-        cluster=Cluster(cluster["name"], cluster["version"], bool(cluster["quorate"])),
+        cluster=ClusterInfo(cluster["name"], cluster["version"], bool(cluster["quorate"])),
     )
 
 

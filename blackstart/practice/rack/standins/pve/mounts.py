@@ -16,7 +16,7 @@ _NETWORKED = ("nfs", "cifs", "fuse", "9p")
 
 
 @dataclass(frozen=True, slots=True)
-class Space:
+class FilesystemUsage:
     """Size of a file system, in bytes."""
 
     total: int
@@ -52,7 +52,7 @@ def is_reachable(path: Path, networked: bool) -> bool:
         return False
 
 
-def file_system_usage(path: Path, networked: bool) -> Space | None:
+def file_system_usage(path: Path, networked: bool) -> FilesystemUsage | None:
     """Return the size of a path's file system, or ``None`` if it is missing or too slow."""
     if not networked:
         if not path.is_dir():
@@ -69,11 +69,11 @@ def file_system_usage(path: Path, networked: bool) -> Space | None:
         if answer.returncode != 0:
             return None
         block, total, free, available = map(int, answer.stdout.split())
-    return Space(block * total, block * (total - free), block * available)
+    return FilesystemUsage(block * total, block * (total - free), block * available)
 
 
 @dataclass(frozen=True, slots=True)
-class FoundFile:
+class StorageFile:
     """A file in a storage, with its relative path, sizes in bytes and change time in seconds."""
 
     path: str
@@ -82,7 +82,7 @@ class FoundFile:
     ctime: int
 
 
-def list_files(directory: Path) -> list[FoundFile]:
+def list_files(directory: Path) -> list[StorageFile]:
     """List the regular files at most two levels down. Raises ``Died`` on a timeout."""
     if not directory.is_dir():
         return []
@@ -94,7 +94,7 @@ def list_files(directory: Path) -> list[FoundFile]:
     found = []
     for record in filter(None, answer.stdout.split("\0")):
         size, blocks, changed, path = record.split(" ", 3)
-        found.append(FoundFile(path, int(size), int(blocks) * 512, int(float(changed))))
+        found.append(StorageFile(path, int(size), int(blocks) * 512, int(float(changed))))
     return found
 
 

@@ -4,25 +4,25 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from .broadcast import Broadcast
-from .guests import Guests
-from .layout import GUEST_PROGRAM, Layout
+from .broadcast import StatusBroadcast
+from .guests import GuestConfigStore
+from .layout import GUEST_PROGRAM, NodePaths
 from .members import Membership, read_membership
-from .runtime import GuestRuntime, ProgramRuntime
-from .storage import Storage
-from .tasks import Tasks
+from .runtime import GuestRuntime, HelperProgramRuntime
+from .storage import StorageManager
+from .tasks import TaskManager
 
 
 @dataclass(frozen=True, slots=True)
-class Node:
+class EmulatedNode:
     """One hypervisor of the stand-in: its paths, guests, storages and tasks."""
 
-    layout: Layout
+    layout: NodePaths
     runtime: GuestRuntime
-    guests: Guests
-    storage: Storage
-    tasks: Tasks
-    broadcast: Broadcast
+    guests: GuestConfigStore
+    storage: StorageManager
+    tasks: TaskManager
+    broadcast: StatusBroadcast
 
     @property
     def name(self) -> str:
@@ -34,19 +34,19 @@ class Node:
         return read_membership(self.layout.members_file, self.name)
 
 
-def make_node(layout: Layout, runtime: GuestRuntime) -> Node:
-    """Create a ``Node`` with all of its components."""
-    broadcast = Broadcast(layout)
-    return Node(
+def make_node(layout: NodePaths, runtime: GuestRuntime) -> EmulatedNode:
+    """Create an ``EmulatedNode`` with all of its components."""
+    broadcast = StatusBroadcast(layout)
+    return EmulatedNode(
         layout=layout,
         runtime=runtime,
-        guests=Guests(layout),
-        storage=Storage(layout),
-        tasks=Tasks(layout.task_logs, layout.node, broadcast.announce_tasks),
+        guests=GuestConfigStore(layout),
+        storage=StorageManager(layout),
+        tasks=TaskManager(layout.task_logs, layout.node, broadcast.announce_tasks),
         broadcast=broadcast,
     )
 
 
-def this_node() -> Node:
+def this_node() -> EmulatedNode:
     """Return the node on which this process runs, with its real guests."""
-    return make_node(Layout.for_this_machine(), ProgramRuntime(GUEST_PROGRAM))
+    return make_node(NodePaths.for_this_machine(), HelperProgramRuntime(GUEST_PROGRAM))

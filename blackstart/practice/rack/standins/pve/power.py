@@ -12,9 +12,9 @@ from pathlib import Path
 from .accounts import ROOT
 from .errors import Died
 from .guestconfig import Drive, GuestConfig
-from .guests import Guest, require_unlocked
-from .node import Node
-from .runtime import STOPPED, Vitals
+from .guests import GuestId, require_unlocked
+from .node import EmulatedNode
+from .runtime import STOPPED, GuestStatus
 from .tasks import Task
 
 Work = Callable[[Task], None]
@@ -24,17 +24,17 @@ NO_EFI_DISK = "no efidisk configured! Using temporary efivars disk."
 _PREFIX = {"qemu": "qm", "lxc": "vz"}
 
 
-def task_kind(guest: Guest, verb: str) -> str:
+def task_kind(guest: GuestId, verb: str) -> str:
     """Return the task type of an operation on a guest, such as ``qmstart`` or ``vzshutdown``."""
     return f"{_PREFIX[guest.kind]}{verb}"
 
 
-def vitals_of(node: Node, guest: Guest) -> Vitals:
+def vitals_of(node: EmulatedNode, guest: GuestId) -> GuestStatus:
     """Return the guest's present state."""
     return node.runtime.vitals().get(guest.vmid, STOPPED)
 
 
-def start(node: Node, guest: Guest) -> Work:
+def start(node: EmulatedNode, guest: GuestId) -> Work:
     """Start a guest whose volumes all exist."""
 
     def start_guest(task: Task) -> None:
@@ -55,7 +55,7 @@ def start(node: Node, guest: Guest) -> Work:
     return start_guest
 
 
-def stop(node: Node, guest: Guest) -> Work:
+def stop(node: EmulatedNode, guest: GuestId) -> Work:
     """Kill a guest; no error when it is stopped already."""
 
     def kill_guest(_task: Task) -> None:
@@ -68,7 +68,7 @@ def stop(node: Node, guest: Guest) -> Work:
 
 
 def shutdown(
-    node: Node, guest: Guest, *, timeout_s: int | None = None, force: bool = False
+    node: EmulatedNode, guest: GuestId, *, timeout_s: int | None = None, force: bool = False
 ) -> Work:
     """Ask a guest to power off; ``force`` kills it after the timeout.
 
@@ -86,7 +86,7 @@ def shutdown(
     return shut_down_guest
 
 
-def reboot(node: Node, guest: Guest, *, timeout_s: int | None = None) -> Work:
+def reboot(node: EmulatedNode, guest: GuestId, *, timeout_s: int | None = None) -> Work:
     """Return the work of a reboot task. As in Proxmox VE, a VM is started by a separate task."""
 
     def reboot_guest(task: Task) -> None:
@@ -106,7 +106,9 @@ def _shutdown_timeout_s(config: GuestConfig, timeout_s: int | None) -> int:
     return SHUTDOWN_TIMEOUT_S if down_s is None else down_s
 
 
-def _power_down(node: Node, guest: Guest, timeout_s: int, force: bool, task: Task) -> None:
+def _power_down(
+    node: EmulatedNode, guest: GuestId, timeout_s: int, force: bool, task: Task
+) -> None:
     if node.runtime.shutdown(guest.vmid, timeout_s):
         return
     if guest.kind == "qemu":
@@ -121,7 +123,7 @@ def _power_down(node: Node, guest: Guest, timeout_s: int, force: bool, task: Tas
     node.runtime.stop(guest.vmid)
 
 
-def _require_volumes(node: Node, config: GuestConfig) -> None:
+def _require_volumes(node: EmulatedNode, config: GuestConfig) -> None:
     for drive in config.drives():
         if drive.volume.startswith("/"):
             continue  # a device or a bind mount, which is on no store
@@ -131,7 +133,7 @@ def _require_volumes(node: Node, config: GuestConfig) -> None:
             node.storage.require_volume(drive.volume)
 
 
-def _generate_cloud_init(node: Node, drive: Drive) -> None:
+def _generate_cloud_init(node: EmulatedNode, drive: Drive) -> None:
     """Create a missing cloud-init drive; Proxmox VE generates it at each start."""
     path: Path = node.storage.volume_path(drive.volume)
     if not path.exists():
@@ -140,7 +142,7 @@ def _generate_cloud_init(node: Node, drive: Drive) -> None:
             stream.truncate(CLOUD_INIT_BYTES)
 
 
-def _require_bridges(node: Node, config: GuestConfig) -> None:
+def _require_bridges(node: EmulatedNode, config: GuestConfig) -> None:
     for bridge in config.bridges():
         if not (node.layout.interfaces / bridge).exists():
             raise Died(f"bridge '{bridge}' does not exist")

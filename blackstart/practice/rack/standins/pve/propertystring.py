@@ -31,7 +31,7 @@ def size_bytes(text: str) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Startup:
+class GuestStartupOrder:
     """A guest's order and delays at boot and shutdown; delays in seconds.
 
     A guest without ``order`` follows all that have one.
@@ -42,7 +42,7 @@ class Startup:
     down_s: int | None = None
 
 
-def parse_startup(text: str) -> Startup:
+def parse_startup(text: str) -> GuestStartupOrder:
     """Read ``[[order=]N][,up=N][,down=N]``; raises ``Died`` on anything else."""
     properties = parse(text, "order")
     if set(properties) - {"order", "up", "down"} or not all(
@@ -50,4 +50,4 @@ def parse_startup(text: str) -> Startup:
     ):
         raise Died("unable to parse startup options")
     numbers = {key: int(value) for key, value in properties.items()}
-    return Startup(numbers.get("order"), numbers.get("up"), numbers.get("down"))
+    return GuestStartupOrder(numbers.get("order"), numbers.get("up"), numbers.get("down"))

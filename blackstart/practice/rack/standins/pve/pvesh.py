@@ -24,8 +24,8 @@ from urllib.parse import quote, urlencode
 from .accounts import authenticate_token, peer_ticket
 from .endpoints import make_router
 from .errors import BadParameters, Died, NotImplementedHere
-from .node import Node
-from .routing import Call, Page
+from .node import EmulatedNode
+from .routing import PveApiRequest, ResultPage
 
 SOCKET = Path("/run/pvesh.sock")
 METHODS = {"get": "GET", "create": "POST"}
@@ -35,10 +35,10 @@ TASK_POLL_S = 0.2
 PROXY_FAILED = "proxy handler failed: command 'ssh' failed: exit code 255"
 
 
-class Pvesh:
+class PveshEmulator:
     """Emulates the pvesh command on one node; ``port`` is the API port of the other nodes."""
 
-    def __init__(self, node: Node, port: int) -> None:
+    def __init__(self, node: EmulatedNode, port: int) -> None:
         self._node = node
         self._port = port
         self._router = make_router()
@@ -73,8 +73,8 @@ class Pvesh:
         endpoint, in_path = self._router.find(method, f"/{path}")
         etc_pve = self._node.layout.etc_pve
         root = authenticate_token(etc_pve, peer_ticket(etc_pve))
-        data = endpoint.handler(Call(self._node, root, {**values, **in_path}))
-        return data.data if isinstance(data, Page) else data
+        data = endpoint.handler(PveApiRequest(self._node, root, {**values, **in_path}))
+        return data.data if isinstance(data, ResultPage) else data
 
     def _wait_for(self, node: str, upid: str) -> str:
         """Wait for a task, and return its error text, or "" if it succeeded.
@@ -111,7 +111,7 @@ class Pvesh:
 
 
 @contextmanager
-def serving(pvesh: Pvesh, path: Path = SOCKET) -> Iterator[None]:
+def serving(pvesh: PveshEmulator, path: Path = SOCKET) -> Iterator[None]:
     """Serve commands on a socket that only this user may open."""
 
     class Handler(StreamRequestHandler):

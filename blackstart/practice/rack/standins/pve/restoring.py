@@ -13,9 +13,9 @@ from dataclasses import replace
 
 from .errors import Died
 from .guestconfig import GuestConfig, parse_config
-from .guests import SHORT, Guest, require_unlocked
+from .guests import SHORT, GuestId, require_unlocked
 from .guestviews import boot_disk_key
-from .node import Node
+from .node import EmulatedNode
 from .power import Work, vitals_of
 from .propertystring import size_bytes
 from .tasks import Task
@@ -25,7 +25,9 @@ _CONTENT = {"qemu": "images", "lxc": "rootdir"}
 _NOT_KEPT = ("lock", "parent", "unused")
 
 
-def restore(node: Node, guest: Guest, archive: str, store: str, changed: Mapping[str, str]) -> Work:
+def restore(
+    node: EmulatedNode, guest: GuestId, archive: str, store: str, changed: Mapping[str, str]
+) -> Work:
     """Return the work of a task that restores a backup as a new guest.
 
     ``changed`` overrides values of the backed-up configuration. Raises ``Died``, before changing
@@ -59,7 +61,9 @@ def restore(node: Node, guest: Guest, archive: str, store: str, changed: Mapping
     return restore_guest
 
 
-def _restore_disks(node: Node, guest: Guest, archive: str, store: str, task: Task) -> GuestConfig:
+def _restore_disks(
+    node: EmulatedNode, guest: GuestId, archive: str, store: str, task: Task
+) -> GuestConfig:
     """Restore a backup's disks, and return its configuration, updated to use the new disks."""
     text = node.storage.archived_configuration(archive)
     config = parse_config(guest.kind, text.encode())
@@ -96,7 +100,7 @@ def _restore_disks(node: Node, guest: Guest, archive: str, store: str, task: Tas
     return replace(config, values=values, pending={}, snapshots="")
 
 
-def destroy(node: Node, guest: Guest, *, unreferenced: bool) -> Work:
+def destroy(node: EmulatedNode, guest: GuestId, *, unreferenced: bool) -> Work:
     """Return the work of a task that deletes a stopped guest and its disks.
 
     With ``unreferenced``, disks that carry its id but are not in its configuration are deleted too.

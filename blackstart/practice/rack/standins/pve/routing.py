@@ -7,26 +7,26 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from .accounts import Identity
+from .accounts import AuthenticatedToken
 from .errors import NotImplementedHere
-from .node import Node
+from .node import EmulatedNode
 
 _PLACEHOLDER = re.compile(r"\{(\w+)\}")
 
 
 @dataclass(frozen=True, slots=True)
-class Call:
+class PveApiRequest:
     """An API request that has passed all checks; ``values`` has its path, query and
     form as text.
     """
 
-    node: Node
-    identity: Identity
+    node: EmulatedNode
+    identity: AuthenticatedToken
     values: Mapping[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class Page:
+class ResultPage:
     """A part of a longer list, with the length of the whole list."""
 
     data: Sequence[Any]
@@ -34,7 +34,7 @@ class Page:
 
 
 @dataclass(frozen=True, slots=True)
-class Endpoint:
+class PveRoute:
     """One HTTP method on one API path.
 
     ``needs`` is an ACL path followed by privileges, any one of which the caller must have there.
@@ -43,7 +43,7 @@ class Endpoint:
 
     method: str
     path: str
-    handler: Callable[[Call], Any]
+    handler: Callable[[PveApiRequest], Any]
     parameters: tuple[str, ...] = ()
     needs: tuple[str, ...] = ()
 
@@ -51,11 +51,11 @@ class Endpoint:
 class Router:
     """Finds the endpoint for a request's method and path."""
 
-    def __init__(self, endpoints: Sequence[Endpoint]) -> None:
+    def __init__(self, endpoints: Sequence[PveRoute]) -> None:
         self.endpoints = tuple(endpoints)
         self._patterns = [(_path_pattern(endpoint.path), endpoint) for endpoint in endpoints]
 
-    def find(self, method: str, path: str) -> tuple[Endpoint, dict[str, str]]:
+    def find(self, method: str, path: str) -> tuple[PveRoute, dict[str, str]]:
         """Return the endpoint and the parameters in its path; raises ``NotImplementedHere``."""
         for pattern, endpoint in self._patterns:
             match = pattern.fullmatch(path)

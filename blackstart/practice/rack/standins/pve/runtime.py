@@ -26,7 +26,7 @@ FILL_TIMEOUT_S = 3600
 
 
 @dataclass(frozen=True, slots=True)
-class Vitals:
+class GuestStatus:
     """A guest's present state: uptime in seconds, memory in bytes."""
 
     running: bool
@@ -35,11 +35,11 @@ class Vitals:
     memory_bytes: int = 0
 
 
-STOPPED = Vitals(running=False)
+STOPPED = GuestStatus(running=False)
 
 
 @dataclass(frozen=True, slots=True)
-class Ended:
+class GuestCommandResult:
     """The result of a command in a guest; output that is not UTF-8 is kept as surrogates."""
 
     exit_code: int
@@ -48,7 +48,7 @@ class Ended:
 
 
 @dataclass(frozen=True, slots=True)
-class StillRunning:
+class UnfinishedCommand:
     """A command in a guest that had not finished when the wait for it ended."""
 
     pid: int
@@ -57,7 +57,7 @@ class StillRunning:
 class GuestRuntime(Protocol):
     """Starts, stops and observes guests; every call has a timeout."""
 
-    def vitals(self) -> Mapping[int, Vitals]:
+    def vitals(self) -> Mapping[int, GuestStatus]:
         """Return the state of each guest on this node; a guest that is not listed is stopped."""
 
     def start(self, vmid: int) -> None:
@@ -77,23 +77,23 @@ class GuestRuntime(Protocol):
 
     def execute(
         self, vmid: int, words: list[str], timeout_s: int, stdin: bytes | None
-    ) -> Ended | StillRunning:
+    ) -> GuestCommandResult | UnfinishedCommand:
         """Run a command inside the guest; without ``stdin`` it reads that of this process."""
 
     def extract_backup_to_disk(self, disk: Path, archive: Path) -> None:
         """Write a backup's files onto a new disk; raises ``Died`` when that fails."""
 
 
-class ProgramRuntime:
+class HelperProgramRuntime:
     """Controls guests by running a helper program with one subcommand for each method."""
 
     def __init__(self, program: Path) -> None:
         self._program = program
 
-    def vitals(self) -> Mapping[int, Vitals]:
+    def vitals(self) -> Mapping[int, GuestStatus]:
         answer = self._run_program(OBSERVE_TIMEOUT_S, "status")
         return {
-            int(vmid): Vitals(
+            int(vmid): GuestStatus(
                 running=state["status"] == "running",
                 pid=state.get("pid"),
                 uptime_s=int(state.get("uptime") or 0),
@@ -132,7 +132,7 @@ class ProgramRuntime:
 
     def execute(
         self, vmid: int, words: list[str], timeout_s: int, stdin: bytes | None
-    ) -> Ended | StillRunning:
+    ) -> GuestCommandResult | UnfinishedCommand:
         command = [str(self._program), "exec", str(vmid), *words]
         pipe = subprocess.PIPE
         try:
@@ -144,8 +144,10 @@ class ProgramRuntime:
         try:
             said = process.communicate(stdin, timeout_s + OBSERVE_TIMEOUT_S)
         except subprocess.TimeoutExpired:
-            return StillRunning(process.pid)
-        return Ended(process.returncode, *(it.decode(errors="surrogateescape") for it in said))
+            return UnfinishedCommand(process.pid)
+        return GuestCommandResult(
+            process.returncode, *(it.decode(errors="surrogateescape") for it in said)
+        )
 
     def extract_backup_to_disk(self, disk: Path, archive: Path) -> None:
         answer = self._run_program(FILL_TIMEOUT_S, "fill", str(disk), str(archive))

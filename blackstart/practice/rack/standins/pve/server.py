@@ -19,11 +19,11 @@ from typing import Any
 import aiohttp
 from aiohttp import web
 
-from .accounts import Identity, authenticate_token
+from .accounts import AuthenticatedToken, authenticate_token
 from .endpoints import make_router
 from .errors import PEER_TLS, BadParameters, Died, NotImplementedHere, PeerUnreachable
-from .node import Node
-from .routing import Call, Endpoint, Page
+from .node import EmulatedNode
+from .routing import PveApiRequest, PveRoute, ResultPage
 
 # --- Forwards a call for another node to it, as the vendor's proxy does.
 #
@@ -38,7 +38,7 @@ CERTIFICATE_VERIFY_FAILED = "error:0A000086:SSL routines::certificate verify fai
 _PASSED_ON = ("Authorization", "Content-Type")
 
 
-class Forwarder:
+class RequestForwarder:
     """Connections to the other nodes; ``port`` is the same on all of them."""
 
     def __init__(self, authority: Path, port: int) -> None:
@@ -110,7 +110,7 @@ JSON = "application/json;charset=UTF-8"
 UNDEFINED = "property is not defined in schema and the schema does not allow additional properties"
 
 
-def make_app(node: Node, forwarder: Forwarder) -> web.Application:
+def make_app(node: EmulatedNode, forwarder: RequestForwarder) -> web.Application:
     """Return the web application of one node."""
     server = _Server(node, forwarder)
     app = web.Application()
@@ -121,7 +121,7 @@ def make_app(node: Node, forwarder: Forwarder) -> web.Application:
 
 
 class _Server:
-    def __init__(self, node: Node, forwarder: Forwarder) -> None:
+    def __init__(self, node: EmulatedNode, forwarder: RequestForwarder) -> None:
         self._node = node
         self._forwarder = forwarder
         self._router = make_router()
@@ -163,9 +163,11 @@ class _Server:
             raise BadParameters(dict.fromkeys(unknown, UNDEFINED))
         return _success_response(await self._call(endpoint, identity, given | in_path))
 
-    async def _call(self, endpoint: Endpoint, identity: Identity, values: Mapping[str, str]) -> Any:
+    async def _call(
+        self, endpoint: PveRoute, identity: AuthenticatedToken, values: Mapping[str, str]
+    ) -> Any:
         loop = asyncio.get_running_loop()
-        call = Call(self._node, identity, values)
+        call = PveApiRequest(self._node, identity, values)
         work = loop.run_in_executor(self._workers, endpoint.handler, call)
         try:
             return await asyncio.wait_for(work, CALL_TIMEOUT_S)
@@ -180,7 +182,9 @@ class _Server:
 
 
 def _success_response(data: Any) -> web.Response:
-    body = {"data": data.data, "total": data.total} if isinstance(data, Page) else {"data": data}
+    body = (
+        {"data": data.data, "total": data.total} if isinstance(data, ResultPage) else {"data": data}
+    )
     return web.Response(body=_encode_json(body), headers={"Content-Type": JSON})
 
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from blackstart.practice.rack.topology import Topology
+from blackstart.practice.rack.topology import RackTopology
 
 from .accounts import hashed_token
 
@@ -33,7 +33,7 @@ _HOST_ONLY = {"shipping.py"}
 
 
 @dataclass(frozen=True, slots=True)
-class Shipped:
+class FileToInstall:
     """A file to install on a rack machine, owned by root: its path, content and mode."""
 
     path: PurePosixPath
@@ -41,9 +41,11 @@ class Shipped:
     mode: int
 
 
-def files_to_install() -> tuple[Shipped, ...]:
+def files_to_install() -> tuple[FileToInstall, ...]:
     """Return the stand-in's package, units and commands as files with absolute paths."""
-    pvesh = Shipped(PurePosixPath("/usr/bin/pvesh"), (PACKAGE / "pvesh.pl").read_bytes(), 0o755)
+    pvesh = FileToInstall(
+        PurePosixPath("/usr/bin/pvesh"), (PACKAGE / "pvesh.pl").read_bytes(), 0o755
+    )
     return (*_package_files(), *shipped_units(PACKAGE), *shipped_commands("pve", COMMANDS), pvesh)
 
 
@@ -67,7 +69,7 @@ def blind_token_value(secrets: Path) -> str:
     return str(uuid.uuid5(full, "blind"))
 
 
-def cluster_files(secrets: Path, topology: Topology) -> tuple[Shipped, ...]:
+def cluster_files(secrets: Path, topology: RackTopology) -> tuple[FileToInstall, ...]:
     """Return the initial files of ``/etc/pve`` that depend on the rack's secrets.
 
     Their paths are relative to ``/etc/pve``. They are the same on every hypervisor.
@@ -86,7 +88,8 @@ def cluster_files(secrets: Path, topology: Topology) -> tuple[Shipped, ...]:
                 content = (secrets / f"{machine.name}.{kind}").read_text()
                 texts[f"nodes/{machine.name}/{name}"] = (content, 0o640)
     return tuple(
-        Shipped(PurePosixPath(path), text.encode(), mode) for path, (text, mode) in texts.items()
+        FileToInstall(PurePosixPath(path), text.encode(), mode)
+        for path, (text, mode) in texts.items()
     )
 
 
@@ -100,17 +103,17 @@ def _user_cfg() -> str:
     )
 
 
-def _package_files() -> Iterator[Shipped]:
+def _package_files() -> Iterator[FileToInstall]:
     for source in sorted(PACKAGE.rglob("*.py")):
         if source.name not in _HOST_ONLY:
             path = INSTALL_ROOT / "pve" / source.relative_to(PACKAGE).as_posix()
-            yield Shipped(path, source.read_bytes(), 0o644)
+            yield FileToInstall(path, source.read_bytes(), 0o644)
 
 
-def shipped_units(package: Path) -> Iterator[Shipped]:
+def shipped_units(package: Path) -> Iterator[FileToInstall]:
     """Return the systemd unit files that are packaged with a stand-in."""
     for source in sorted((package / "units").glob("*.service")):
-        yield Shipped(UNIT_DIRECTORY / source.name, source.read_bytes(), 0o644)
+        yield FileToInstall(UNIT_DIRECTORY / source.name, source.read_bytes(), 0o644)
 
 
 def wanted_units(package: Path) -> tuple[str, ...]:
@@ -118,9 +121,9 @@ def wanted_units(package: Path) -> tuple[str, ...]:
     return tuple(sorted(unit.name for unit in (package / "units").glob("*.service")))
 
 
-def shipped_commands(module: str, commands: Mapping[str, str]) -> Iterator[Shipped]:
+def shipped_commands(module: str, commands: Mapping[str, str]) -> Iterator[FileToInstall]:
     """Yield a launcher script for each of a stand-in's commands."""
     for program, path in commands.items():
         run = f'exec /usr/bin/python3 -m {module} {program} "$@"'
         script = f"#!/bin/sh\nPYTHONPATH={INSTALL_ROOT} {run}\n"
-        yield Shipped(PurePosixPath(path), script.encode(), 0o755)
+        yield FileToInstall(PurePosixPath(path), script.encode(), 0o755)

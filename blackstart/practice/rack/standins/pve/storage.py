@@ -14,17 +14,17 @@ from pathlib import Path
 from typing import Any
 
 from .errors import Died
-from .layout import Layout
+from .layout import NodePaths
 from .mounts import (
-    FoundFile,
-    Space,
+    FilesystemUsage,
+    StorageFile,
     file_system_usage,
     is_networked,
     is_reachable,
     list_files,
     mount_points,
 )
-from .sections import Section, read_sections
+from .sections import ConfigSection, read_sections
 
 _SUBDIRECTORY = {
     "images": "images",
@@ -56,17 +56,17 @@ class Volume:
     vmid: int | None
 
 
-class Storage:
+class StorageManager:
     """Gives access to all storages of the cluster, as one node sees them."""
 
-    def __init__(self, layout: Layout) -> None:
+    def __init__(self, layout: NodePaths) -> None:
         self._layout = layout
 
-    def declared_on_this_node(self) -> list[Section]:
+    def declared_on_this_node(self) -> list[ConfigSection]:
         """Return every storage that ``storage.cfg`` declares for this node."""
         return self.declared_for(self._layout.node)
 
-    def declared_for(self, node: str) -> list[Section]:
+    def declared_for(self, node: str) -> list[ConfigSection]:
         """Return every storage that ``storage.cfg`` declares for a node, disabled ones too."""
         sections = read_sections(self._layout.etc_pve / "storage.cfg")
         return [section for section in sections if _is_available_on(section, node)]
@@ -86,7 +86,7 @@ class Storage:
             for section in read_sections(path)
         ]
 
-    def declaration(self, name: str) -> Section:
+    def declaration(self, name: str) -> ConfigSection:
         """Return one storage's section. Raises ``Died`` if it does not exist on this node."""
         for section in read_sections(self._layout.etc_pve / "storage.cfg"):
             if section.name == name:
@@ -96,7 +96,7 @@ class Storage:
                 return section
         raise Died(f"storage '{name}' does not exist")
 
-    def require_usable(self, name: str) -> Section:
+    def require_usable(self, name: str) -> ConfigSection:
         """Verify that a storage can be used; raises ``Died`` with Proxmox VE's reason."""
         section = self.declaration(name)
         if section.get_boolean("disable"):
@@ -106,7 +106,7 @@ class Storage:
             raise Died(problem)
         return section
 
-    def why_unusable(self, section: Section) -> str | None:
+    def why_unusable(self, section: ConfigSection) -> str | None:
         """Return why an enabled storage cannot be used now, or ``None``."""
         unable = f"unable to activate storage '{section.name}'"
         if section.kind != "dir":
@@ -121,7 +121,7 @@ class Storage:
             return f"{unable} - directory '{path}' does not exist or is unreachable"
         return None
 
-    def usage(self, section: Section) -> Space | None:
+    def usage(self, section: ConfigSection) -> FilesystemUsage | None:
         """Return the size of an active storage, or ``None`` if it is disabled, inactive
         or hangs.
         """
@@ -212,7 +212,9 @@ class Storage:
                     if volume:
                         yield volume
 
-    def _image_volume(self, section: Section, found: FoundFile, content: tuple[str, ...]) -> Volume:
+    def _image_volume(
+        self, section: ConfigSection, found: StorageFile, content: tuple[str, ...]
+    ) -> Volume:
         vmid = found.path.partition("/")[0]
         form = found.path.rpartition(".")[2]
         containers = self._layout.etc_pve.glob(f"nodes/*/lxc/{vmid}.conf")
@@ -225,23 +227,23 @@ class Storage:
         )
 
 
-def _is_available_on(section: Section, node: str) -> bool:
+def _is_available_on(section: ConfigSection, node: str) -> bool:
     nodes = section.get_list("nodes")
     return not nodes or node in nodes
 
 
-def _storage_directory(section: Section) -> Path:
+def _storage_directory(section: ConfigSection) -> Path:
     return Path(section.settings.get("path", f"/mnt/pve/{section.name}"))
 
 
-def _expected_mount(section: Section) -> str | None:
+def _expected_mount(section: ConfigSection) -> str | None:
     value = section.settings.get("is_mountpoint", "no")
     if value.startswith("/"):
         return value
     return str(_storage_directory(section)) if section.get_boolean("is_mountpoint") else None
 
 
-def _other_volume(name: str, kind: str, found: FoundFile) -> Volume | None:
+def _other_volume(name: str, kind: str, found: StorageFile) -> Volume | None:
     vmid: int | None = None
     form = found.path.rpartition(".")[2]
     if kind == "backup":

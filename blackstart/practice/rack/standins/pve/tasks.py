@@ -74,7 +74,7 @@ def parse_upid(text: str) -> Upid:
 
 
 @dataclass(frozen=True, slots=True)
-class Finished:
+class FinishedTask:
     """A finished task, as listed in the task index; ``ended`` is a Unix time."""
 
     upid: Upid
@@ -120,10 +120,10 @@ class Task:
         self._stream.close()
 
 
-class Tasks:
+class TaskManager:
     """All tasks of one node. ``announce`` is called after each change of the lists."""
 
-    def __init__(self, directory: Path, node: str, announce: Callable[[Tasks], None]) -> None:
+    def __init__(self, directory: Path, node: str, announce: Callable[[TaskManager], None]) -> None:
         self._directory = directory
         self._node = node
         self._announce = announce
@@ -170,7 +170,7 @@ class Tasks:
             return fields | {"status": "running"}
         return fields | {"status": "stopped", "exitstatus": self._exit_status(upid)}
 
-    def finished(self) -> list[Finished]:
+    def finished(self) -> list[FinishedTask]:
         """Return the finished tasks, newest first."""
         try:
             lines = (self._directory / "index").read_text().splitlines()
@@ -179,7 +179,7 @@ class Tasks:
         entries = []
         for line in reversed(lines):
             upid, ended, status = line.split(" ", 2)
-            entries.append(Finished(parse_upid(upid), int(ended, 16), status))
+            entries.append(FinishedTask(parse_upid(upid), int(ended, 16), status))
         return entries
 
     def active(self) -> list[Upid]:

@@ -5,16 +5,22 @@ from ipaddress import ip_network
 
 import pytest
 
-from blackstart.copies.twin.blame.decision import Case, Surroundings, kind_of, own_fault, rule
-from blackstart.copies.twin.blame.experiment import Run
-from blackstart.copies.twin.blame.services import Status
-from blackstart.copies.twin.blame.traffic import Lookup, Traffic
-from blackstart.copies.twin.blame.usage import Held, Peer
+from blackstart.copies.twin.blame.decision import (
+    MissingEnvironment,
+    ServiceFailureEvidence,
+    kind_of,
+    own_fault,
+    rule,
+)
+from blackstart.copies.twin.blame.experiment import ServiceObservation
+from blackstart.copies.twin.blame.services import TwinServiceStatus
+from blackstart.copies.twin.blame.traffic import CapturedDnsQuery, UnansweredTraffic
+from blackstart.copies.twin.blame.usage import OpenResources, PeerAddress
 from blackstart.copies.twin.loss import NO_HARDWARE, NO_NAS, NO_NETWORK
 from tests.unit.copies.twin.blame.twin import NAS, RESOLVER
 
-BROKER, CORAL = Peer(NAS, 1883), "/dev/apex_0"
-AROUND = Surroundings(
+BROKER, CORAL = PeerAddress(NAS, 1883), "/dev/apex_0"
+AROUND = MissingEnvironment(
     inside=[ip_network("172.17.0.0/16")],
     name_servers=[RESOLVER],
     devices=[CORAL, "/dev/zigbee"],
@@ -24,11 +30,13 @@ AROUND = Surroundings(
 
 
 def tried(*peers, lookups=(), **more):
-    return Run(traffic=Traffic(frozenset(peers), frozenset(lookups)), **more)
+    return ServiceObservation(
+        traffic=UnansweredTraffic(frozenset(peers), frozenset(lookups)), **more
+    )
 
 
 def reason(around=AROUND, **case):
-    lack = rule(Case(**case), around).lack
+    lack = rule(ServiceFailureEvidence(**case), around).lack
     return lack and lack.reason
 
 
@@ -38,7 +46,7 @@ def test_logged_network_error_alone_does_not_blame_a_service_failure_on_the_twin
 
 def test_twin_limitation_message_names_every_missing_device_mount_and_machine():
     run = tried(BROKER, followed=frozenset({"/mnt/media/4k/a", "/dev/zigbee"}))
-    lack = rule(Case(run=run), AROUND).lack
+    lack = rule(ServiceFailureEvidence(run=run), AROUND).lack
     assert lack.reason == (
         f"the twin lacks /dev/zigbee and cannot mount /mnt/media/4k and cannot reach {BROKER}"
     )
@@ -54,12 +62,12 @@ def test_twin_limitation_message_names_every_missing_device_mount_and_machine():
     ],
 )
 def test_twin_limitation_is_classified_by_the_type_of_missing_dependency(run, kind):
-    assert kind_of(rule(Case(run=run), AROUND).lack) is kind
+    assert kind_of(rule(ServiceFailureEvidence(run=run), AROUND).lack) is kind
 
 
 @pytest.mark.parametrize("address", ["127.0.0.53", "::1", "172.17.0.3"])
 def test_service_failure_counts_as_real_when_the_unreachable_peer_is_inside_the_twin(address):
-    assert reason(run=tried(Peer(address, 5432))) is None
+    assert reason(run=tried(PeerAddress(address, 5432))) is None
 
 
 def test_service_failure_is_not_blamed_on_the_twin_when_restarting_the_service_fixes_it():
@@ -69,11 +77,17 @@ def test_service_failure_is_not_blamed_on_the_twin_when_restarting_the_service_f
 @pytest.mark.parametrize(
     ("lookup", "expected"),
     [
-        (Lookup("nas.lan", RESOLVER), "the twin cannot resolve nas.lan"),
-        (Lookup("typo.lan", RESOLVER), None),
-        (Lookup("typo.lan", RESOLVER, is_address=False), "the twin cannot resolve typo.lan"),
-        (Lookup("unasked.lan", RESOLVER), "the twin cannot resolve unasked.lan"),
-        (Lookup("typo.lan", "203.0.113.53"), "the twin cannot reach 203.0.113.53 port 53"),
+        (CapturedDnsQuery("nas.lan", RESOLVER), "the twin cannot resolve nas.lan"),
+        (CapturedDnsQuery("typo.lan", RESOLVER), None),
+        (
+            CapturedDnsQuery("typo.lan", RESOLVER, is_address=False),
+            "the twin cannot resolve typo.lan",
+        ),
+        (CapturedDnsQuery("unasked.lan", RESOLVER), "the twin cannot resolve unasked.lan"),
+        (
+            CapturedDnsQuery("typo.lan", "203.0.113.53"),
+            "the twin cannot reach 203.0.113.53 port 53",
+        ),
     ],
 )
 def test_failed_dns_lookup_is_blamed_on_the_twin_only_if_the_real_host_resolves_the_name(
@@ -87,14 +101,14 @@ def test_missing_device_that_a_failed_service_never_opened_is_blamed_only_if_aut
     device, is_unproven
 ):
     run = tried(planted=frozenset({device}))
-    assert bool(reason(run=run, held=Held(frozenset({device})))) == is_unproven
+    assert bool(reason(run=run, held=OpenResources(frozenset({device})))) == is_unproven
 
 
 @pytest.mark.parametrize("has_route", [True, False])
 def test_ipv6_use_on_the_host_explains_a_service_failure_only_if_the_twin_lacks_ipv6(
     has_route,
 ):
-    held = Held(peers=frozenset({Peer("2001:db8::9", 443)}))
+    held = OpenResources(peers=frozenset({PeerAddress("2001:db8::9", 443)}))
     around = replace(AROUND, has_ipv6_route=has_route)
     assert bool(reason(around, run=tried(), held=held)) != has_route
 
@@ -103,7 +117,7 @@ def test_ipv6_use_on_the_host_explains_a_service_failure_only_if_the_twin_lacks_
 def test_service_failure_is_blamed_on_the_twin_if_the_command_names_a_missing_nas_mount(
     path, is_unproven
 ):
-    status = Status(commands=f"ExecStartPre={{ argv[]=/bin/mountpoint {path} ; }}")
+    status = TwinServiceStatus(commands=f"ExecStartPre={{ argv[]=/bin/mountpoint {path} ; }}")
     assert bool(reason(status=status, run=tried())) == is_unproven
 
 
@@ -114,7 +128,7 @@ def test_service_failure_is_blamed_on_the_twin_if_the_command_names_a_missing_na
 def test_container_failure_is_blamed_on_a_missing_device_unless_known_to_run_without_the_device(
     harmless, expected
 ):
-    held = Held(frozenset({CORAL}), peers=frozenset({BROKER}))
+    held = OpenResources(frozenset({CORAL}), peers=frozenset({BROKER}))
     assert reason(run=tried(BROKER), held=held, harmless=harmless, is_container=True) == expected
 
 

@@ -6,13 +6,15 @@ import pytest
 
 from blackstart.copies.twin.blame import history
 from blackstart.copies.twin.blame.live import LiveHost
-from blackstart.copies.twin.blame.usage import Held, Peer, Usage
+from blackstart.copies.twin.blame.usage import HostResourcesInUse, OpenResources, PeerAddress
 from blackstart.copies.twin.judge import no_login
 from blackstart.copies.twin.loss import BOOTS
 from tests.support.copies.twin_states import FAILED, UNITS, baseline, snapshot
 
 NGINX, CRON = UNITS
-HELD = Held(frozenset({"/dev/zigbee"}), frozenset({"/mnt/a"}), frozenset({Peer("192.0.2.50", 80)}))
+HELD = OpenResources(
+    frozenset({"/dev/zigbee"}), frozenset({"/mnt/a"}), frozenset({PeerAddress("192.0.2.50", 80)})
+)
 NAMES = ["/dev/zigbee", "192.0.2.50 port 80"]
 FORMAT_1 = {"format": 1, "services": {NGINX: NAMES}}
 
@@ -23,7 +25,7 @@ def file(tmp_path):
 
 
 def test_resource_usage_history_round_trips_through_a_version_1_file_only_its_owner_can_read(file):
-    history.save(file, Usage({NGINX: HELD}), lost=())
+    history.save(file, HostResourcesInUse({NGINX: HELD}), lost=())
     assert json.loads(file.read_text()) == FORMAT_1
     assert file.stat().st_mode & 0o077 == 0
     assert history.load(file) == {NGINX: {*NAMES}}
@@ -39,14 +41,16 @@ def test_service_history_loads_as_empty_when_the_file_is_corrupt_or_has_a_newer_
 
 
 def test_saving_resource_usage_history_keeps_failed_services_and_drops_removed_services(file):
-    history.save(file, Usage({NGINX: HELD, CRON: HELD}), lost=())
-    history.save(file, Usage({NGINX: Held(frozenset({"/dev/kvm"}))}), lost=[NGINX])
+    history.save(file, HostResourcesInUse({NGINX: HELD, CRON: HELD}), lost=())
+    history.save(
+        file, HostResourcesInUse({NGINX: OpenResources(frozenset({"/dev/kvm"}))}), lost=[NGINX]
+    )
     assert history.load(file) == {NGINX: {*NAMES}}
 
 
 def test_saving_service_history_does_not_raise_when_its_directory_cannot_be_created(file):
     file.parent.write_text("not a directory")
-    history.save(file, Usage({NGINX: HELD}), lost=())
+    history.save(file, HostResourcesInUse({NGINX: HELD}), lost=())
     assert history.load(file) == {}
 
 
@@ -55,7 +59,7 @@ TOLERATE_CRON = [{"path": f"hosts/nas/units/{CRON}", "reason": "known", "until":
 
 @pytest.mark.parametrize("tolerate", [[], TOLERATE_CRON], ids=["lost", "tolerated"])
 def test_service_history_records_only_services_that_recovered_in_the_twin(file, tolerate):
-    live = LiveHost(Usage({NGINX: HELD, CRON: HELD}), record=file)
+    live = LiveHost(HostResourcesInUse({NGINX: HELD, CRON: HELD}), record=file)
     twin = snapshot(UNITS | {CRON: FAILED}, boot_id="twin")
     losses, assessment = baseline(tolerate=tolerate).compare(twin)
     assert bool(losses) != bool(tolerate)
@@ -65,5 +69,7 @@ def test_service_history_records_only_services_that_recovered_in_the_twin(file, 
 
 def test_service_history_is_not_written_when_the_twins_boot_is_stuck(file):
     _, assessment = baseline().compare(snapshot(boot_id="twin"))
-    LiveHost(Usage({NGINX: HELD}), record=file).remember([no_login(BOOTS, "panic")], assessment)
+    LiveHost(HostResourcesInUse({NGINX: HELD}), record=file).remember(
+        [no_login(BOOTS, "panic")], assessment
+    )
     assert not file.exists()

@@ -7,7 +7,12 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.copies.twin.blame import usage
-from blackstart.copies.twin.blame.usage import Held, Peer, Usage, parse_usage
+from blackstart.copies.twin.blame.usage import (
+    HostResourcesInUse,
+    OpenResources,
+    PeerAddress,
+    parse_usage,
+)
 from blackstart.errors import TimedOut
 
 APP, ID = "app.service", "ab" * 32
@@ -21,7 +26,7 @@ def row(own_port, peer, state, inode):
 def test_service_usage_lists_every_path_of_a_device_that_the_service_has_open():
     devices = ["device bc:0 /dev/ttyUSB0", "device bc:0 /dev/zigbee", "device bc:1 /dev/ttyUSB1"]
     found = parse_usage([PROCESS, *devices, "link /proc/7/fd/3 /dev/ttyUSB0"])
-    assert found.held == {APP: Held(frozenset({"/dev/ttyUSB0", "/dev/zigbee"}))}
+    assert found.held == {APP: OpenResources(frozenset({"/dev/ttyUSB0", "/dev/zigbee"}))}
 
 
 def test_hardware_device_list_includes_dev_kvm_but_not_null_tun_or_pts():
@@ -46,7 +51,7 @@ def test_service_usage_lists_outgoing_connections_but_not_incoming_ones(address,
     ]
     links = [f"link /proc/7/fd/{n} socket:[{n}]" for n in (1, 2, 3)]
     found = parse_usage([PROCESS, *links, "namespace", *table])
-    assert found.held == {APP: Held(peers=frozenset({Peer(peer, 1883)}))}
+    assert found.held == {APP: OpenResources(peers=frozenset({PeerAddress(peer, 1883)}))}
 
 
 def test_connection_counts_as_outgoing_even_if_another_netns_listens_on_its_source_port():
@@ -57,7 +62,7 @@ def test_connection_counts_as_outgoing_even_if_another_netns_listens_on_its_sour
         row(40000, "00000000:0000", "0A", 1),
     ]
     lines += ["namespace", row(40000, "320200C0:075B", "01", 3)]
-    assert parse_usage(lines).held[APP].peers == {Peer("192.0.2.50", 1883)}
+    assert parse_usage(lines).held[APP].peers == {PeerAddress("192.0.2.50", 1883)}
 
 
 def test_service_usage_lists_open_files_of_a_container_but_not_of_a_login_session():
@@ -70,7 +75,9 @@ def test_service_usage_lists_open_files_of_a_container_but_not_of_a_login_sessio
             "link /proc/9/cwd /mnt/media/films",
         ]
     )
-    assert found.held == {"container photos": Held(files=frozenset({"/mnt/media/my photos/a.jpg"}))}
+    assert found.held == {
+        "container photos": OpenResources(files=frozenset({"/mnt/media/my photos/a.jpg"}))
+    }
     assert found.cgroups == {"container photos": "/system.slice/docker-{id}.scope"}
 
 
@@ -97,7 +104,7 @@ def test_usage_script_finds_the_open_file_and_tcp_connection_of_a_real_process(t
         lines = usage.sections.run(twin, "nas", wanted, timeout_s=60)["processes"].lines
         held = parse_usage([*lines, f"/proc/{os.getpid()}/cgroup:0::/{APP}"]).held[APP]
         assert str(mount / "db") in held.files
-        assert Peer(*server.getsockname()) in held.peers
+        assert PeerAddress(*server.getsockname()) in held.peers
 
 
 def test_resolve_returns_no_addresses_for_an_unknown_name_and_omits_a_name_when_getent_fails(
@@ -115,5 +122,5 @@ def test_reading_resources_used_by_services_and_resolving_names_return_empty_on_
         raise TimedOut("nas: the command timed out")
 
     runner = SimpleNamespace(run=time_out)
-    assert usage.read_usage(runner, "nas", []) == Usage()
+    assert usage.read_usage(runner, "nas", []) == HostResourcesInUse()
     assert usage.resolve(runner, "nas", ["nas.lan"]) == {}

@@ -11,12 +11,12 @@ from types import SimpleNamespace
 import dns.message
 import dns.rcode
 
-from blackstart.copies.twin.blame.examiner import Examiner
+from blackstart.copies.twin.blame.examiner import FailureDiagnoser
 from blackstart.copies.twin.blame.live import LiveHost
-from blackstart.copies.twin.blame.usage import Usage
+from blackstart.copies.twin.blame.usage import HostResourcesInUse
 from blackstart.copies.twin.judge import excuse_late
 from blackstart.drivers.base import CommandResult
-from blackstart.observe.hoststate.model import Container
+from blackstart.observe.hoststate.model import ContainerState
 from tests.support.copies import twin_host
 from tests.support.copies.twin_states import FAILED, RUNNING, baseline, snapshot
 
@@ -178,7 +178,7 @@ class Twin:
     def examiner(self, before, *, dropped=(), record=None, **usage):
         containers = {f"container {it}": "/{id}" for it in before.containers.value}
         live = LiveHost(
-            Usage(cgroups=containers, **usage),
+            HostResourcesInUse(cgroups=containers, **usage),
             lambda names: {it: HOST_RESOLVES.get(it, ()) for it in names},
             record,
         )
@@ -187,7 +187,7 @@ class Twin:
         )
         cache = SimpleNamespace(changed=list)
         machine = SimpleNamespace(plan=plan, network=twin_host.link(*dropped), cache=cache)
-        return Examiner(machine, before, live)
+        return FailureDiagnoser(machine, before, live)
 
     def explain(self, programs, host=None, twin=None, **evidence):
         """Return the losses of a twin in which these programs have failed, unless they are ``UP``.
@@ -197,7 +197,7 @@ class Twin:
         self.install(programs)
         units = {name: it for name, it in programs.items() if name.endswith(".service")}
         containers = {
-            it: Container(name=it, image=it, image_id="1", status="running", restart="always")
+            it: ContainerState(name=it, image=it, image_id="1", status="running", restart="always")
             for it in programs
             if it not in units
         }

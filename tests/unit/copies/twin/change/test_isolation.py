@@ -260,7 +260,7 @@ def is_running(marker):
 
 def test_daemon_started_in_the_sandbox_ends_when_the_sandbox_context_exits():
     marker = f"600.{os.getpid()}"
-    with sandbox.running(f"setsid sleep {marker} & wait", sandbox.Access()):
+    with sandbox.running(f"setsid sleep {marker} & wait", sandbox.SandboxAccess()):
         wait_until(lambda: is_running(marker))
     wait_until(lambda: not is_running(marker))
 

@@ -9,18 +9,17 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.copies.twin import judge
-from blackstart.copies.twin.boot import Expected, Outcome
+from blackstart.copies.twin.boot import TwinBootExpectations, TwinBootResult
 from blackstart.copies.twin.change import findings, runs, suites
 from blackstart.copies.twin.change import trial as module
-from blackstart.copies.twin.change.model import APPLIES, BOOTS, CLAIMS, KEEPS, LOGIN, Change
-from blackstart.copies.twin.emulator import OLDEST, Emulator
+from blackstart.copies.twin.change.model import APPLIES, BOOTS, CLAIMS, KEEPS, LOGIN, ChangeCommand
+from blackstart.copies.twin.emulator import OLDEST, QemuBuild
 from blackstart.copies.twin.loss import NETWORK
 from blackstart.drivers.ssh.connection import ConnectTimeout, LoginRefused
 from blackstart.errors import TimedOut, Unproven
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.suites.model import Outcome as SuiteOutcome
-from blackstart.observe.suites.model import Result, SuiteRun
+from blackstart.observe.suites.model import SuiteRun, SuiteTestOutcome, SuiteTestResult
 from tests.support.copies import twin_host
 from tests.support.copies.twin_decision import decision
 from tests.support.copies.twin_states import FAILED, RUNNING, SITE, UNITS, baseline, snapshot
@@ -38,18 +37,20 @@ class Scripted(module.ChangeTrial):
 
     def __init__(self, before, changed, boots, run, **script):
         settings = SimpleNamespace(inventory=Inventory.model_validate(SITE))
-        change = Change(command="ansible-playbook site.yml", timeout_s=script.get("timeout_s"))
+        change = ChangeCommand(
+            command="ansible-playbook site.yml", timeout_s=script.get("timeout_s")
+        )
         change = script.get("change", change)
         super().__init__("nas", None, None, settings, change=change, echo=print)
         self.state, self.changed, self.later, self.run = before, changed, list(boots), run
         self.script, self.stopped = script, ""
-        self.expected = Expected(
+        self.expected = TwinBootExpectations(
             "nas", None, twin_host.ADDRESS, 22, True, baseline(HEALTHY), (), 0, 0
         )
         self.last, self.logged_in = self.compare(before), True
         self.losses = list(self.last.losses)
         self.machine = SimpleNamespace(
-            plan=twin_host.plan(Emulator(("qemu",), OLDEST, kvm=True), twin_host.host()),
+            plan=twin_host.plan(QemuBuild(("qemu",), OLDEST, kvm=True), twin_host.host()),
             network=twin_host.link(*script.get("dropped_before", ())),
             has_stopped=lambda: bool(self.stopped),
             restart=lambda: setattr(self, "stopped", ""),
@@ -58,9 +59,9 @@ class Scripted(module.ChangeTrial):
 
     def compare(self, state):
         if state is NO_ADDRESS:
-            return Outcome((state,), logged_in=False)
+            return TwinBootResult((state,), logged_in=False)
         losses, assessment = self.expected.baseline.compare(state)
-        return Outcome(tuple(losses), assessment=assessment)
+        return TwinBootResult(tuple(losses), assessment=assessment)
 
     def session(self):
         log = self.script.get("sshd_log", "")
@@ -90,7 +91,7 @@ class Scripted(module.ChangeTrial):
 
 
 def ended(code=0, output="", *, reached=True, has_ended=True):
-    run = runs.Run(deque(output.splitlines()), code, reached)
+    run = runs.RunningChange(deque(output.splitlines()), code, reached)
     run.has_ended = lambda: has_ended
     return run
 
@@ -105,7 +106,7 @@ def try_change(monkeypatch):
         trial = Scripted(before, changed, boots, run or ended(), **script)
         trial.suites = ["tests"] * ("suite" in script)
         monkeypatch.setattr(module.effects, "read", lambda _: trial.state)
-        monkeypatch.setattr(module.States, "read_baseline", lambda _: trial.state)
+        monkeypatch.setattr(module.BootStateReader, "read_baseline", lambda _: trial.state)
         trial._try_change()
         assert not trial.later
         assert trial.expected.baseline.state is HEALTHY
@@ -257,7 +258,7 @@ def test_change_with_a_nonzero_exit_fails_unless_a_twin_limitation_explains_the_
 def test_failed_change_script_is_unproven_only_with_both_a_network_error_and_dropped_frames(
     try_change, output, dropped, verdict
 ):
-    script = {"change": Change(script=Path("harden.sh")), "dropped_before": ["192.0.2.50"]}
+    script = {"change": ChangeCommand(script=Path("harden.sh")), "dropped_before": ["192.0.2.50"]}
     trial = try_change(HEALTHY, HEALTHY, run=ended(1, output), dropped=dropped, **script)
     assert verdicts(trial) == PASSES | {APPLIES: verdict}
 
@@ -294,7 +295,10 @@ def test_change_is_unproven_when_login_to_the_twin_failed_beforehand():
 
 
 def suite(*outcomes):
-    return [SuiteRun("tests", (Result("test_web", SuiteOutcome(it), "boom"),)) for it in outcomes]
+    return [
+        SuiteRun("tests", (SuiteTestResult("test_web", SuiteTestOutcome(it), "boom"),))
+        for it in outcomes
+    ]
 
 
 @pytest.mark.parametrize(

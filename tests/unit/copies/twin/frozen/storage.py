@@ -3,7 +3,7 @@
 import json
 
 from blackstart.copies.twin.frozen import layout
-from blackstart.copies.twin.host import Disk
+from blackstart.copies.twin.host import HostDisk
 from blackstart.drivers.sections import SectionOutput
 from tests.support.copies.twin_host import host
 
@@ -11,7 +11,7 @@ MIB = 1 << 20
 EXTENT = 4 * MIB
 PARTITION, SIZE = 2 * MIB, 16 * MIB
 """Where the second partition starts, and the size of the disk."""
-HOST = host(disks=(Disk("vda", SIZE, "virtio_blk"),))
+HOST = host(disks=(HostDisk("vda", SIZE, "virtio_blk"),))
 
 
 def block(name, number, kind=None, mount=None, children=(), *, size=SIZE - PARTITION):

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from blackstart.copies.twin.frozen import btrfs_trees
-from blackstart.copies.twin.frozen.btrfs import FileSystem
-from blackstart.copies.twin.frozen.disks import Disks
-from blackstart.copies.twin.frozen.layout import Place
+from blackstart.copies.twin.frozen.btrfs import BtrfsFilesystem
+from blackstart.copies.twin.frozen.disks import SnapshotDiskReader
+from blackstart.copies.twin.frozen.layout import DiskExtent
 from blackstart.copies.twin.frozen.steps import TakeBtrfsSnapshots
-from blackstart.copies.twin.reader import LARGEST_READ, Reader
+from blackstart.copies.twin.reader import LARGEST_READ, RemoteDiskReader
 from blackstart.errors import Unproven
 from tests.support.copies.twin_host import LocalStreams
 
@@ -58,9 +58,9 @@ class Mounted:
             name="blackstart-twin-0123456789ab",
             subvolumes=((5, str(self.mount)), (256, f"{self.mount}/inner")),
         )
-        self.source = FileSystem(self.change, ["loop"], [Place(0, 0, SIZE)])
+        self.source = BtrfsFilesystem(self.change, ["loop"], [DiskExtent(0, 0, SIZE)])
 
-    def freeze(self, afterwards=lambda: None, reader=Reader):
+    def freeze(self, afterwards=lambda: None, reader=RemoteDiskReader):
         def take():
             sh(f"{self.change.possible()} && {self.change.command()}")
             afterwards()
@@ -78,7 +78,7 @@ class Mounted:
 
     def copy(self, regions):
         target = self.directory / "copy"
-        disks = Disks(LocalStreams(), [str(self.image)], (), regions)
+        disks = SnapshotDiskReader(LocalStreams(), [str(self.image)], (), regions)
         with closing(disks), target.open("wb") as file:
             for at in range(0, SIZE, LARGEST_READ):
                 file.write(disks.read(0, at, LARGEST_READ).result())
@@ -124,7 +124,7 @@ def test_disk_copy_of_a_changing_btrfs_is_corrupt_if_only_the_superblocks_were_s
 def test_frozen_btrfs_is_consistent_when_the_host_commits_during_the_metadata_copy(btrfs):
     files = fill(btrfs.mount)
 
-    class Interrupted(Reader):
+    class Interrupted(RemoteDiskReader):
         count = 0
 
         def read(self, disk, offset, length):

@@ -7,8 +7,8 @@ from contextlib import closing
 import pytest
 
 from blackstart.copies.twin.frozen import zfs
-from blackstart.copies.twin.frozen.disks import Disks, Redirected, Saved
-from blackstart.copies.twin.reader import CHUNK, Reader, digest
+from blackstart.copies.twin.frozen.disks import InMemoryRegion, SnapshotDiskReader, SnapshotRegion
+from blackstart.copies.twin.reader import CHUNK, RemoteDiskReader, digest
 from blackstart.errors import Unproven
 from tests.support.copies.twin_host import LocalStreams
 
@@ -25,11 +25,13 @@ def files(tmp_path):
 
 def open_disks(files, trouble=lambda: None):
     regions = [
-        Redirected(1, CHUNK + 512, 3 * CHUNK, str(files[2]), 4096),
-        Saved(1, 512, b"s" * 1024),
-        Saved(1, 4 * CHUNK + 512, b"t" * CHUNK),
+        SnapshotRegion(1, CHUNK + 512, 3 * CHUNK, str(files[2]), 4096),
+        InMemoryRegion(1, 512, b"s" * 1024),
+        InMemoryRegion(1, 4 * CHUNK + 512, b"t" * CHUNK),
     ]
-    return closing(Disks(LocalStreams(), [str(it) for it in files[:2]], (), regions, trouble))
+    return closing(
+        SnapshotDiskReader(LocalStreams(), [str(it) for it in files[:2]], (), regions, trouble)
+    )
 
 
 def test_frozen_disk_returns_snapshot_data_and_digests_for_ranges_that_overlap_a_snapshot(files):
@@ -51,7 +53,7 @@ def test_frozen_disk_returns_snapshot_data_and_digests_for_ranges_that_overlap_a
 def test_snapshot_read_raises_unproven_if_the_snapshot_runs_out_of_space_just_after_the_read(
     files, monkeypatch
 ):
-    submit = Reader._submit
+    submit = RemoteDiskReader._submit
 
     def overflow_after_the_first(reader, request):
         future = submit(reader, request)
@@ -59,7 +61,7 @@ def test_snapshot_read_raises_unproven_if_the_snapshot_runs_out_of_space_just_af
         files[2].write_bytes(b"")
         return future
 
-    monkeypatch.setattr(Reader, "_submit", overflow_after_the_first)
+    monkeypatch.setattr(RemoteDiskReader, "_submit", overflow_after_the_first)
     with open_disks(files) as disks, pytest.raises(Unproven, match="probably full"):
         disks.read(1, 2 * CHUNK, CHUNK).result()
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from blackstart.copies.twin.frozen.disks import Redirected
-from blackstart.copies.twin.frozen.layout import Place
+from blackstart.copies.twin.frozen.disks import SnapshotRegion
+from blackstart.copies.twin.frozen.layout import DiskExtent
 from blackstart.copies.twin.frozen.planning import plan_layout
 from tests.unit.copies.twin.frozen.storage import (
     EXTENT,
@@ -41,10 +41,10 @@ def test_snapshot_plan_maps_each_segment_of_a_split_lvm_volume_to_its_snapshot_o
     (group,) = planned.sources
     path, first = f"/dev/vg0/{planned.name}-0", PARTITION + MIB
     assert group.extents == [
-        Redirected(0, first, EXTENT, path, EXTENT),
-        Redirected(0, first + 2 * EXTENT, EXTENT, path, 0),
+        SnapshotRegion(0, first, EXTENT, path, EXTENT),
+        SnapshotRegion(0, first + 2 * EXTENT, EXTENT, path, 0),
     ]
-    assert group.metadata == [Place(0, PARTITION, MIB), Place(0, SIZE - MIB, MIB)]
+    assert group.metadata == [DiskExtent(0, PARTITION, MIB), DiskExtent(0, SIZE - MIB, MIB)]
     assert planned.lines == (
         "LVM snapshot of vg0/root, with room for 64 MiB of changes",
         "read from the running host: /boot",
@@ -69,7 +69,7 @@ def test_two_snapshot_plans_for_the_same_layout_get_different_names():
 
 def test_snapshot_plan_for_a_zfs_pool_covers_its_partition_and_states_checkpoint_side_effects():
     planned = plan(pools=POOL, on_partition=())
-    assert planned.sources[0].places == [Place(0, PARTITION, SIZE - PARTITION)]
+    assert planned.sources[0].places == [DiskExtent(0, PARTITION, SIZE - PARTITION)]
     assert "no disk can be attached, replaced or removed" in planned.lines[0]
 
 

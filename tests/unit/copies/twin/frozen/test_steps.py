@@ -9,7 +9,7 @@ from pydantic import ValidationError
 
 from blackstart.copies.twin.frozen.steps import TakeZfsCheckpoint
 from blackstart.drills.faults.steps import read_undo
-from blackstart.model.faults.deadman import HOME, DeadMan
+from blackstart.model.faults.deadman import HOME, DeadManTimer
 
 NAME = "blackstart-twin-0123456789ab"
 OURS, THEIRS = "Sat Dec  5 23:00:00 2026", "Sat Dec  5 23:30:00 2026"
@@ -38,7 +38,7 @@ class Host:
 
     def __init__(self, root):
         self.root, self.checkpoint, self.marker = root, root / "checkpoint", root / "marker"
-        timer = DeadMan(NAME.removeprefix("blackstart-"), "nas", 60).persistent_directory
+        timer = DeadManTimer(NAME.removeprefix("blackstart-"), "nas", 60).persistent_directory
         self.timer = root / timer.removeprefix(f"{HOME}/")
         self.timer.mkdir()
         for name in ("meanwhile", "history", "zfs-calls"):

@@ -2,22 +2,27 @@
 
 import pytest
 
-from blackstart.copies.twin.console import DeadEnd
-from blackstart.copies.twin.judge import IDLE_S, Appliance, Omitted, classify_appliance
+from blackstart.copies.twin.console import StuckBootState
+from blackstart.copies.twin.judge import (
+    IDLE_S,
+    ApplianceObservation,
+    OmittedDevices,
+    classify_appliance,
+)
 from blackstart.copies.twin.loss import BOOTS, NETWORK, SERVICES, SLOW
 
 LONG_S = 10 * IDLE_S
 CLOSED = ["port 80 of 192.0.2.20 does not answer"]
-EMERGENCY = DeadEnd("emergency", "the boot stops in emergency mode")
+EMERGENCY = StuckBootState("emergency", "the boot stops in emergency mode")
 
 
 def classify(omitted=None, **seen):
-    return classify_appliance(Appliance(**seen), omitted or Omitted())
+    return classify_appliance(ApplianceObservation(**seen), omitted or OmittedDevices())
 
 
 @pytest.mark.parametrize("seen", [{"has_answered": True}, {"prompt_s": 1.0}])
 def test_guest_counts_as_booted_once_a_network_port_responds_or_a_login_prompt_appears(seen):
-    assert Appliance(**seen).is_up
+    assert ApplianceObservation(**seen).is_up
     assert classify(idle_s=LONG_S, **seen) is None
 
 
@@ -31,7 +36,7 @@ def test_guest_counts_as_booted_once_a_network_port_responds_or_a_login_prompt_a
     ],
 )
 def test_appliance_guest_gets_no_verdict_while_still_booting(seen):
-    assert not Appliance(**seen).is_up
+    assert not ApplianceObservation(**seen).is_up
     assert classify(**seen) is None
 
 
@@ -70,11 +75,15 @@ def test_closed_port_is_unproven_when_the_guest_tried_to_reach_another_machine()
 @pytest.mark.parametrize(
     ("omitted", "seen", "is_excused"),
     [
-        (Omitted(usb=True), {"missing": CLOSED, "idle_s": LONG_S}, True),
-        (Omitted(pci=True), {"dead_end": EMERGENCY, "silent_s": 20}, True),
-        (Omitted(boot_medium=True), {"has_kernel": False, "silent_s": LONG_S}, True),
-        (Omitted(usb=True, tpm=True), {"dead_end": EMERGENCY, "silent_s": 20}, False),
-        (Omitted(pci=True), {"has_kernel": False, "in_boot_sector": True, "silent_s": 20}, False),
+        (OmittedDevices(usb=True), {"missing": CLOSED, "idle_s": LONG_S}, True),
+        (OmittedDevices(pci=True), {"dead_end": EMERGENCY, "silent_s": 20}, True),
+        (OmittedDevices(boot_medium=True), {"has_kernel": False, "silent_s": LONG_S}, True),
+        (OmittedDevices(usb=True, tpm=True), {"dead_end": EMERGENCY, "silent_s": 20}, False),
+        (
+            OmittedDevices(pci=True),
+            {"has_kernel": False, "in_boot_sector": True, "silent_s": 20},
+            False,
+        ),
     ],
 )
 def test_guest_failure_is_unproven_only_if_a_device_omitted_from_the_twin_could_cause_it(

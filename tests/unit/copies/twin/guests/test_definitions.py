@@ -5,8 +5,8 @@ from xml.etree.ElementTree import fromstring
 import pytest
 
 from blackstart.copies.twin.guests import libvirt, proxmox, survey
-from blackstart.copies.twin.guests.model import PARKED_MIB, Drive
-from blackstart.copies.twin.judge import Omitted
+from blackstart.copies.twin.guests.model import PARKED_MIB, VmDrive
+from blackstart.copies.twin.judge import OmittedDevices
 from tests.unit.copies.twin.guests.definitions import (
     BRIDGE,
     MAC,
@@ -43,9 +43,9 @@ def test_libvirt_boot_order_of_disks_becomes_qemus_boot_index():
 
 def test_libvirt_uefi_guest_uses_its_own_firmware_and_variables():
     assert libvirt_vm(firmware=OVMF).drives[1:] == (
-        Drive("firmware", "/fw/OVMF_CODE.fd"),
-        Drive("variables", "/nv/web.fd"),
-        Drive("template", "/fw/OVMF_VARS.fd"),
+        VmDrive("firmware", "/fw/OVMF_CODE.fd"),
+        VmDrive("variables", "/nv/web.fd"),
+        VmDrive("template", "/fw/OVMF_VARS.fd"),
     )
 
 
@@ -74,13 +74,13 @@ def test_parsing_an_unsupported_libvirt_domain_gives_the_reason_why_it_gets_no_t
 @pytest.mark.parametrize(
     ("vm", "omitted"),
     [
-        (libvirt_vm(), Omitted()),
-        (libvirt_vm(disk() + GPU + "<tpm/>"), Omitted(pci=True, tpm=True)),
-        (libvirt_vm(disk() + "<hostdev type='usb'/>"), Omitted(usb=True)),
-        (libvirt_vm(firmware="<boot dev='network'/>"), Omitted(boot_medium=True)),
-        (proxmox_vm(), Omitted()),
-        (proxmox_vm(hostpci0="01:00", usb0="host=1a86:55d4"), Omitted(pci=True, usb=True)),
-        (proxmox_vm(boot="order=net0;scsi0"), Omitted(boot_medium=True)),
+        (libvirt_vm(), OmittedDevices()),
+        (libvirt_vm(disk() + GPU + "<tpm/>"), OmittedDevices(pci=True, tpm=True)),
+        (libvirt_vm(disk() + "<hostdev type='usb'/>"), OmittedDevices(usb=True)),
+        (libvirt_vm(firmware="<boot dev='network'/>"), OmittedDevices(boot_medium=True)),
+        (proxmox_vm(), OmittedDevices()),
+        (proxmox_vm(hostpci0="01:00", usb0="host=1a86:55d4"), OmittedDevices(pci=True, usb=True)),
+        (proxmox_vm(boot="order=net0;scsi0"), OmittedDevices(boot_medium=True)),
     ],
 )
 def test_passthrough_and_tpm_devices_of_a_vm_are_recorded_as_omitted_from_its_twin(vm, omitted):
@@ -107,7 +107,7 @@ def test_twin_of_a_proxmox_vm_has_its_first_nic_in_pci_slot_18():
 
 def test_proxmox_efi_disk_supplies_the_uefi_variables():
     vm = proxmox_vm(bios="ovmf", machine="q35", efidisk0="local:100/efi.qcow2,efitype=4m")
-    assert Drive("variables", "local:100/efi.qcow2", "qcow2") in vm.drives
+    assert VmDrive("variables", "local:100/efi.qcow2", "qcow2") in vm.drives
     assert vm.needs_smm
 
 

@@ -11,8 +11,8 @@ import pytest
 
 from blackstart.copies.twin.findings import summary
 from blackstart.copies.twin.guests import answers, images, survey, trials
-from blackstart.copies.twin.guests.images import Layer
-from blackstart.copies.twin.guests.survey import Survey
+from blackstart.copies.twin.guests.images import ImageLayer
+from blackstart.copies.twin.guests.survey import DiscoveredVms
 from blackstart.copies.twin.judge import no_login
 from blackstart.copies.twin.loss import BOOTS, COMPLETE, GUESTS, RESEMBLES
 from blackstart.drivers import sections
@@ -90,11 +90,11 @@ def verify(run, monkeypatch):
         def answer(_runner, _host, wanted, **_):
             return {it.name: twin.answer(it.line) for it in wanted}
 
-        monkeypatch.setattr(survey, "read", lambda *_: Survey([vm], **facts))
+        monkeypatch.setattr(survey, "read", lambda *_: DiscoveredVms([vm], **facts))
         monkeypatch.setattr(
-            images, "resolve", lambda *_: {vm.drives[0]: (Layer("/a", "raw", 1, 1),)}
+            images, "resolve", lambda *_: {vm.drives[0]: (ImageLayer("/a", "raw", 1, 1),)}
         )
-        monkeypatch.setattr(answers, "read", lambda *_: {"web": answers.Answers()})
+        monkeypatch.setattr(answers, "read", lambda *_: {"web": answers.LiveVmResponses()})
         monkeypatch.setattr(trials, "_boot", boot)
         scripted = {**vars(sections), "run": answer}
         monkeypatch.setattr(

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.copies.twin.guests import answers, images, survey
-from blackstart.copies.twin.guests.answers import Presence
+from blackstart.copies.twin.guests.answers import LiveVmAddress
 from blackstart.drivers import sections
 from blackstart.drivers.sections import SectionOutput, ShellFile
 from blackstart.model.site.compare_options import Comparing
@@ -53,7 +53,7 @@ def test_guest_scan_records_the_address_and_ports_that_respond_on_the_live_hyper
     monkeypatch,
 ):
     presences, _ = read(monkeypatch, "REACHABLE", ["192.0.2.20/80"])
-    assert presences == (Presence(MAC, IPv4Interface("192.0.2.20/25"), (80,), "192.0.2.10"),)
+    assert presences == (LiveVmAddress(MAC, IPv4Interface("192.0.2.20/25"), (80,), "192.0.2.10"),)
 
 
 def test_guest_scan_omits_a_declared_address_that_is_unreachable_on_the_live_hypervisor(

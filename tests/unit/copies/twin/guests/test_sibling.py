@@ -12,10 +12,10 @@ import pytest
 from blackstart.copies.twin import judge, screen
 from blackstart.copies.twin.blocks import BlockCache
 from blackstart.copies.twin.guests import images, sibling
-from blackstart.copies.twin.guests.answers import Answers
-from blackstart.copies.twin.guests.appliance import Watch
-from blackstart.copies.twin.machine import Machine
-from blackstart.copies.twin.reader import Reader
+from blackstart.copies.twin.guests.answers import LiveVmResponses
+from blackstart.copies.twin.guests.appliance import ApplianceBootWatcher
+from blackstart.copies.twin.machine import TwinVm
+from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.errors import Unproven
 from tests.support.common.processes import is_running
 from tests.support.copies import twin_host
@@ -41,12 +41,12 @@ def overlay(tmp_path):
 
 
 def found(vm):
-    return sibling.Sibling(vm, images.resolve(LocalRunner(), "hv", vm))
+    return sibling.VmWithDisks(vm, images.resolve(LocalRunner(), "hv", vm))
 
 
 @contextmanager
 def cache_for(guest):
-    reader = Reader(twin_host.LocalStreams(), guest.paths)
+    reader = RemoteDiskReader(twin_host.LocalStreams(), guest.paths)
     with closing(BlockCache(reader, guest.files, 1 << 30)) as cache:
         yield cache
 
@@ -54,8 +54,8 @@ def cache_for(guest):
 @contextmanager
 def booted(qemu, vm):
     guest = found(vm)
-    plan = guest.plan(sibling.as_host(vm, Answers(), twin_host.host()), qemu, 64, 1)
-    with cache_for(guest) as cache, Machine(plan, cache) as machine:
+    plan = guest.plan(sibling.as_host(vm, LiveVmResponses(), twin_host.host()), qemu, 64, 1)
+    with cache_for(guest) as cache, TwinVm(plan, cache) as machine:
         yield machine
 
 
@@ -65,7 +65,9 @@ def wait_for_prompt(machine):
 
 def follow(qemu, vm):
     with booted(qemu, vm) as machine:
-        return Watch(machine, vm, Answers(), (), lambda _: None).follow(0, 120)
+        return ApplianceBootWatcher(machine, vm, LiveVmResponses(), (), lambda _: None).follow(
+            0, 120
+        )
 
 
 def test_guest_twin_reports_no_failure_when_it_shows_a_login_prompt(qemu, overlay):
@@ -103,11 +105,11 @@ def test_qemu_of_a_guest_twin_has_only_socket_pairs_and_unlinked_files_open(qemu
 
 KILLED = """
 import sys, time
-from blackstart.copies.twin.emulator import Emulator
+from blackstart.copies.twin.emulator import QemuBuild
 from tests.unit.copies.twin.guests import definitions, test_sibling
 
 vm = definitions.libvirt_vm(definitions.disk(sys.argv[1], "qcow2"))
-with test_sibling.booted(Emulator((sys.argv[2],), (0, 0)), vm) as machine:
+with test_sibling.booted(QemuBuild((sys.argv[2],), (0, 0)), vm) as machine:
     test_sibling.wait_for_prompt(machine)
     print(machine.process.pid, flush=True)
     time.sleep(600)

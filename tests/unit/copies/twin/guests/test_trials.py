@@ -7,8 +7,8 @@ import pytest
 
 from blackstart.copies.twin import trial
 from blackstart.copies.twin.guests import answers, trials
-from blackstart.copies.twin.guests.images import Layer
-from blackstart.copies.twin.guests.sibling import Sibling
+from blackstart.copies.twin.guests.images import ImageLayer
+from blackstart.copies.twin.guests.sibling import VmWithDisks
 from blackstart.copies.twin.loss import UNITS
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.errors import Unreachable
@@ -41,8 +41,8 @@ def boot_guest(run, monkeypatch, tmp_path):
         monkeypatch.setattr(trials, "describe", describe)
         monkeypatch.setattr(trials, "_ApplianceTrial", lambda *_: appliance)
         monkeypatch.setattr("blackstart.copies.twin.guests.sibling.machine_types", lambda _: ())
-        disks = Sibling(vm, {vm.drives[0]: (Layer("/a", "raw", 1, 1),)})
-        return trials._boot(node, disks, answers.Answers())
+        disks = VmWithDisks(vm, {vm.drives[0]: (ImageLayer("/a", "raw", 1, 1),)})
+        return trials._boot(node, disks, answers.LiveVmResponses())
 
     return boot_guest
 

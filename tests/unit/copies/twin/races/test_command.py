@@ -8,11 +8,11 @@ import pytest
 from blackstart.cli import verify, verify_twin, watch
 from blackstart.cli.twins.options import TwinOptions
 from blackstart.cli.twins.trials import merge, no_twin, result_of
-from blackstart.copies.twin.loss import RESEMBLES, Lack, Loss
-from blackstart.copies.twin.races.search import Search
+from blackstart.copies.twin.loss import RESEMBLES, TwinLimitation, TwinRegression
+from blackstart.copies.twin.races.search import RaceSearch
 from blackstart.copies.twin.races.trial import RaceTrial
-from blackstart.copies.twin.trial import Trial
-from blackstart.model.hosts.races import RaceTest
+from blackstart.copies.twin.trial import TwinTrial
+from blackstart.model.hosts.races import RaceTestResult
 from tests.support.copies import boot_race_model
 from tests.support.copies.boot_race_model import APP, REDIS
 from tests.support.verify.scripted_host import scripted_home
@@ -31,7 +31,7 @@ def home(tmp_path, monkeypatch):
     with scripted_home(tmp_path) as site, monkeypatch.context() as patch:
         site.trials = []
         patch.setattr(verify, "boot_twins", verify_twin.boot_twins)
-        patch.setattr(Trial, "_run", run)
+        patch.setattr(TwinTrial, "_run", run)
         yield site
 
 
@@ -42,7 +42,7 @@ def model(monkeypatch):
         boot_race_model.home(uses=[(APP, REDIS)], gaps=("/mnt/nas",)), {(APP, REDIS)}
     )
     monkeypatch.setattr(
-        RaceTrial, "_prepare", lambda self: setattr(self, "_search", Search(host.topology))
+        RaceTrial, "_prepare", lambda self: setattr(self, "_search", RaceSearch(host.topology))
     )
     monkeypatch.setattr(
         RaceTrial, "_run_round", lambda self, plan: self._search.record(host.boot(plan))
@@ -92,8 +92,8 @@ def test_possible_race_is_named_in_the_summary_and_neither_blocks_nor_closes_a_r
     home, model, monkeypatch
 ):
     def run_round(self, plan):
-        lack = Lack("it still runs", minor=True)
-        self._suspicions[APP] = Loss(RESEMBLES, APP, "No data found", lack=lack)
+        lack = TwinLimitation("it still runs", minor=True)
+        self._suspicions[APP] = TwinRegression(RESEMBLES, APP, "No data found", lack=lack)
         self._search.record(model.boot(plan))
 
     monkeypatch.setattr(RaceTrial, "_run_round", run_round)
@@ -110,5 +110,5 @@ def test_possible_race_is_named_in_the_summary_and_neither_blocks_nor_closes_a_r
 
 
 def test_possible_race_is_not_recorded_as_a_tested_dependency():
-    result = RaceTest(host="nas", survived={REDIS: (APP, "cron.service")}, suspected=(APP,))
+    result = RaceTestResult(host="nas", survived={REDIS: (APP, "cron.service")}, suspected=(APP,))
     assert result.survived_without_warning == {REDIS: ("cron.service",)}

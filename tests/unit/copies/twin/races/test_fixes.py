@@ -6,12 +6,12 @@ from dataclasses import replace
 import pytest
 
 from blackstart.copies.twin.races.fixes import UNITS, propose_fixes
-from blackstart.copies.twin.races.model import Failure, Kind, Provider
+from blackstart.copies.twin.races.model import ConsumerFailure, DelayableProvider, ProviderKind
 from blackstart.model.hosts.races import NETWORK
 from blackstart.verify.verification.fixes import with_sudo
 from tests.support.copies.boot_race_model import APP, DISK, DNS, REDIS, VPN, home
 
-EXITED, STILL_RUNS = Failure("failed", gave_up_s=1), Failure("not connected")
+EXITED, STILL_RUNS = ConsumerFailure("failed", gave_up_s=1), ConsumerFailure("not connected")
 WEB, DB = "container shop/web", "container shop/db"
 
 
@@ -42,7 +42,9 @@ def shop():
         managers=dict.fromkeys((WEB, DB), "docker.service"),
         containers={WEB: "shop-web-1", DB: "shop-db-1"},
     )
-    return with_provider(topology, DB, Provider(Kind.DATABASE, "test $(ready) | grep -q ."))
+    return with_provider(
+        topology, DB, DelayableProvider(ProviderKind.DATABASE, "test $(ready) | grep -q .")
+    )
 
 
 def test_fix_adds_wants_and_after_for_a_dependency_that_reports_readiness(paste):
@@ -52,7 +54,7 @@ def test_fix_adds_wants_and_after_for_a_dependency_that_reports_readiness(paste)
 
 
 def test_fix_command_preserves_an_escaped_mount_unit_name_in_the_shell(paste):
-    topology = with_provider(home(), r"mnt-my\x20disk.mount", Provider(Kind.MOUNT))
+    topology = with_provider(home(), r"mnt-my\x20disk.mount", DelayableProvider(ProviderKind.MOUNT))
     (lines,) = paste(propose_fixes(topology, APP, r"mnt-my\x20disk.mount", EXITED)[0]).values()
     assert r"Requires=mnt-my\x20disk.mount" in lines
 

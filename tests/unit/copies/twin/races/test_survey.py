@@ -5,62 +5,76 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.copies.twin.races.model import Kind, Round
-from blackstart.copies.twin.races.observe import Control, consumer_of
-from blackstart.copies.twin.races.survey import SH, Survey
+from blackstart.copies.twin.races.model import DelayedBootPlan, ProviderKind
+from blackstart.copies.twin.races.observe import ControlBoot, consumer_of
+from blackstart.copies.twin.races.survey import SH, RaceHostFacts
 from blackstart.model.hosts.races import NETWORK
-from blackstart.observe.hoststate.behaviour.model import Behaviour, Connection, Listening, Service
-from blackstart.observe.hoststate.model import Container, Interface, Listener, Mount, Unit
-from blackstart.observe.hoststate.startup.ordering import Ordering
+from blackstart.observe.hoststate.behaviour.model import (
+    HostBehaviour,
+    OutgoingConnection,
+    ServiceBehaviour,
+    ServiceListener,
+)
+from blackstart.observe.hoststate.model import (
+    AddressInterface,
+    ContainerState,
+    Listener,
+    MountedFilesystemState,
+    SystemdUnit,
+)
+from blackstart.observe.hoststate.startup.ordering import UnitOrdering
 from tests.support.copies.boot_race_model import APP, DISK, DNS, REDIS, VPN
 from tests.support.copies.twin_states import FAILED, MOUNTS, RUNNING, baseline, snapshot
 from tests.support.states import behaviour_states
 
 API = "api.service"
-ONESHOT = Unit(active="active", sub="exited", file="enabled", type="oneshot", local=True)
+ONESHOT = SystemdUnit(active="active", sub="exited", file="enabled", type="oneshot", local=True)
 UNITS = {
     **dict.fromkeys((APP, API, DNS, "dbus.service"), RUNNING),
     **dict.fromkeys((VPN, "lease.service", "stack.service"), ONESHOT),
     REDIS: RUNNING.model_copy(update={"type": "notify"}),
-    DISK: Unit(active="active", sub="mounted", file="generated"),
+    DISK: SystemdUnit(active="active", sub="mounted", file="generated"),
 }
 PORTS = {API: "8100/tcp", DNS: "53/udp", REDIS: "6379/tcp"}
 CONNECTIONS = {
-    "redis": Connection(peer=REDIS, address="127.0.0.1", port=6379),
-    "bus": Connection(peer="dbus.service", address="/run/dbus/system_bus_socket"),
-    "broker": Connection(address="192.0.2.50", port=1883),
+    "redis": OutgoingConnection(peer=REDIS, address="127.0.0.1", port=6379),
+    "bus": OutgoingConnection(peer="dbus.service", address="/run/dbus/system_bus_socket"),
+    "broker": OutgoingConnection(address="192.0.2.50", port=1883),
 }
 
 
 def survey(references=None, lost=()):
     services = {
-        name: Service(start=1, listeners={port: Listening()}) for name, port in PORTS.items()
+        name: ServiceBehaviour(start=1, listeners={port: ServiceListener()})
+        for name, port in PORTS.items()
     }
-    services[APP] = Service(start=1, connections=CONNECTIONS)
+    services[APP] = ServiceBehaviour(start=1, connections=CONNECTIONS)
     state = snapshot(
         UNITS,
         {port: Listener(unit=name) for name, port in PORTS.items()},
-        behaviour=Behaviour(services=services, now=99),
-        mounts=MOUNTS | {"/mnt/data": Mount(source="/dev/vdb", type="ext4")},
-        addresses={"198.51.100.1/24": Interface(name="wg0", kind="wireguard")},
+        behaviour=HostBehaviour(services=services, now=99),
+        mounts=MOUNTS | {"/mnt/data": MountedFilesystemState(source="/dev/vdb", type="ext4")},
+        addresses={"198.51.100.1/24": AddressInterface(name="wg0", kind="wireguard")},
         containers={
-            key: Container(name=key.replace("/", "-"), image="i", image_id="1", status="running")
+            key: ContainerState(
+                name=key.replace("/", "-"), image="i", image_id="1", status="running"
+            )
             for key in ("shop/web", "shop/db", "blog/db")
         },
     )
     references = {("starter", "stack.service"): [], **(references or {})}
-    return Survey(state, Ordering(dict.fromkeys(UNITS, ())), references, lost).topology()
+    return RaceHostFacts(state, UnitOrdering(dict.fromkeys(UNITS, ())), references, lost).topology()
 
 
 def test_race_survey_lists_potential_boot_dependencies_even_if_no_service_is_seen_using_them():
     topology = survey()
     assert {name: provider.kind for name, provider in topology.providers.items()} == {
-        NETWORK: Kind.NETWORK,
-        DNS: Kind.DNS,
-        VPN: Kind.ADDRESS,
-        DISK: Kind.MOUNT,
-        REDIS: Kind.DATABASE,
-        "lease.service": Kind.SETUP,
+        NETWORK: ProviderKind.NETWORK,
+        DNS: ProviderKind.DNS,
+        VPN: ProviderKind.ADDRESS,
+        DISK: ProviderKind.MOUNT,
+        REDIS: ProviderKind.DATABASE,
+        "lease.service": ProviderKind.SETUP,
     }
     assert topology.uses == {(APP, REDIS)}
 
@@ -90,7 +104,7 @@ def test_config_scan_extracts_only_the_ports_of_local_addresses():
 def test_unit_that_also_fails_in_an_undelayed_boot_is_not_reported_as_a_race():
     ordinary = snapshot({"nginx.service": RUNNING, "cron.service": FAILED}, boot_id="first")
     delayed = snapshot({"nginx.service": FAILED, "cron.service": FAILED}, boot_id="second")
-    control = Control.of(baseline(), ordinary, ())
+    control = ControlBoot.of(baseline(), ordinary, ())
     losses, _ = control.baseline.compare(delayed)
     assert [*map(consumer_of, filter(control.is_new, losses))] == ["nginx.service"]
 
@@ -107,9 +121,11 @@ def test_running_service_is_a_possible_race_if_a_delay_makes_it_log_an_error_onc
         log = [("No data found on the drive", *times)] if times else []
         return behaviour_states.host({APP: behaviour_states.service(log=log)}, boot_id)
 
-    control = Control.of(replace(baseline(), state=boot("host", ())), boot("twin", ordinary), ())
+    control = ControlBoot.of(
+        replace(baseline(), state=boot("host", ())), boot("twin", ordinary), ()
+    )
     losses, result = control.baseline.compare(boot("delayed", delayed))
-    suspicions = [*control.suspicions(Round(frozenset({DISK})), result)]
+    suspicions = [*control.suspicions(DelayedBootPlan(frozenset({DISK})), result)]
     assert not any(map(control.is_new, losses))
     assert [loss.subject for loss in suspicions] == ([APP] if is_suspected else [])
     assert all(DISK in loss.text and "No data found" in loss.text for loss in suspicions)

@@ -4,14 +4,14 @@ from ipaddress import ip_address, ip_interface
 from pathlib import Path
 
 from blackstart.copies.twin import hardware
-from blackstart.copies.twin.emulator import OLDEST, Emulator
-from blackstart.copies.twin.host import Login, Nic
-from blackstart.copies.twin.machine import Plan
-from blackstart.copies.twin.segments import Segment, Wire
+from blackstart.copies.twin.emulator import OLDEST, QemuBuild
+from blackstart.copies.twin.host import HostNic, SshEndpoints
+from blackstart.copies.twin.machine import TwinVmSpec
+from blackstart.copies.twin.segments import NetworkSegment, NicVlan
 from blackstart.copies.twin.site.inventory import twin_inventory
 from blackstart.copies.twin.site.layout import lay_out
-from blackstart.copies.twin.site.plan import Options, SitePlan
-from blackstart.copies.twin.site.survey import Original, Survey
+from blackstart.copies.twin.site.plan import TwinSiteOptions, TwinSitePlan
+from blackstart.copies.twin.site.survey import OriginalMachine, TwinCandidates
 from blackstart.drills.faults.running_guests import RunningGuest
 from blackstart.loader.inventory import parse
 from tests.support.copies import twin_host, twin_states
@@ -52,7 +52,7 @@ ups: {host: nas, name: ups}
 HOME = parse(TEXT, "home.yaml")
 MEDIA = {
     **twin_states.MOUNTS,
-    "/mnt/media": twin_states.Mount(source="192.0.2.20:/media", type="nfs4"),
+    "/mnt/media": twin_states.MountedFilesystemState(source="192.0.2.20:/media", type="nfs4"),
 }
 
 
@@ -60,12 +60,16 @@ def segment(address, vlan=0, nic="eth0", router=None, leased=False):
     own = ip_interface(address)
     mac = f"52:54:00:00:01:{own.ip.packed[-1]:02x}"
     gateways = (router,) if router else ()
-    return Segment(nic, mac, (Wire(nic, vlan),), (own,), gateways, router, own if leased else None)
+    return NetworkSegment(
+        nic, mac, (NicVlan(nic, vlan),), (own,), gateways, router, own if leased else None
+    )
 
 
 def host(*segments, client=twin_host.CLIENT, **changes):
-    nics = {wire.nic: Nic(wire.nic, it.mac, "virtio_net") for it in segments for wire in it.wires}
-    login = Login(client, str(segments[0].addresses[0].ip), 22)
+    nics = {
+        wire.nic: HostNic(wire.nic, it.mac, "virtio_net") for it in segments for wire in it.wires
+    }
+    login = SshEndpoints(client, str(segments[0].addresses[0].ip), 22)
     fields = {"login": login, "name_servers": ("192.0.2.53", "192.0.2.1", "9.9.9.9")}
     return twin_host.host(segments=segments, nics=tuple(nics.values()), **fields | changes)
 
@@ -73,7 +77,7 @@ def host(*segments, client=twin_host.CLIENT, **changes):
 def originals():
     def node(address, snapshot=None, **fields):
         described = host(segment(f"{address}/24", router="192.0.2.1", leased=True))
-        return Original(snapshot or twin_states.snapshot(), host=described, **fields)
+        return OriginalMachine(snapshot or twin_states.snapshot(), host=described, **fields)
 
     guests = {
         name: RunningGuest("virsh-lxc", (name,), name, (it.mac,))
@@ -85,8 +89,8 @@ def originals():
             "192.0.2.10", twin_states.snapshot(mounts=MEDIA), guests=guests, mount_servers=servers
         ),
         "nas": node("192.0.2.20"),
-        "infra": Original(twin_states.snapshot(addresses={})),
-        "web": Original(twin_states.snapshot(addresses={}), is_leased=True),
+        "infra": OriginalMachine(twin_states.snapshot(addresses={})),
+        "web": OriginalMachine(twin_states.snapshot(addresses={}), is_leased=True),
     }
 
 
@@ -94,10 +98,13 @@ def plan(inventory=HOME, missing=(), qemu=None, records=Path("/nonexistent"), **
     found = {
         name: it for name, it in (originals() | replaced).items() if it and name not in missing
     }
-    survey = Survey(found, dict.fromkeys(missing, "it was not read"))
-    layout, emulator = lay_out(inventory, survey), qemu or Emulator(("qemu",), OLDEST)
+    survey = TwinCandidates(found, dict.fromkeys(missing, "it was not read"))
+    layout, emulator = lay_out(inventory, survey), qemu or QemuBuild(("qemu",), OLDEST)
     machines = {
-        name: Plan(it, emulator, hardware.Devices(), 64) for name, it in survey.hosts.items()
+        name: TwinVmSpec(it, emulator, hardware.QemuDevices(), 64)
+        for name, it in survey.hosts.items()
     }
     twins = twin_inventory(inventory, survey, layout)
-    return SitePlan(inventory, twins, survey, layout, machines, Options(["hv"], 1 << 30, records))
+    return TwinSitePlan(
+        inventory, twins, survey, layout, machines, TwinSiteOptions(["hv"], 1 << 30, records)
+    )

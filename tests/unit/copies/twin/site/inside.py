@@ -78,7 +78,7 @@ def ask_substitutes(handover):
             found[name] = [str(it) for records in reply.answer for it in records] or reply.rcode()
         mac = bytes.fromhex("525400000080")
         discover = b"\1\1\6\0" + bytes(24) + mac + bytes(202) + bytes.fromhex("63825363350101ff")
-        packet = packets.Packet(bytes(4), b"\xff" * 4, packets.UDP, packets.udp(68, 67, discover))
+        packet = packets.IpPacket(bytes(4), b"\xff" * 4, packets.UDP, packets.udp(68, 67, discover))
         os.write(
             taps["twin0"], packets.frame(packets.BROADCAST, mac, 0, packet.kind, bytes(packet))
         )

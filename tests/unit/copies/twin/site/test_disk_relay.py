@@ -6,14 +6,21 @@ from contextlib import closing
 
 import pytest
 
-from blackstart.copies.twin.host import Disk
-from blackstart.copies.twin.reader import CHUNK, GREETING, LARGEST_READ, REQUEST, Reader, digest
+from blackstart.copies.twin.host import HostDisk
+from blackstart.copies.twin.reader import (
+    CHUNK,
+    GREETING,
+    LARGEST_READ,
+    REQUEST,
+    RemoteDiskReader,
+    digest,
+)
 from blackstart.copies.twin.site import disk_relay
 from blackstart.errors import Unproven
 from tests.support.copies.twin_host import LocalStreams
 
 SIZE = 4 << 20
-DISKS = [Disk("vda", SIZE, "virtio_blk")]
+DISKS = [HostDisk("vda", SIZE, "virtio_blk")]
 
 
 @pytest.fixture
@@ -21,7 +28,7 @@ def served(tmp_path):
     image = tmp_path / "disk"
     image.write_bytes(os.urandom(SIZE))
     ours, theirs = socket.socketpair()
-    with ours, theirs, closing(Reader(LocalStreams(), [str(image)])) as source:
+    with ours, theirs, closing(RemoteDiskReader(LocalStreams(), [str(image)])) as source:
         disk_relay.serve(ours, source, DISKS)
         yield theirs, image.read_bytes(), source
 

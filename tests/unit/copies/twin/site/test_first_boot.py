@@ -7,17 +7,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.copies.twin.blame.usage import Held, Usage
-from blackstart.copies.twin.loss import BOOTS, SLOW, UNITS, Loss
+from blackstart.copies.twin.blame.usage import HostResourcesInUse, OpenResources
+from blackstart.copies.twin.loss import BOOTS, SLOW, UNITS, TwinRegression
 from blackstart.copies.twin.site import catch_up, first_boot, reader_process
-from blackstart.copies.twin.site.running import Twins
-from blackstart.drills.safety.deadman import DeadMen
+from blackstart.copies.twin.site.running import RunningTwins
+from blackstart.drills.safety.deadman import DeadManTimers
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unproven, Unreachable
 from blackstart.loader.inventory import parse
 from blackstart.model.site.inventory import Acceptance
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.model import Container
+from blackstart.observe.hoststate.model import ContainerState
 from blackstart.observe.hoststate.read import StateReader
 from blackstart.plugin import twin_session
 from blackstart.plugin.display import DISPLAY
@@ -27,7 +27,7 @@ from tests.support.copies import twin_host, twin_states
 from tests.support.copies.server_states import site as web_site
 from tests.unit.copies.twin.site import home
 
-APP = Container(name="app", image="app", image_id="1", status="running", age_s=500)
+APP = ContainerState(name="app", image="app", image_id="1", status="running", age_s=500)
 SMARTD = {**twin_states.UNITS, "smartd.service": twin_states.RUNNING}
 
 
@@ -85,10 +85,10 @@ class Booted:
             for name, it in plan.machines.items()
         }
         power = SimpleNamespace(allow_reboots=list)
-        twins = Twins(plan, {}, {})
+        twins = RunningTwins(plan, {}, {})
         twins.machines, twins.power, twins.start = machines, power, lambda: self.run("all", "new")
         site = SimpleNamespace(
-            inventory=plan.inventory, runner=self, guests=self, deadmen=DeadMen(self)
+            inventory=plan.inventory, runner=self, guests=self, deadmen=DeadManTimers(self)
         )
         session = twin_session.TwinSession(plan, {})
         session._site = site
@@ -182,7 +182,7 @@ def test_first_boot_failure_is_unproven_when_a_second_boot_does_not_repeat_it(bo
 
 @pytest.mark.parametrize(("lack", "code"), [(None, 1), (SLOW, Unproven.exit_code)])
 def test_drills_do_not_run_when_a_twin_never_accepts_a_login(booted, lack, code):
-    booted.stuck = [("nas", Loss(BOOTS, "no login", "the kernel panics", lack=lack))]
+    booted.stuck = [("nas", TwinRegression(BOOTS, "no login", "the kernel panics", lack=lack))]
     assert booted.drill(home.plan()) == (False, code)
     assert "nas: the kernel panics" in booted.output
     recorded = read_twin_drills(booted.root / "reports/drills", home.HOME.site)
@@ -193,7 +193,7 @@ def test_drills_do_not_run_when_a_twin_never_accepts_a_login(booted, lack, code)
 
 def test_failed_first_boot_exits_1_with_a_warning_when_its_result_cannot_be_saved(booted):
     (booted.root / "reports").write_text("not a directory")
-    booted.stuck = [("nas", Loss(BOOTS, "no login", "the kernel panics"))]
+    booted.stuck = [("nas", TwinRegression(BOOTS, "no login", "the kernel panics"))]
     assert booted.drill(home.plan()) == (False, 1)
     assert "warning the result could not be saved" in booted.output
 
@@ -211,7 +211,7 @@ def test_first_boot_report_hints_at_dns_when_a_missing_mount_uses_a_server_name(
     booted.broken["hv"] = twin_states.snapshot()
     named = {
         **twin_states.MOUNTS,
-        "/mnt/media": twin_states.Mount(source="files:/media", type="nfs4"),
+        "/mnt/media": twin_states.MountedFilesystemState(source="files:/media", type="nfs4"),
     }
     booted.drill(with_hv(twin_states.snapshot(mounts=named)))
     assert "files:/media names its server" in booted.output
@@ -232,7 +232,7 @@ def with_lost_ups(booted):
         {**twin_states.UNITS, unit: twin_states.FAILED}, mounts=home.MEDIA
     )
     real = twin_states.snapshot({**twin_states.UNITS, unit: twin_states.RUNNING}, mounts=home.MEDIA)
-    usage = Usage({unit: Held(frozenset({device}))}, devices={device: "bd:1"})
+    usage = HostResourcesInUse({unit: OpenResources(frozenset({device}))}, devices={device: "bd:1"})
     return home.plan(hv=replace(home.originals()["hv"], state=real, usage=usage))
 
 
@@ -271,8 +271,8 @@ def test_guest_missing_after_first_boot_is_unproven_if_its_node_timed_out_and_fa
     booted, monkeypatch, is_slow, code
 ):
     booted.broken["guest web"] = None
-    slow = [Loss(UNITS, "a.service", "a.service timed out", lack=SLOW)] * is_slow
-    monkeypatch.setattr(catch_up.CatchUp, "_compare_system", lambda *_, **__: slow)
+    slow = [TwinRegression(UNITS, "a.service", "a.service timed out", lack=SLOW)] * is_slow
+    monkeypatch.setattr(catch_up.TwinStateReconciler, "_compare_system", lambda *_, **__: slow)
     assert booted.drill(home.plan()) == (is_slow, code)
     assert "guest web does not run" in booted.output
 

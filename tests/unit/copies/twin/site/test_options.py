@@ -5,7 +5,7 @@ from click.testing import CliRunner
 
 from blackstart.cli.drill import drill
 from blackstart.plugin import twin
-from blackstart.runtime.location import Location
+from blackstart.runtime.location import SiteAccessLocation
 from tests.unit.copies.twin.site import home
 
 
@@ -17,7 +17,7 @@ def pytest_words(tmp_path, monkeypatch):
     monkeypatch.setattr("blackstart.cli.drill.prompt_before_pytest", lambda _: None)
     monkeypatch.setattr("blackstart.verify.automation.publish.publish_results", pytest.fail)
     given = []
-    monkeypatch.setattr(Location, "run", lambda _, words, **__: given.extend(words) or 0)
+    monkeypatch.setattr(SiteAccessLocation, "run", lambda _, words, **__: given.extend(words) or 0)
 
     def run(*words):
         result = CliRunner().invoke(drill, ["--inventory=home.yaml", *words])

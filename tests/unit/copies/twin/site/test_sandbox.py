@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.copies.twin.reader import Reader
+from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.copies.twin.site import disk_relay, sandbox
 from blackstart.copies.twin.site.reader_process import die_with_parent
 from blackstart.errors import Refusal, Unproven
@@ -50,7 +50,7 @@ def boot_two(qemu, directory, *arguments):
     with ExitStack() as stack:
         for name, host in plan.survey.hosts.items():
             image = boot_sector(directory / name, name)
-            source = stack.enter_context(closing(Reader(LocalStreams(), [str(image)])))
+            source = stack.enter_context(closing(RemoteDiskReader(LocalStreams(), [str(image)])))
             ours, sockets[name] = map(stack.enter_context, socket.socketpair())
             disk_relay.serve(ours, source, host.disks)
         return sandbox.run_isolated([*INSIDE, "power", *arguments], plan, sockets)
@@ -78,7 +78,7 @@ def test_sandboxed_drill_can_connect_to_no_outside_server_except_the_ssh_agent(
 def test_twin_sandbox_refuses_to_start_in_the_real_network_namespace(monkeypatch, tmp_path):
     file = tmp_path / "handover"
     namespace = Path("/proc/self/ns/net").stat().st_ino
-    file.write_bytes(pickle.dumps(sandbox.Handover(None, {}, namespace)))
+    file.write_bytes(pickle.dumps(sandbox.SandboxHandover(None, {}, namespace)))
     monkeypatch.setenv(sandbox.VARIABLE, str(os.open(file, os.O_RDONLY)))
     with pytest.raises(Refusal, match="not isolated from the real network"):
         sandbox.take_handover()
@@ -108,7 +108,7 @@ def test_sandboxed_twins_leave_no_process_or_file_when_the_parent_command_is_kil
     scratch = tmp_path / "scratch"
     scratch.mkdir()
     code = (
-        f"import pathlib, {__name__} as it; from blackstart.copies.twin.emulator import Emulator; "
+        f"import pathlib, {__name__} as it; from blackstart.copies.twin.emulator import QemuBuild; "
         f"it.boot_two({qemu!r}, pathlib.Path({str(tmp_path)!r}), 'wait')"
     )
     environment = os.environ | {"TMPDIR": str(scratch)}

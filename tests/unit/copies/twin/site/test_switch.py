@@ -8,7 +8,7 @@ import pytest
 from blackstart.copies.twin import packets
 from blackstart.copies.twin.site.lans import find_lans
 from blackstart.copies.twin.site.layout import GUEST_VLANS
-from blackstart.copies.twin.site.switch import Switch
+from blackstart.copies.twin.site.switch import VirtualSwitch
 from tests.support.copies.twin_host import wait_until
 from tests.unit.copies.twin.site.home import host, segment
 
@@ -47,7 +47,7 @@ def site():
         it: socket.socketpair(type=socket.SOCK_DGRAM) for it in ("twin0", "twin1", GUEST_VLANS)
     }
     descriptors = {name: pair[0].fileno() for name, pair in pairs.items()}
-    with closing(Switch(HOSTS, find_lans(HOSTS), descriptors)) as switch:
+    with closing(VirtualSwitch(HOSTS, find_lans(HOSTS), descriptors)) as switch:
         made = Site(switch, {name: pair[1] for name, pair in pairs.items()})
         for end in (*made.nics.values(), *made.taps.values()):
             end.settimeout(60)

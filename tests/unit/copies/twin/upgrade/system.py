@@ -7,7 +7,7 @@ import subprocess
 from contextlib import contextmanager
 from urllib.parse import unquote
 
-from blackstart.copies.twin.upgrade.session import Session
+from blackstart.copies.twin.upgrade.session import TwinSshSession
 from tests.support.copies.twin_host import LocalStreams
 from tests.support.hosts.local_runner import LocalRunner
 from tests.support.servers.tls_server import Reply
@@ -64,7 +64,7 @@ class System:
             yield stream
 
     def session(self, has_stopped=lambda: False):
-        return Session(self, "nas", "127.0.0.1", lambda _stage: None, has_stopped)
+        return TwinSshSession(self, "nas", "127.0.0.1", lambda _stage: None, has_stopped)
 
     def shell(self, command):
         result = self.run("nas", command, timeout_s=300)

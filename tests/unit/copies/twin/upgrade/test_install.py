@@ -88,7 +88,7 @@ def scripted(*polls, stopped=False):
             raise reply
         return CommandResult(0, reply, "")
 
-    return session.Session(SimpleNamespace(run=run), "nas", "", print, lambda: stopped)
+    return session.TwinSshSession(SimpleNamespace(run=run), "nas", "", print, lambda: stopped)
 
 
 def test_upgrade_job_returns_its_exit_code_when_ssh_is_briefly_unreachable(monkeypatch):

@@ -9,9 +9,9 @@ import pytest
 
 from blackstart.cli.verify_twin import take_twin_options
 from blackstart.copies.twin import findings as usual
-from blackstart.copies.twin.blame.decision import Missing
-from blackstart.copies.twin.boot import Outcome
-from blackstart.copies.twin.emulator import OLDEST, Emulator
+from blackstart.copies.twin.blame.decision import MissingDependency
+from blackstart.copies.twin.boot import TwinBootResult
+from blackstart.copies.twin.emulator import OLDEST, QemuBuild
 from blackstart.copies.twin.loss import (
     BOOTS,
     COMPLETE,
@@ -23,25 +23,25 @@ from blackstart.copies.twin.loss import (
     UPGRADE_CLAIMS,
     UPGRADE_INSTALLS,
     UPGRADE_KEEPS,
-    Loss,
+    TwinRegression,
 )
 from blackstart.copies.twin.upgrade import findings
 from blackstart.copies.twin.upgrade import trial as module
-from blackstart.copies.twin.upgrade.install import Installation
+from blackstart.copies.twin.upgrade.install import AptInstallResult
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.errors import DriverError, Unproven, UsageError
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.model import System
-from blackstart.predict.upgrades.job_log import Log
-from blackstart.predict.upgrades.model import Package, Upgrade
+from blackstart.observe.hoststate.model import OsVersion
+from blackstart.predict.upgrades.job_log import JobLogSummary
+from blackstart.predict.upgrades.model import GuestUpgrade, Package
 from tests.support.copies import twin_host, twin_states
 from tests.support.copies.twin_decision import decision
 from tests.support.copies.twin_states import SITE
 
-NGINX = Loss(UNITS, "nginx.service", "nginx.service has failed", unit="nginx.service")
+NGINX = TwinRegression(UNITS, "nginx.service", "nginx.service has failed", unit="nginx.service")
 OFFLINE = replace(NGINX, lack=NO_NETWORK)
-STUCK = Loss(BOOTS, "no login", "the initrd stops in its shell", cause="ALERT! no root")
+STUCK = TwinRegression(BOOTS, "no login", "the initrd stops in its shell", cause="ALERT! no root")
 DISK = "/dev/disk/by-id/ata-1"
 KERNEL = Package(
     name="linux-image-6.2.0-1-amd64",
@@ -52,13 +52,15 @@ KERNEL = Package(
     digest=f"sha256:{'0' * 64}",
     urls=("http://example.org/token/linux.deb",),
 )
-PENDING = Upgrade(guest="nas", packages=(KERNEL,))
-EMULATED = Emulator(("qemu",), OLDEST)
-INSTALLED = Installation(Log(None, "", ()))
+PENDING = GuestUpgrade(guest="nas", packages=(KERNEL,))
+EMULATED = QemuBuild(("qemu",), OLDEST)
+INSTALLED = AptInstallResult(JobLogSummary(None, "", ()))
 
 
 def failed(output, kernel_errors=""):
-    return Installation(Log("app", output, ()), failed=True, kernel_errors=kernel_errors)
+    return AptInstallResult(
+        JobLogSummary("app", output, ()), failed=True, kernel_errors=kernel_errors
+    )
 
 
 @pytest.fixture
@@ -69,7 +71,7 @@ def run(monkeypatch):
         dropped = attributes.pop("dropped", ["192.0.2.53"])
         settings = SimpleNamespace(inventory=Inventory.model_validate(SITE))
         trial = module.UpgradeTrial("nas", None, None, settings)
-        outcomes = [Outcome(tuple(it), STUCK not in it) for it in boots]
+        outcomes = [TwinBootResult(tuple(it), STUCK not in it) for it in boots]
 
         network = twin_host.link("192.0.2.99")
 
@@ -83,7 +85,9 @@ def run(monkeypatch):
             trial.last = outcomes.pop(0)
             return trial.last
 
-        now = twin_states.snapshot(system=System(kernel="6.1.0", boot_id="host", kernels=kernels))
+        now = twin_states.snapshot(
+            system=OsVersion(kernel="6.1.0", boot_id="host", kernels=kernels)
+        )
         monkeypatch.setattr(module.StateReader, "read", lambda _: now)
         monkeypatch.setattr(module.install, "plan", lambda _: upgrade)
         monkeypatch.setattr(module.install, "install", install)
@@ -95,7 +99,7 @@ def run(monkeypatch):
                 "losses": [*before],
                 "compared": {BOOTS, UNITS},
                 "logged_in": True,
-                "last": Outcome(),
+                "last": TwinBootResult(),
                 "machine": SimpleNamespace(
                     plan=plan, network=network, cache=SimpleNamespace(changed=lambda: 1)
                 ),
@@ -125,7 +129,7 @@ def problems(trial):
 
 
 def test_successful_twin_upgrade_passes_and_reports_its_packages_kernel_and_prompts(run):
-    trial = run([], result=Installation(Log(None, "", ("replace /etc/app.conf?",))))
+    trial = run([], result=AptInstallResult(JobLogSummary(None, "", ("replace /etc/app.conf?",))))
     assert verdicts(trial) == dict.fromkeys(UPGRADE_CLAIMS, Verdict.PASS)
     assert [*findings.summary(trial)] == [
         "the twin of nas was upgraded (1 package); it booted kernel 6.1.0",
@@ -199,7 +203,7 @@ def test_failed_package_script_fails_the_upgrade_unless_a_twin_limitation_may_ha
         ([], {"result": Unproven("app 2 cannot be fetched")}, "app 2 cannot be fetched"),
         ([], {"logged_in": False}, "was not tried"),
         ([], {"release": "trixie"}, "still runs bookworm, not trixie"),
-        ([], {"release": "trixie", "upgrade": Upgrade(guest="nas")}, "still runs bookworm"),
+        ([], {"release": "trixie", "upgrade": GuestUpgrade(guest="nas")}, "still runs bookworm"),
         ([[]], {"kernel": object()}, "generic kernel"),
         ([[STUCK]], {"before": [replace(STUCK, lack=NO_NETWORK)]}, "also had this loss"),
         ([[STUCK]], {"before": [STUCK]}, "accepts no login"),
@@ -219,7 +223,7 @@ def test_upgrade_fails_when_it_removes_a_manually_installed_package(run):
 
 
 def test_upgrade_fails_before_any_download_when_its_plan_removes_proxmox_ve(run):
-    upgrade = Upgrade(guest="nas", packages=(KERNEL,), removed=("proxmox-ve",))
+    upgrade = GuestUpgrade(guest="nas", packages=(KERNEL,), removed=("proxmox-ve",))
     trial = run(upgrade=upgrade, result=AssertionError("the packages were downloaded"))
     assert verdicts(trial) == {UPGRADE_INSTALLS: Verdict.FAIL}
     assert "would remove proxmox-ve" in problems(trial)
@@ -244,7 +248,7 @@ def test_upgrade_fails_when_the_new_kernel_lacks_the_driver_for_a_host_device(ru
 
 
 def test_upgrade_check_is_not_applicable_when_no_package_is_pending(run):
-    (finding,) = findings.findings(run(upgrade=Upgrade(guest="nas")), "verify")
+    (finding,) = findings.findings(run(upgrade=GuestUpgrade(guest="nas")), "verify")
     assert finding.not_applicable == "no package is pending"
 
 
@@ -304,7 +308,7 @@ def test_network_error_in_a_package_script_is_a_failure_if_twin_isolation_blocke
 
 
 def test_upgrade_fails_when_a_previously_unproven_service_now_fails_without_a_twin_limitation(run):
-    earlier = replace(NGINX, lack=Missing("the twin cannot resolve nas"))
+    earlier = replace(NGINX, lack=MissingDependency("the twin cannot resolve nas"))
     assert verdicts(run([NGINX], [NGINX], before=[earlier]))[UPGRADE_KEEPS] == Verdict.FAIL
 
 

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.drills.preconditions.open_writes import Outage, WritesAtRisk
+from blackstart.drills.preconditions.open_writes import PlannedShareOutage, WritesAtRisk
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError
 from blackstart.model.faults.table import ShareScope
@@ -54,7 +54,7 @@ def risks(
     )
     runner: Any = Replay(outputs)
     writes = read_open_writes(runner, "a1", ServerQuery("a1", protocols))
-    outage = Outage(scope, "a1", (MOUNT,), protocols, is_long)
+    outage = PlannedShareOutage(scope, "a1", (MOUNT,), protocols, is_long)
     rules = WritesAtRisk(small_site(), outage, {"a1": writes})
     return [text.partition(" open for")[0] for text in (*rules.on_clients(), *rules.on_server())]
 

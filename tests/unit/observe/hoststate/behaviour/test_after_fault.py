@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.observe.hoststate.agent.behaviour_blocked import find_blocked
-from blackstart.observe.hoststate.model import Mount
+from blackstart.observe.hoststate.model import MountedFilesystemState
 from tests.support.states.after_fault import (
     AGE,
     ON_SHARE,
@@ -21,8 +21,10 @@ from tests.support.states.after_fault import (
 from tests.support.states.behaviour_states import connected, holding, outcome
 
 ERROR = "sync: error syncing 'entries': Input/output error"
-OTHER_SHARE = {"/mnt/a": Mount(source="other:/a", type="nfs", server="192.0.2.30")}
-IMAGE = {"/srv": Mount(source="/dev/loop0", type="ext4", backing_file="/mnt/a/disk.raw")}
+OTHER_SHARE = {"/mnt/a": MountedFilesystemState(source="other:/a", type="nfs", server="192.0.2.30")}
+IMAGE = {
+    "/srv": MountedFilesystemState(source="/dev/loop0", type="ext4", backing_file="/mnt/a/disk.raw")
+}
 
 
 def logs(first, last, step=20, line=ERROR):

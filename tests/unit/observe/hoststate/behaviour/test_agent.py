@@ -10,13 +10,17 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from blackstart.linux.mounts import Mount
+from blackstart.linux.mounts import MountInfoEntry
 from blackstart.observe.hoststate.agent import behaviour_logs
 from blackstart.observe.hoststate.agent.behaviour import describe_services
-from blackstart.observe.hoststate.agent.behaviour_evidence import Files
+from blackstart.observe.hoststate.agent.behaviour_evidence import ProcessFileView
 from blackstart.observe.hoststate.agent.behaviour_logs import read_journal, read_log_file
-from blackstart.observe.hoststate.agent.behaviour_processes import Holder, _covers, generalise
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.behaviour_processes import (
+    ProcessDescriptors,
+    _covers,
+    generalise,
+)
+from blackstart.observe.hoststate.agent.processes import HostProcess
 from tests.support.hosts.process_services import services_of
 
 CLIENT = """
@@ -71,7 +75,7 @@ def test_open_file_of_a_service_is_recorded_unless_the_path_is_excluded(client, 
 
 
 def files_of(pid):
-    return Files(services_of(), Holder(Process(pid, 0, "app", "", "")))
+    return ProcessFileView(services_of(), ProcessDescriptors(HostProcess(pid, 0, "app", "", "")))
 
 
 def test_port_in_a_config_file_is_ignored_if_the_file_changed_after_the_service_started(
@@ -96,8 +100,8 @@ def test_agent_finds_the_directory_that_only_members_of_a_given_unix_group_can_a
 def test_mount_counts_as_hiding_the_files_beneath_unless_it_is_a_self_bind_mount(
     device, root, covers
 ):
-    lower = Mount("1", "8:1", "/", "/", "ext4", "", True)
-    assert _covers(Mount("2", device, root, "/srv", "ext4", "", True), lower) is covers
+    lower = MountInfoEntry("1", "8:1", "/", "/", "ext4", "", True)
+    assert _covers(MountInfoEntry("2", device, root, "/srv", "ext4", "", True), lower) is covers
 
 
 def test_time_only_log_lines_are_dated_from_the_file_mtime_even_across_midnight(tmp_path):

@@ -5,7 +5,12 @@ import pytest
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.templates import level_of, message_of, template_digest
 from blackstart.observe.hoststate.logs import LONGEST_LINE, clean
-from blackstart.observe.hoststate.model import DatabaseServer, Exchange, Question, ServiceReply
+from blackstart.observe.hoststate.model import (
+    DatabaseServer,
+    RequestAndReply,
+    ServiceReply,
+    ServiceRequest,
+)
 from tests.support.states.behaviour_states import (
     APP,
     connected,
@@ -21,7 +26,7 @@ DB = "db.service"
 
 
 def site(status, boot_id, **logs):
-    question = Question(
+    question = ServiceRequest(
         id="q",
         protocol="http",
         endpoint="80/tcp",
@@ -35,7 +40,9 @@ def site(status, boot_id, **logs):
         {f"{name}.service": service(**own, **logs.get(name, {})) for name, own in fields.items()},
         boot_id,
         answers={
-            "q": Exchange(question=question, answer=ServiceReply(status=status, final=status))
+            "q": RequestAndReply(
+                question=question, answer=ServiceReply(status=status, final=status)
+            )
         },
         databases={"db": DatabaseServer(owner=DB, engine="MySQL")},
         edited=("/etc/db/tuning.cnf",),

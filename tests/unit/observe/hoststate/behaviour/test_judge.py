@@ -9,12 +9,12 @@ from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.history import with_history
 from blackstart.observe.hoststate.behaviour.peers import observed_peers
 from blackstart.observe.hoststate.model import (
-    Directory,
     Firewall,
     HostState,
     Listener,
-    Mount,
-    Ports,
+    ListeningPorts,
+    MountedFilesystemState,
+    ServiceDirectory,
 )
 from tests.support.states.behaviour_states import (
     APP,
@@ -242,10 +242,10 @@ def test_missing_inotify_watch_is_a_regression_if_the_service_started_before_its
 ):
     def mounted(age_s):
         own = {APP: unit(), "mnt-a\\x2db.mount": unit(sub="mounted", age_s=age_s)}
-        library = Directory(owner=APP, role="option", path="/mnt/a-b/films")
+        library = ServiceDirectory(owner=APP, role="option", path="/mnt/a-b/films")
         return units(own) | {
             "directories": {"films": library},
-            "mounts": {"/mnt/a-b": Mount(source="/dev/sda", type="ext4")},
+            "mounts": {"/mnt/a-b": MountedFilesystemState(source="/dev/sda", type="ext4")},
         }
 
     before = host({APP: service(**holding("/mnt/a-b/", kind="watch"))}, **mounted(150))
@@ -273,7 +273,7 @@ def test_allowlist_entry_suppresses_the_failure_for_a_missing_connection(path):
 
 
 def test_missing_connection_to_another_host_is_reported_with_the_remote_service_name():
-    ports = Ports(listeners={"1883/tcp": Listener(unit="broker.service")})
+    ports = ListeningPorts(listeners={"1883/tcp": Listener(unit="broker.service")})
     hub = state(ports=ports, routes={"default": "eth0"}, **address("192.0.2.20/24"))
     (loss,) = judge(MQTT, {}, peers=observed_peers({"hub": hub})).losses
     assert loss.reason == "app is no longer connected to broker on hub (192.0.2.20 port 1883)"

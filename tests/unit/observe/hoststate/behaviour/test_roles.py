@@ -13,7 +13,7 @@ import pytest
 
 from blackstart.observe.hoststate.agent import behaviour_upcoming
 from blackstart.observe.hoststate.agent.behaviour import describe_services
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.processes import HostProcess
 from tests.support.hosts.process_services import services_of
 
 SERVICE = """
@@ -58,7 +58,9 @@ def running(kind, directory):
                     if kind in ("recorder", "viewer"):
                         stream.sendall(b"frame")
                     services = services_of(app=main.pid)
-                    services.owners["app.service"].append(Process(child, main.pid, "sh", "", ""))
+                    services.owners["app.service"].append(
+                        HostProcess(child, main.pid, "sh", "", "")
+                    )
                     yield describe_services(services)
             finally:
                 os.killpg(main.pid, signal.SIGKILL)

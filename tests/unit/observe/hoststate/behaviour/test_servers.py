@@ -3,7 +3,7 @@
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.model import Listener, Ports
+from blackstart.observe.hoststate.model import Listener, ListeningPorts
 from tests.support.states.behaviour_states import APP, connected, host, outcome, service
 from tests.support.states.subject_cases import unit, units
 
@@ -20,7 +20,9 @@ def compare(peer, *, port=0, listens=False, peers=({}, {}), own_units=(), **fiel
             {APP: service(**app), **others},
             boot_id,
             more={"unix_listeners": {SOCKET: "bridge"} if is_listening else {}},
-            ports=Ports(listeners={f"{port}/tcp": listener} if is_listening and port else {}),
+            ports=ListeningPorts(
+                listeners={f"{port}/tcp": listener} if is_listening and port else {}
+            ),
             **units({APP: unit(), **dict(own_units)}),
         )
 

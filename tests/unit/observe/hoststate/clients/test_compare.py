@@ -11,23 +11,23 @@ from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.agent import client_network
 from blackstart.observe.hoststate.agent.client_targets import hosts_in_files_of, hosts_named_by
-from blackstart.observe.hoststate.agent.disks import Disks
+from blackstart.observe.hoststate.agent.disks import DiskIndex
 from blackstart.observe.hoststate.agent.listeners import questions_for
-from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.clients.model import Clients, Link
+from blackstart.observe.hoststate.clients.model import HostInterface, NetworkClients
 from blackstart.observe.hoststate.clients.repairs import restore_mtu
 from blackstart.observe.hoststate.clients.site import is_set_once
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.logs import explain
 from blackstart.observe.hoststate.model import (
-    Exchange,
+    AddressInterface,
     Firewall,
-    Interface,
     Listener,
-    Ports,
-    Question,
+    ListeningPorts,
+    RequestAndReply,
     ServiceReply,
+    ServiceRequest,
 )
 from blackstart.observe.hoststate.subjects.firewall_fixes import docker_rules_cause_and_fix
 from tests.support.states.host_states import state
@@ -43,7 +43,10 @@ from tests.support.states.subject_cases import (
 )
 
 ROUTER, PUBLIC, MIRROR = "192.0.2.1", "203.0.113.53", "mirror.example.org"
-ADDRESSES = {"192.0.2.10/24": Interface(name="eth0"), "10.0.20.10/24": Interface(name="eth1")}
+ADDRESSES = {
+    "192.0.2.10/24": AddressInterface(name="eth0"),
+    "10.0.20.10/24": AddressInterface(name="eth1"),
+}
 
 
 def client(*servers, error="", replies=None):
@@ -61,7 +64,7 @@ def site(host=None, containers=None, **fields):
     clients = {"host": host or {}}
     if containers:
         clients |= {"container a": containers, "container b": containers}
-    survey = Clients(clients=clients, outside_name=MIRROR, **fields)
+    survey = NetworkClients(clients=clients, outside_name=MIRROR, **fields)
     return {"clients": survey, "addresses": ADDRESSES, **engines(a={}, b={})}
 
 
@@ -76,14 +79,16 @@ def dhcp(address="0.0.0.0", interfaces=None, program="dhcpd"):
         "address": address,
         "interfaces": interfaces,
     }
-    return site(bindings={"67/udp": [binding]}) | {"ports": Ports(listeners={"67/udp": Listener()})}
+    return site(bindings={"67/udp": [binding]}) | {
+        "ports": ListeningPorts(listeners={"67/udp": Listener()})
+    }
 
 
 def dns(result, key="q", **fields):
-    question = Question(
+    question = ServiceRequest(
         id=key, protocol="dns", endpoint="53/udp", owner="dns.service", port=53, **fields
     )
-    return {key: Exchange(question=question, answer=ServiceReply(result=result))}
+    return {key: RequestAndReply(question=question, answer=ServiceReply(result=result))}
 
 
 def forwarder(own, upstream):
@@ -178,7 +183,7 @@ def test_docker_is_not_restarted_while_a_temporary_container_runs():
 
 
 def test_lost_secondary_address_does_not_hide_a_lost_route():
-    addresses = ADDRESSES | {"192.0.2.77/24": Interface(name="eth0")}
+    addresses = ADDRESSES | {"192.0.2.77/24": AddressInterface(name="eth0")}
     before = state(addresses=addresses, routes={"10.9.0.0/16 via 192.0.2.5": "eth0"})
     losses = assess("nas", before, state(addresses=ADDRESSES, routes={})).losses
     assert [loss.problem.part for loss in losses] == ["addresses", "routes"]
@@ -187,7 +192,9 @@ def test_lost_secondary_address_does_not_hide_a_lost_route():
 def test_fix_replaces_the_mtu_of_one_stanza(tmp_path):
     file, text = tmp_path / "interfaces", "iface eth1 inet manual\n    mtu 1500\n"
     file.write_text(text + text.replace("eth1", "eth10"))
-    fix = restore_mtu("eth1", Link(manager="ifupdown", profile=str(file), method="manual"), 9000)
+    fix = restore_mtu(
+        "eth1", HostInterface(manager="ifupdown", profile=str(file), method="manual"), 9000
+    )
     subprocess.run(["sh", "-c", fix.partition(" && ip")[0]], check=True)
     assert file.read_text() == text.replace("1500", "9000") + text.replace("eth1", "eth10")
 
@@ -197,7 +204,7 @@ def test_resolver_gets_five_queries_a_second_until_the_deadline(monkeypatch):
     monkeypatch.setattr(
         client_network, "time", SimpleNamespace(monotonic=lambda: sum(pauses), sleep=pauses.append)
     )
-    limits = client_network.Limits(1, 1.5, (), {})
+    limits = client_network.SharedRequestLimits(1, 1.5, (), {})
     sent = [int(sum(pauses)) for stub in "abcdefghijkl" if limits.acquire([stub, ROUTER])]
     assert sent == [0] * 5 + [1] * 5
 
@@ -213,7 +220,7 @@ def test_names_are_found_in_a_services_files_unless_excluded(tmp_path):
     (tmp_path / "a/app.conf").rename(tmp_path / "a/script").chmod(0o755)
     services = SimpleNamespace(
         container_of=lambda _: {"volumes": {"/data": str(tmp_path)}},
-        disks=Disks({}, [], {}, ""),
+        disks=DiskIndex({}, [], {}, ""),
         request={"exclude_paths": [str(tmp_path / "c")]},
     )
     assert hosts_in_files_of(services, "container a") == ["nas.lan", "db.lan"]
@@ -221,7 +228,7 @@ def test_names_are_found_in_a_services_files_unless_excluded(tmp_path):
 
 def test_names_of_dhcp_clients_are_queried(tmp_path):
     (tmp_path / "leases").write_text("900 02:01 10.0.20.77 Printer *\n950 02:02 10.0.20.78 * *\n")
-    process = Process(1, 0, "dnsmasq", "", "container")
+    process = HostProcess(1, 0, "dnsmasq", "", "container")
     process.arguments = ["dnsmasq", "-C", "/dev/null", f"--dhcp-leasefile={tmp_path}/leases"]
     questions = questions_for(process, "53/udp", image="", tcp_ports=1, routes=(), server=None)
     assert [own["name"] for own in questions if own.get("lease_end")] == ["printer"]

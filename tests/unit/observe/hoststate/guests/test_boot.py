@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.observe.hoststate.compare import compare, without_variation
-from blackstart.observe.hoststate.guests.model import Screen
+from blackstart.observe.hoststate.guests.model import RecognisedScreen
 from blackstart.observe.hoststate.guests.png import to_ppm
 from blackstart.observe.hoststate.guests.screenshots import (
     needs_screenshot,
@@ -30,11 +30,11 @@ SCREENS = Path(__file__).with_name("screens")
 AGENT, ADDRESS = {"agent": True}, {"addresses": ("192.0.2.22",)}
 NO_NIC, NO_WRITES = {"frames": None, "nic_driver": False}, {"written_bytes": 0}
 READ_ONLY, DISKLESS = BOOTED | NO_WRITES, BOOTED | NO_WRITES | {"read_bytes": 0}
-LOGIN = Screen(has_login_prompt=True)
+LOGIN = RecognisedScreen(has_login_prompt=True)
 
 
 def showing(activity, line, **fields):
-    return vm(activity, screen=Screen(line=line), **fields)
+    return vm(activity, screen=RecognisedScreen(line=line), **fields)
 
 
 BOOTS = {
@@ -46,7 +46,11 @@ BOOTS = {
     "reset into GRUB": (BOOTED, showing(BOOTED | {"nic_driver": False}, "grub>"), "final lost: *"),
     "network boot": (DISKLESS, vm(DISKLESS), "ok"),
     "managed save": (BOOTED, vm(BIOS | {"resumed": True}), "ok"),
-    "quiet, answers ARP": (BOOTED | ADDRESS, vm(READ_ONLY | ADDRESS, screen=Screen()), "ok"),
+    "quiet, answers ARP": (
+        BOOTED | ADDRESS,
+        vm(READ_ONLY | ADDRESS, screen=RecognisedScreen()),
+        "ok",
+    ),
     "quiet, login prompt": (BOOTED, vm(READ_ONLY, screen=LOGIN), "ok"),
     "quiet, no evidence": (BOOTED, vm(READ_ONLY), "unread: *not written*"),
     "no NIC, no writes": (READ_ONLY | NO_NIC, vm(READ_ONLY | NO_NIC), "final unread: *no sign*"),
@@ -57,7 +61,7 @@ BOOTS = {
     "BIOS error": (BOOTED, showing(BIOS, "No bootable device"), "final lost: *nothing to boot*"),
     "BIOS error as before": (BIOS, showing(BIOS, "No bootable device"), "final unread: *shows*"),
     "PXE loop": (READ_ONLY, vm(PXE), "lost: *not loaded a kernel*"),
-    "PXE with a lease": (BOOTED | ADDRESS, vm(PXE | ADDRESS, screen=Screen()), "lost: *"),
+    "PXE with a lease": (BOOTED | ADDRESS, vm(PXE | ADDRESS, screen=RecognisedScreen()), "lost: *"),
     "PXE screen": (BOOTED, showing(PXE, "Start PXE over IPv4"), "lost: *from the network*"),
     "PXE server is late": (DISKLESS, showing(PXE, "No bootable device"), "lost: *"),
     "GRUB after PXE": (BOOTED, vm(PXE | {"read_bytes": 5 << 20}), "lost: *no driver*"),
@@ -138,13 +142,16 @@ def test_guest_screenshot_is_kept_only_if_it_shows_a_failed_boot(
 
 def test_blank_guest_screen_keeps_the_previous_firmware_error_until_a_kernel_is_loaded():
     previous = showing(PXE, "Boot failed")
-    assert with_screen(vm(PXE), Screen(), previous).screen == previous.screen
-    assert with_screen(vm(INITRAMFS), Screen(), previous).screen == Screen()
+    assert with_screen(vm(PXE), RecognisedScreen(), previous).screen == previous.screen
+    assert with_screen(vm(INITRAMFS), RecognisedScreen(), previous).screen == RecognisedScreen()
 
 
 def test_truncated_screenshot_yields_no_text():
     image = (SCREENS / "initramfs.png").read_bytes()[:200]
-    assert read_screen("pve", vm(), base64.b64encode(zlib.compress(image)).decode()) == Screen()
+    assert (
+        read_screen("pve", vm(), base64.b64encode(zlib.compress(image)).decode())
+        == RecognisedScreen()
+    )
 
 
 @pytest.mark.parametrize(("gateway", "kind"), [("192.0.2.1", "lost"), ("192.0.2.254", "warnings")])

@@ -8,16 +8,16 @@ from functools import partial
 import pytest
 
 from blackstart.drills.engine.undeclared import compared_guests
-from blackstart.drills.invariants.came_back import HostRecord
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.invariants.nothing_else_changed import differences_after_drill
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.compare import Rules, compare
+from blackstart.observe.hoststate.compare import ComparisonOptions, compare
 from blackstart.observe.hoststate.guests.commands import run_inside
 from blackstart.observe.hoststate.guests.compare import compared_ids
-from blackstart.observe.hoststate.guests.model import Activity, Event, Screen
-from blackstart.observe.hoststate.model import NO_SYSTEMD, HostState, Listener, Ports
+from blackstart.observe.hoststate.guests.model import GuestActivity, GuestEvent, RecognisedScreen
+from blackstart.observe.hoststate.model import NO_SYSTEMD, HostState, Listener, ListeningPorts
 from blackstart.observe.hoststate.read import NO_PYTHON
 from tests.support.invariants.drill_evidence import good
 from tests.support.states.guest_cases import BROKEN, SERVING
@@ -25,15 +25,15 @@ from tests.support.states.host_states import nginx, state
 from tests.support.states.hypervisor_states import BIOS, container, node, outcome, rebooted, vm
 from tests.support.states.subject_cases import boot, unit, units
 
-FAILED = Event(kind="failed", text="task qmstart: hookscript error")
-STOP = Event(kind="stopped", text="task qmstop by root@pam")
+FAILED = GuestEvent(kind="failed", text="task qmstart: hookscript error")
+STOP = GuestEvent(kind="stopped", text="task qmstop by root@pam")
 EARLIER_STOP = STOP.model_copy(update={"is_of_this_boot": False})
 STOPS = {
     "failed": ({"event": FAILED}, "final lost: *failed to start: *hookscript*: qm start 101"),
     "HA retries": ({"event": FAILED, "is_highly_available": True}, "lost: *"),
     "HA is late": ({"is_highly_available": True}, "pending: *HA manager*"),
-    "starting": ({"event": Event(kind="starting")}, "pending: *"),
-    "crashed": ({"event": Event(kind="started")}, "lost: *stopped again*"),
+    "starting": ({"event": GuestEvent(kind="starting")}, "pending: *"),
+    "crashed": ({"event": GuestEvent(kind="started")}, "lost: *stopped again*"),
     "no autostart": ({"autostart": False}, "final lost: *| qm set 101 --onboot 1 && qm start 101"),
     "locked": ({"detail": "snapshot"}, "final lost: *qm unlock 101 && qm start 101"),
     "backup": ({"detail": "backup"}, "pending: *"),
@@ -45,7 +45,7 @@ STOPS = {
     "disk is full": ({"status": "paused", "detail": "io-error"}, "lost: *| qm resume 101"),
     "asleep": ({"status": "asleep"}, "warnings: *"),
     "moved": ({"node": "b", "status": "running"}, "*unread: *has no ssh login*"),
-    "moved by libvirt": ({"event": Event(kind="moved")}, "ok"),
+    "moved by libvirt": ({"event": GuestEvent(kind="moved")}, "ok"),
     "moved, stopped": ({"node": "b"}, "lost: *| on b: qm start 101"),
     "moved, no status": ({"node": "b", "status": "unknown"}, "unread: *"),
 }
@@ -110,7 +110,9 @@ def test_drift_check_omits_a_stopped_guest_already_covered_by_the_host_state_com
         for word in ("running", "stopped")
     )
     evidence = replace(good(), before=before, after=after)
-    compared = compared_guests({"a1": HostRecord(node(vm()), rebooted(vm(status="stopped")))})
+    compared = compared_guests(
+        {"a1": HostStatesAroundFault(node(vm()), rebooted(vm(status="stopped")))}
+    )
     for guests, is_reported in ((frozenset(), True), (compared, False)):
         differences = differences_after_drill(replace(evidence, compared_guests=guests))
         assert any(change.path == "undeclared/a1/101" for change in differences) is is_reported
@@ -121,14 +123,18 @@ def test_guests_in_the_old_state_format_can_be_compared_with_the_new_format():
     assert outcome(before, after) == "ok"
     assert "guest web: the earlier state" in compare(before, after).uncompared[-1]
     assert "hookscript" in outcome(before, rebooted(vm(status="stopped", event=FAILED)))
-    assert "lost" in outcome(before, rebooted(vm(BIOS, screen=Screen(line="grub rescue>"))))
+    assert "lost" in outcome(
+        before, rebooted(vm(BIOS, screen=RecognisedScreen(line="grub rescue>")))
+    )
 
 
 def test_unit_and_console_port_of_a_migrated_guest_are_not_reported_as_missing():
     console = Listener(program="qemu-system-x86", loopback=True)
     own = units({"pve-container@200.service": unit()})
-    before = node(container(), parts=own | {"ports": Ports(listeners={"5900/tcp": console})})
-    parts = units() | {"ports": Ports(listeners={})}
+    before = node(
+        container(), parts=own | {"ports": ListeningPorts(listeners={"5900/tcp": console})}
+    )
+    parts = units() | {"ports": ListeningPorts(listeners={})}
     assert outcome(before, rebooted(container(node="b"), parts=parts)) == "ok"
 
 
@@ -181,7 +187,7 @@ def test_legacy_allowlist_path_of_a_guest_covers_only_the_failures_that_it_names
     before = node(declared(), inside=SERVING)
     failures = {
         "stopped": rebooted(declared(status="stopped")),
-        "not booted": rebooted(declared(BIOS, screen=Screen(line="grub rescue>"))),
+        "not booted": rebooted(declared(BIOS, screen=RecognisedScreen(line="grub rescue>"))),
         "failed unit": rebooted(declared(), inside=BROKEN),
     }
     tolerate = [Tolerance(path=path, reason="retired", until=date.max)]
@@ -203,7 +209,7 @@ def test_regression_is_detected_in_a_container_without_systemd_or_python():
 
 
 def test_ports_of_a_container_without_a_shell_are_compared_from_the_hypervisor():
-    before, after = (container(activity=Activity(ports=ports)) for ports in ((80,), ()))
+    before, after = (container(activity=GuestActivity(ports=ports)) for ports in ((80,), ()))
     assert "no longer listens on port 80/tcp" in outcome(node(before), rebooted(after))
 
 
@@ -238,5 +244,5 @@ def test_summary_lists_guests_first_and_subtracts_a_guest_with_several_regressio
 
 def test_deliberately_stopped_guest_is_not_counted_as_recovered():
     after = rebooted(vm(status="stopped", event=STOP))
-    result = assess("pve", node(vm()), after, Rules(allows_stops=True))
+    result = assess("pve", node(vm()), after, ComparisonOptions(allows_stops=True))
     assert (result.losses, result.coverage.came_back) == ((), {"guest": 0})

@@ -15,20 +15,24 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.guests.model import Event
+from blackstart.observe.hoststate.guests.model import GuestEvent
 from blackstart.observe.hoststate.guests.reader import HypervisorReader
 from blackstart.observe.hoststate.guests.scope import GuestScope
 from blackstart.observe.hoststate.read import StateReader
 from blackstart.verify.verification.losses import loss_findings
 from blackstart.verify.verification.moved_guests import with_departed_guests, with_former_guests
 from blackstart.verify.verification.observation import ObservationRequest, came_back_finding
-from blackstart.verify.verification.stored_states import GoodState, HostMemory, Snapshot
+from blackstart.verify.verification.stored_states import (
+    HostStateSnapshot,
+    PreRebootBaseline,
+    StoredHostRecord,
+)
 from tests.support.states.guest_cases import BROKEN, SERVING
 from tests.support.states.hypervisor_states import BIOS, container, node, outcome, rebooted, vm
 
 BEFORE = node(container(), inside=SERVING)
 STARTED = container(process="9@9")
-FAILED = Event(kind="failed", text="task vzstart: startup for container '200' failed")
+FAILED = GuestEvent(kind="failed", text="task vzstart: startup for container '200' failed")
 WEB_ON_B = '{web: {vmid: 200, kind: lxc, node: b, address: 192.0.2.9, mac: "bc:24:11:00:00:09"}}'
 
 
@@ -107,7 +111,7 @@ def test_moved_machine_is_awaited_like_any_other(on_b, expected):
 
 
 def test_guest_that_was_shut_down_and_then_moved_is_a_warning():
-    stop = Event(kind="stopped", text="task vzshutdown by root@pam", is_of_this_boot=False)
+    stop = GuestEvent(kind="stopped", text="task vzshutdown by root@pam", is_of_this_boot=False)
     after = Cluster(container(status="stopped"), stop).read()
     assert outcome(BEFORE, after, allows_stops=True).startswith("warnings: ")
 
@@ -137,7 +141,7 @@ def test_new_node_without_a_login_is_not_contacted():
 def test_check_does_not_repeat_that_a_moved_guest_is_down():
     now = datetime.now(UTC)
     result = assess("a", BEFORE, Cluster(container(status="stopped")).read())
-    good = GoodState(snapshot=Snapshot(at=now, boot_id="first", state=BEFORE))
+    good = PreRebootBaseline(snapshot=HostStateSnapshot(at=now, boot_id="first", state=BEFORE))
     (lost,) = loss_findings(result, good, now, is_awaited=True)
     stopped = came_back_finding("web", Verdict.FAIL, "off").model_copy(
         update={"check": "guest_is_running"}
@@ -156,6 +160,8 @@ def test_state_between_the_gates_keeps_a_guest_that_has_left(inside):
 
 
 def test_reboot_concerns_the_guests_that_ran_on_the_node():
-    memory = HostMemory(latest=Snapshot(at=datetime.now(UTC), boot_id="first", state=BEFORE))
+    memory = StoredHostRecord(
+        latest=HostStateSnapshot(at=datetime.now(UTC), boot_id="first", state=BEFORE)
+    )
     request = ObservationRequest(memories={"a": memory})
     assert "web" in with_former_guests(site(guests=WEB_ON_B), "a", request).guests_of("a")

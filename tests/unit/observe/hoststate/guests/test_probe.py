@@ -8,9 +8,9 @@ import time
 
 import pytest
 
-from blackstart.observe.hoststate.guests.model import Hypervisor
+from blackstart.observe.hoststate.guests.model import HypervisorState
 from blackstart.observe.hoststate.guests.probe import incus
-from blackstart.observe.hoststate.guests.probe.host import Host
+from blackstart.observe.hoststate.guests.probe.host import HypervisorProbeContext
 from blackstart.observe.hoststate.guests.probe.main import read
 from blackstart.observe.hoststate.guests.reader import PROBE
 from blackstart.observe.hoststate.guests.screenshots import read_screen
@@ -48,13 +48,13 @@ class Root:
             "since": self.boot - 500,
             "expected": {key: {"manager": manager}},
         }
-        return Hypervisor.model_validate(read(request, self.path))
+        return HypervisorState.model_validate(read(request, self.path))
 
 
 @pytest.fixture
 def root(tmp_path_factory, monkeypatch):
     root = Root(tmp_path_factory.mktemp("h"))
-    monkeypatch.setattr(Host, "output", root.output)
+    monkeypatch.setattr(HypervisorProbeContext, "output", root.output)
     return root
 
 

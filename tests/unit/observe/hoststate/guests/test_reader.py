@@ -7,7 +7,7 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.observe.hoststate import remote
-from blackstart.observe.hoststate.guests.model import Activity
+from blackstart.observe.hoststate.guests.model import GuestActivity
 from blackstart.observe.hoststate.guests.reader import AT_ONCE, HypervisorReader
 from blackstart.observe.hoststate.guests.scope import GuestScope
 from tests.support.sites.guests_without_ssh import site
@@ -54,7 +54,7 @@ def test_containers_are_read_in_parallel_up_to_the_limit():
         (container(), {"compare": {"enter_guests": False}}, True),
         (container(id="101"), {"ssh": True}, True),
         (container(id="101"), {}, False),
-        (container(activity=Activity(addresses=("192.0.2.2",))), {}, True),
+        (container(activity=GuestActivity(addresses=("192.0.2.2",))), {}, True),
         (container(is_temporary=True), {}, True),
         (vm(), {"kind": "qemu"}, True),
         (vm(BOOTED | {"agent": True}, is_windows=True), {"kind": "qemu"}, True),

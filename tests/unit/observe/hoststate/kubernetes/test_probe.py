@@ -11,7 +11,7 @@ import pytest
 from blackstart.observe.hoststate.agent import processes
 from blackstart.observe.hoststate.agent.behaviour_logs import read_pod_log
 from blackstart.observe.hoststate.kubernetes.probe import api, main, manifests, node
-from blackstart.observe.hoststate.kubernetes.reader import PROBE, NodeReader
+from blackstart.observe.hoststate.kubernetes.reader import PROBE, KubernetesReader
 from blackstart.observe.hoststate.remote import agent_modules
 from tests.support.servers.tls_server import Authority, Reply, serving
 from tests.support.states.kubernetes_cluster import Cluster, ago
@@ -49,7 +49,7 @@ def test_client_follows_pages_on_one_connection(server):
         return Reply(body=json.dumps(document).encode())
 
     server.otherwise = page
-    client = api.Api(api.Kubeconfig(server.kubeconfig), 5)
+    client = api.ApiServerConnection(api.Kubeconfig(server.kubeconfig), 5)
     assert client.items("/api/v1/pods") == [True, False]
     assert server.connections == 1
     client.close()
@@ -73,7 +73,7 @@ def test_host_without_a_kubeconfig_is_no_node(monkeypatch, tmp_path):
 def test_published_addresses_are_still_requested_if_the_api_server_is_down(monkeypatch):
     cluster = Cluster()
     cluster.publish("wiki")
-    before, reader = cluster.read(), NodeReader()
+    before, reader = cluster.read(), KubernetesReader()
     monkeypatch.setattr(reader._probe, "run", lambda *_: {"failed": "connection refused"})
     questions = [exchange.question for exchange in before.answers.value.values()]
     reading = reader.read(None, "home", before, questions)

@@ -2,7 +2,7 @@
 
 from datetime import date
 
-from blackstart.drills.invariants.came_back import HostRecord, judge_hosts
+from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_hosts
 from blackstart.model.results.verdict import Verdict
 from blackstart.verify.verification.neighbours import without_repeated_losses
 from blackstart.verify.verification.observation import HostObservation, came_back_finding
@@ -14,7 +14,7 @@ def test_drill_reports_a_cordoned_node_for_only_one_of_two_servers():
     cluster = Cluster()
     before = cluster.read()
     cluster.add_node("home", unschedulable=True)
-    record = HostRecord(before, cluster.read(before))
+    record = HostStatesAroundFault(before, cluster.read(before))
     first, second = (
         results for results, _ in judge_hosts(site(), {"a1": record, "a2": record}, date.min)
     )

@@ -7,7 +7,7 @@ import pytest
 from blackstart.drills.engine.clients import describe_clients
 from blackstart.errors import Unreachable
 from blackstart.model.hosts.races import NETWORK
-from blackstart.observe.hoststate.model import Mount
+from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.startup.clients import clients_of
 from blackstart.observe.hoststate.startup.dependencies import dependencies_of
 from blackstart.observe.hoststate.startup.ordering import parse_ordering
@@ -63,7 +63,7 @@ def test_quoted_unit_name_is_parsed():
             "pve2",
             host(
                 {APP: service(**holding("/mnt/a/file"))},
-                mounts={"/mnt/a": Mount(source=f"{PVE1}:/a", type="nfs4")},
+                mounts={"/mnt/a": MountedFilesystemState(source=f"{PVE1}:/a", type="nfs4")},
             ),
             [f"app on pve2 uses {PVE1}:/a"],
         ),

@@ -4,7 +4,11 @@ import pytest
 
 from blackstart.model.hosts.races import NETWORK
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.startup.lost_races import Boot, read_lost_races, with_lost_races
+from blackstart.observe.hoststate.startup.lost_races import (
+    BootRaceAnalysis,
+    read_lost_races,
+    with_lost_races,
+)
 from blackstart.observe.hoststate.startup.timeline import parse_timeline
 from tests.support.states.behaviour_states import APP, NOW, connected, host, service
 from tests.support.states.startup_states import DISK, DNS, REDIS, VPN, journal, ordering, server
@@ -21,7 +25,9 @@ def explain(line, events=(*FAILED, *LATE), order=None, resolver="127.0.0.1", **a
     state = server("second", **{"failed": [APP]} | after)
     result = assess("nas", server(), state).with_logs({APP: [line]})
     timeline = parse_timeline(journal(*events), state)
-    races = Boot(result, timeline, ordering(order or {APP: ""}), [resolver]).lost_races()
+    races = BootRaceAnalysis(
+        result, timeline, ordering(order or {APP: ""}), [resolver]
+    ).lost_races()
     return with_lost_races(result, races).losses[0]
 
 
@@ -129,4 +135,4 @@ def test_refused_connection_to_a_container_is_a_boot_race_unless_ip_changed_or_e
     result = assess("nas", before, after)
     timeline = parse_timeline(journal((APP, "started", NOW - 100)), after)
     assert result.losses
-    assert bool(Boot(result, timeline, ordering({})).lost_races()) is is_blamed
+    assert bool(BootRaceAnalysis(result, timeline, ordering({})).lost_races()) is is_blamed

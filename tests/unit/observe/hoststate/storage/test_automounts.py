@@ -3,9 +3,9 @@
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import Rules
+from blackstart.observe.hoststate.comparison import ComparisonOptions
 from blackstart.observe.hoststate.fault_window import FaultWindow
-from blackstart.observe.hoststate.model import Mount
+from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.onsets import with_onsets
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units
@@ -13,11 +13,11 @@ from tests.support.states.subject_cases import unit, units
 FAULT = FaultWindow(700, 820)
 AUTOMOUNT, MOUNT = "mnt-scans.automount", "mnt-scans.mount"
 WAITING = unit(sub="waiting", file="generated", triggers=(MOUNT,))
-AUTOFS = {"/mnt/scans": Mount(source="systemd-1", type="autofs")}
+AUTOFS = {"/mnt/scans": MountedFilesystemState(source="systemd-1", type="autofs")}
 IDLE = state(**units({AUTOMOUNT: WAITING}), mounts=AUTOFS)
 MOUNTED = state(
     **units({AUTOMOUNT: WAITING, MOUNT: unit(sub="mounted", file="generated")}),
-    mounts={"/mnt/scans": Mount(source="nas:/scans", type="nfs")},
+    mounts={"/mnt/scans": MountedFilesystemState(source="nas:/scans", type="nfs")},
 )
 
 
@@ -27,7 +27,7 @@ def failed(at, **fields):
 
 def losses(before, by_name, mounts):
     after = state(**units(by_name), mounts=mounts).model_copy(update={"taken_at": 1000})
-    return with_onsets(assess("home", before, after, Rules(fault=FAULT)), FAULT).losses
+    return with_onsets(assess("home", before, after, ComparisonOptions(fault=FAULT)), FAULT).losses
 
 
 @pytest.mark.parametrize("before", [IDLE, MOUNTED], ids=["idle", "mounted"])

@@ -6,11 +6,11 @@ import pytest
 
 from blackstart.drivers.sections import SectionOutput
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import Rules
+from blackstart.observe.hoststate.comparison import ComparisonOptions
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.onsets import with_onsets
 from blackstart.observe.hoststate.storage.health import SECTION
-from blackstart.observe.hoststate.subject import Output
+from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS
 from blackstart.verify.verification.fixes import with_sudo
 from tests.support.states.behaviour_states import holding, host, service
@@ -25,7 +25,7 @@ FAULT = FaultWindow(1500, 1620)
 
 
 def compare(before, after, **rules):
-    return with_onsets(assess("home", before, after, Rules(**rules)), FAULT)
+    return with_onsets(assess("home", before, after, ComparisonOptions(**rules)), FAULT)
 
 
 @pytest.mark.parametrize(
@@ -122,7 +122,9 @@ def test_root_file_system_is_repaired_by_a_reboot():
 def test_lost_nfs_lock_is_a_warning_about_its_holder():
     def locker(*lines):
         table = SectionOutput(("90 1 0:50 / /mnt/a rw - nfs4 nas:/a rw,addr=192.0.2.20",))
-        mounts = MOUNTS.parse(Output({"mounts": table, SECTION.name: SectionOutput(lines)}))
+        mounts = MOUNTS.parse(
+            HostScriptOutput({"mounts": table, SECTION.name: SectionOutput(lines)})
+        )
         files = holding("/mnt/a/state", is_locked=True, is_remote=True)
         return host({"app.service": service(**files)}, mounts=mounts)
 
@@ -134,7 +136,7 @@ def test_lost_nfs_lock_is_a_warning_about_its_holder():
 
 def test_section_that_failed_is_listed_as_not_compared():
     table = SectionOutput(("90 1 7:0 / /srv rw - ext4 /dev/loop0 rw",))
-    output = Output({"mounts": table, SECTION.name: SectionOutput(error="timed out")})
+    output = HostScriptOutput({"mounts": table, SECTION.name: SectionOutput(error="timed out")})
     unchecked = state(mounts=MOUNTS.parse(output))
     assert "the health of /srv" in "".join(compare(unchecked, unchecked).uncompared)
 

@@ -7,16 +7,22 @@ import sys
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.model import Directory, Mount, NetworkMount
+from blackstart.observe.hoststate.model import (
+    MountedFilesystemState,
+    NetworkMount,
+    ServiceDirectory,
+)
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, unit, units
 
-SHARE = Mount(source="nas:/a", type="nfs4", server="192.0.2.20", options=("vers=4.2", "soft"))
+SHARE = MountedFilesystemState(
+    source="nas:/a", type="nfs4", server="192.0.2.20", options=("vers=4.2", "soft")
+)
 STALE = "stale file handle"
 
 
 def host(error="", hidden_files=0, file="generated", boot_id="first"):
-    volume = Directory(
+    volume = ServiceDirectory(
         owner="container player",
         role="volume /films",
         path="/films",

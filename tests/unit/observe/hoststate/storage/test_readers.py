@@ -7,10 +7,14 @@ import pytest
 from blackstart.drills.engine.clients import describe_share_readers
 from blackstart.drills.engine.fault_windows import TimedFault, failing_shares
 from blackstart.drills.faults.base import FaultPlan, Reversibility
-from blackstart.observe.hoststate.behaviour.model import Behaviour, LoggedError, Service
+from blackstart.observe.hoststate.behaviour.model import (
+    HostBehaviour,
+    LoggedError,
+    ServiceBehaviour,
+)
 from blackstart.observe.hoststate.behaviour.templates import mentions_in
-from blackstart.observe.hoststate.compare import Rules, compare
-from blackstart.observe.hoststate.model import Directory, Mount
+from blackstart.observe.hoststate.compare import ComparisonOptions, compare
+from blackstart.observe.hoststate.model import MountedFilesystemState, ServiceDirectory
 from tests.support.sites.inventories import small_site
 from tests.support.states.host_states import state
 
@@ -18,7 +22,7 @@ POINT, OWNER = "/mnt/music", "jukebox.service"
 DECLARED = {"host": "a1", "path": POINT, "server": "a2", "export": "/music"}
 SITE = small_site(mounts={"music": DECLARED})
 SERVER = str(SITE.nodes["a2"].address)
-HARD = Mount(source="a2:/music", type="nfs4", server=SERVER)
+HARD = MountedFilesystemState(source="a2:/music", type="nfs4", server=SERVER)
 SOFT = HARD.model_copy(update={"options": ("soft",)})
 
 
@@ -31,19 +35,21 @@ def host(tables=2, *, error_at=None, names_share=False, mount=SOFT):
     """Return a host whose music server has rows in so many tables."""
     database = {"sqlite": {"library.db": 12288}, "sqlite_filled": {"library.db": tables}}
     directories = {
-        "state": Directory(owner=OWNER, role="state", path="/var/lib/jukebox", **database)
+        "state": ServiceDirectory(owner=OWNER, role="state", path="/var/lib/jukebox", **database)
     }
     if names_share:
-        directories["music"] = Directory(owner=OWNER, role="option --music", path=POINT)
+        directories["music"] = ServiceDirectory(owner=OWNER, role="option --music", path=POINT)
     mentions = mentions_in(f"[Errno 112] Host is down: '{POINT}/jazz'")
     errors = {"scan": LoggedError(times=(error_at,), mentions=mentions)} if error_at else {}
-    behaviour = Behaviour(services={OWNER: Service(start=1, errors=errors)}, now=900, taken_at=900)
+    behaviour = HostBehaviour(
+        services={OWNER: ServiceBehaviour(start=1, errors=errors)}, now=900, taken_at=900
+    )
     return state(mounts={POINT: mount}, directories=directories, behaviour=behaviour)
 
 
 def after_outage(before, after):
     window = TimedFault(plan(), 500, 740).window("a1", 0, SITE, {"a1": before})
-    return compare(before, after, Rules(fault=window))
+    return compare(before, after, ComparisonOptions(fault=window))
 
 
 def test_table_that_was_emptied_after_a_failed_read_is_a_loss():
@@ -92,7 +98,7 @@ def test_shares_that_a_fault_makes_fail(fault, expected):
     mounts = {
         POINT: HARD,
         "/soft": SOFT,
-        "/smb": Mount(source="//a2/films", type="cifs", server=SERVER),
+        "/smb": MountedFilesystemState(source="//a2/films", type="cifs", server=SERVER),
         "/other": SOFT.model_copy(update={"server": "192.0.2.9"}),
     }
     assert failing_shares(fault, "a1", SITE, {"a1": state(mounts=mounts)}) == expected

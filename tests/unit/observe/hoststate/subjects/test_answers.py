@@ -9,11 +9,11 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from blackstart.observe.hoststate.model import (
-    Certificate,
-    Exchange,
-    Interface,
-    Question,
+    AddressInterface,
+    RequestAndReply,
+    ServerCertificate,
     ServiceReply,
+    ServiceRequest,
 )
 from blackstart.observe.hoststate.subjects.answers import (
     BAD_GATEWAY,
@@ -30,8 +30,8 @@ NONE = {"answers": {}}
 
 def reply(protocol="http", ask=(), key="q", **fields):
     usual = {"id": key, "protocol": protocol, "endpoint": "", "owner": "web.service", "port": 80}
-    question = Question(**usual | dict(ask))
-    return {"answers": {key: Exchange(question=question, answer=ServiceReply(**fields))}}
+    question = ServiceRequest(**usual | dict(ask))
+    return {"answers": {key: RequestAndReply(question=question, answer=ServiceReply(**fields))}}
 
 
 def page(status=200, **fields):
@@ -234,7 +234,7 @@ def test_http_response_is_not_compared_if_the_baseline_failed_was_skipped_or_rat
 
 
 def tls(*names, valid=True, self_signed=False):
-    certificate = Certificate(names=names, valid=valid, self_signed=self_signed)
+    certificate = ServerCertificate(names=names, valid=valid, self_signed=self_signed)
     return page(certificate=certificate, ask={"name": "a.lan"})
 
 
@@ -280,7 +280,7 @@ def test_failed_response_is_classified_as_bad_gateway_server_error_or_missing_co
 
 
 def proxy(name, upstream, needs, external):
-    own = {"addresses": {"192.0.2.10/24": Interface(name="eth0")}}
+    own = {"addresses": {"192.0.2.10/24": AddressInterface(name="eth0")}}
     own |= engines(api={"addresses": ("172.17.0.2",), "name": "api.1"})
     before = page(ask={"upstreams": (upstream,)}) | own
     return case(name, before, page(502), lost(needs=needs, external=external))

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import LOOP, Container
+from blackstart.observe.hoststate.model import LOOP, ContainerState
 from blackstart.observe.hoststate.subjects.containers import CONTAINERS, PODMAN
 from blackstart.observe.hoststate.subjects.guests import GUESTS
 from blackstart.observe.hoststate.subjects.workloads import WORKLOADS
@@ -37,7 +37,7 @@ def line(name="/web", status="running", policy="", **labels):
 
 def container(status="running", **fields):
     usual = {"name": "web", "image": "web:1", "image_id": "a" * 12, "status": status}
-    return Container(**usual | fields)
+    return ContainerState(**usual | fields)
 
 
 def test_docker_output_is_parsed_into_container_state():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.observe.hoststate.model import Database, DatabaseServer
+from blackstart.observe.hoststate.model import DatabaseContents, DatabaseServer
 from blackstart.observe.hoststate.subjects.databases import LEAST_BYTES, describe_bytes
 from tests.support.states.subject_cases import (
     case,
@@ -24,12 +24,12 @@ def server(engine="PostgreSQL", owner="db.service", **fields):
 
 
 def sql(tables=10, filled=10, size=0, path="/a", **fields):
-    notes = Database(tables=tables, filled=filled, size=size, **fields)
+    notes = DatabaseContents(tables=tables, filled=filled, size=size, **fields)
     return server(path=path, databases={"notes": notes})
 
 
 def keys(count, path="/a", **fields):
-    return server("Redis", path=path, databases={"0": Database(keys=count)}, **fields)
+    return server("Redis", path=path, databases={"0": DatabaseContents(keys=count)}, **fields)
 
 
 @table(
@@ -71,14 +71,14 @@ def keys(count, path="/a", **fields):
     case(
         "database is newer than the backup",
         sql(),
-        server(path="/a", databases={"other": Database(tables=1, filled=1)}),
+        server(path="/a", databases={"other": DatabaseContents(tables=1, filled=1)}),
         warning("is now missing"),
         older=True,
     ),
     case(
         "database dropped beside another",
         sql(),
-        server(path="/a", databases={"other": Database(tables=1, filled=1)}),
+        server(path="/a", databases={"other": DatabaseContents(tables=1, filled=1)}),
         lost("is now missing"),
     ),
     case("backup has no database", sql(), server(path="/a"), lost(), older=True),
@@ -157,4 +157,4 @@ def test_database_size_is_formatted_in_the_largest_fitting_unit(size, text):
 
 @pytest.mark.parametrize(("cache", "counts"), [(False, {"database": 1}), (True, {})])
 def test_count_of_compared_databases_excludes_those_of_a_cache_server(cache, counts):
-    assert counted(**server(cache=cache, databases={"0": Database()})) == counts
+    assert counted(**server(cache=cache, databases={"0": DatabaseContents()})) == counts

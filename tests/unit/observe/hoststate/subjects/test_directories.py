@@ -1,8 +1,13 @@
 """When the files, the mount or the socket behind a service's path count as lost."""
 
 from blackstart.observe.hoststate.agent.walk import MOST_DATABASES
-from blackstart.observe.hoststate.model import DatabaseServer, Directory, Mount, NetworkMount
-from blackstart.observe.hoststate.subject import Output
+from blackstart.observe.hoststate.model import (
+    DatabaseServer,
+    MountedFilesystemState,
+    NetworkMount,
+    ServiceDirectory,
+)
+from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.directories import DIRECTORIES, LEAST_BYTES
 from tests.support.common.matchers import Ending
 from tests.support.states.subject_cases import (
@@ -24,7 +29,7 @@ NONE = {"directories": {}}
 
 def directory(files=0, **fields):
     usual = {"owner": "app.service", "role": "option --root", "path": "/srv/app"}
-    return Directory(**usual | {"kind": "directory", "files": files} | fields)
+    return ServiceDirectory(**usual | {"kind": "directory", "files": files} | fields)
 
 
 def has(files=0, **fields):
@@ -218,8 +223,13 @@ def test_changed_data_directory_path_is_a_regression_if_the_new_directory_lacks_
 
 
 def mounts(kind="nfs", path="/srv", identity="nas:/a"):
-    root = Mount(source="/dev/sda", type="ext4")
-    return {"mounts": {"/": root, path: Mount(source="nas:/a", type=kind, identity=identity)}}
+    root = MountedFilesystemState(source="/dev/sda", type="ext4")
+    return {
+        "mounts": {
+            "/": root,
+            path: MountedFilesystemState(source="nas:/a", type=kind, identity=identity),
+        }
+    }
 
 
 NFS = volume(files=9, file_system="nfs nas:/a", is_remote=True)
@@ -229,7 +239,7 @@ REMOUNT = (
 )
 STALE = volume(kind="", error="stale file handle")
 SOCKET = volume(kind="socket")
-ROOT_ONLY = {"mounts": {"/": Mount(source="/dev/sda", type="ext4")}}
+ROOT_ONLY = {"mounts": {"/": MountedFilesystemState(source="/dev/sda", type="ext4")}}
 BENEATH = "it started before /srv was mounted...order app.service after...After=)"
 
 
@@ -405,7 +415,7 @@ def test_directory_is_compared_once_and_only_if_it_was_read_both_before_and_afte
 
 def test_devices_are_not_recorded_as_directories():
     report = {"directories": {it: dict(directory(kind=it)) for it in ("device", "socket")}}
-    assert [*DIRECTORIES.parse(Output({}, report))] == ["socket"]
+    assert [*DIRECTORIES.parse(HostScriptOutput({}, report))] == ["socket"]
 
 
 def test_comparison_summary_counts_each_path_once():

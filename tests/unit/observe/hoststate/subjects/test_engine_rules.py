@@ -6,11 +6,11 @@ from blackstart.model.results.fixes import until_next_boot
 from blackstart.observe.hoststate.agent.containers import _describe
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import (
-    Container,
+    AddressInterface,
+    ContainerState,
     EngineContainer,
-    Interface,
     Listener,
-    Ports,
+    ListeningPorts,
 )
 from blackstart.observe.hoststate.subjects.firewall_engines import is_docker_rule
 from blackstart.observe.hoststate.subjects.firewall_rules import parse_firewall
@@ -64,7 +64,7 @@ def test_new_user_rule_in_the_raw_table_is_a_warning_even_if_it_resembles_a_dock
 
 
 def test_docker_firewall_rule_is_recognised_on_a_host_without_python():
-    containers = {"wiki": Container(name="wiki", image="wiki", image_id="1", status="running")}
+    containers = {"wiki": ContainerState(name="wiki", image="wiki", image_id="1", status="running")}
     before = state(containers=containers, **rules(LOOPBACK, table="raw"))
     assert lost_parts(before, state(containers={}, **rules(table="raw"))) == ["containers"]
 
@@ -84,7 +84,7 @@ def test_ipv6_drop_rule_is_attributed_to_docker_only_if_it_can_protect_a_contain
 ):
     bridge = ("iptables:", "*filter", "-A FORWARD -o apps0 -j DOCKER")
     firewall = parse_firewall((*bridge, "ip6tables:", "*raw", f"-A PREROUTING {match} -j DROP"))
-    running = {"wiki": Container(name="wiki", image="wiki", image_id="1", status="running")}
+    running = {"wiki": ContainerState(name="wiki", image="wiki", image_id="1", status="running")}
     host = state(firewall=firewall, engines=wiki(), containers=running if has_containers else {})
     (chain,) = (name for name in firewall.chains if name.endswith("raw PREROUTING"))
     assert is_docker_rule(host, chain, f"{match} -j DROP") is is_dockers
@@ -130,7 +130,10 @@ def test_disabled_ip_forwarding_on_a_router_is_reported_even_without_podman_cont
 def test_disabled_ip_forwarding_on_an_idle_podman_host_is_reported_if_it_has_two_nics(
     second, parts
 ):
-    addresses = {"192.0.2.10/24": Interface(name="eth0"), "10.0.0.1/24": Interface(name=second)}
+    addresses = {
+        "192.0.2.10/24": AddressInterface(name="eth0"),
+        "10.0.0.1/24": AddressInterface(name=second),
+    }
     before = podman({}, "1", NETAVARK, addresses=addresses)
     assert lost_parts(before, podman({}, "0", addresses=addresses)) == parts
 
@@ -142,7 +145,9 @@ def test_disabled_ip_forwarding_on_an_idle_podman_host_is_reported_if_it_has_two
 def test_new_input_drop_rule_on_a_published_port_is_a_regression_only_for_rootless_containers(
     program, count
 ):
-    ports = {"ports": Ports(listeners={"80/tcp": Listener(program=program, addresses=("::",))})}
+    ports = {
+        "ports": ListeningPorts(listeners={"80/tcp": Listener(program=program, addresses=("::",))})
+    }
     blocked = rules("-A INPUT -p tcp -m tcp --dport 80 -j DROP")
     assert len(lost_parts(state(**rules() | ports), state(**blocked | ports))) == count
 

@@ -8,7 +8,13 @@ import pytest
 from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.model import Exchange, Firewall, Interface, Ports, ServiceReply
+from blackstart.observe.hoststate.model import (
+    AddressInterface,
+    Firewall,
+    ListeningPorts,
+    RequestAndReply,
+    ServiceReply,
+)
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE
 from blackstart.observe.hoststate.subjects.firewall_fixes import SAVE, opens_port, restore_command
 from tests.support.states.host_states import LISTENER, page, rules, state
@@ -34,7 +40,7 @@ def host(*accepted, error=""):
     ]
     allowed = ("tcp dport 80 accept",) if PORT in accepted else ()
     inside = page()["answers"]["q"]
-    outside = Exchange(
+    outside = RequestAndReply(
         question=inside.question.model_copy(update={"outside": True}),
         answer=ServiceReply(error=error) if error else inside.answer,
     )
@@ -43,8 +49,8 @@ def host(*accepted, error=""):
             chains={ZONE: ("jump filter_IN_public_allow",), f"{ZONE}_allow": allowed},
             nft=json.dumps({"nftables": [{"chain": chain}, *rules]}),
         ),
-        ports=Ports(listeners={"80/tcp": LISTENER}),
-        addresses={"192.0.2.10/24": Interface(name="eth0")},
+        ports=ListeningPorts(listeners={"80/tcp": LISTENER}),
+        addresses={"192.0.2.10/24": AddressInterface(name="eth0")},
         routes={"default via 192.0.2.1": "eth0"},
         answers={"q": inside, f"q{FROM_OUTSIDE}": outside},
     )

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.observe.hoststate.compare import Rules, compare
+from blackstart.observe.hoststate.compare import ComparisonOptions, compare
 from blackstart.observe.hoststate.subjects.system import _parse_system
 from tests.support.states.host_states import state
 
@@ -18,4 +18,7 @@ def host(name):
 def test_changed_hostname_is_a_warning_except_in_an_isolated_clone_of_the_host(
     earlier, isolated, warnings
 ):
-    assert len(compare(host(earlier), host("nas"), Rules(isolated=isolated)).warnings) == warnings
+    assert (
+        len(compare(host(earlier), host("nas"), ComparisonOptions(isolated=isolated)).warnings)
+        == warnings
+    )

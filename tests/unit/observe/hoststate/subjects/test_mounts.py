@@ -3,7 +3,7 @@
 import pytest
 
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import Mount
+from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import case, lost, parse, table, unit, units, warning
@@ -33,7 +33,12 @@ def test_mount_is_identified_by_a_name_that_survives_a_boot(root, path, kind, so
 
 
 def mounted(kind="xfs", path="/srv", beside=NONE, **fields):
-    return {"mounts": {**beside["mounts"], path: Mount(source="dev", type=kind, **fields)}}
+    return {
+        "mounts": {
+            **beside["mounts"],
+            path: MountedFilesystemState(source="dev", type=kind, **fields),
+        }
+    }
 
 
 NFS, AUTOFS = mounted("nfs"), mounted("autofs")

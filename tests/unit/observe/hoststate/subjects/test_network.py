@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from blackstart.observe.hoststate.model import Firewall, Interface
+from blackstart.observe.hoststate.model import AddressInterface, Firewall
 from blackstart.observe.hoststate.subjects.addresses import ADDRESSES, IPV6_DEFAULT, ROUTES
 from blackstart.observe.hoststate.subjects.kernel_settings import SYSCTLS, WIREGUARD
 from tests.support.states.subject_cases import case, counted, lost, parse, table, warning
@@ -30,7 +30,7 @@ def test_only_stable_global_ip_addresses_are_recorded(fields, is_recorded):
 
 
 def static(*addresses, name="eth0", dynamic=False):
-    return {"addresses": dict.fromkeys(addresses, Interface(name=name, dynamic=dynamic))}
+    return {"addresses": dict.fromkeys(addresses, AddressInterface(name=name, dynamic=dynamic))}
 
 
 def leased(*addresses, name="eth0"):

@@ -4,12 +4,12 @@ import pytest
 
 from blackstart.drivers.sections import NotUnderstood
 from blackstart.observe.hoststate.model import (
-    Exchange,
-    Interface,
+    AddressInterface,
     Listener,
-    Ports,
-    Question,
+    ListeningPorts,
+    RequestAndReply,
     ServiceReply,
+    ServiceRequest,
 )
 from blackstart.observe.hoststate.subjects.ports import PORTS, lasting_listeners
 from tests.support.states.host_states import state
@@ -26,7 +26,7 @@ from tests.support.states.subject_cases import (
     warning,
 )
 
-NONE = {"ports": Ports(listeners={})}
+NONE = {"ports": ListeningPorts(listeners={})}
 
 
 def listener(*addresses, **fields):
@@ -35,7 +35,9 @@ def listener(*addresses, **fields):
 
 def port(key="80/tcp", *addresses, random_from=32768, **fields):
     return {
-        "ports": Ports(listeners={key: listener(*addresses, **fields)}, random_from=random_from)
+        "ports": ListeningPorts(
+            listeners={key: listener(*addresses, **fields)}, random_from=random_from
+        )
     }
 
 
@@ -50,7 +52,7 @@ def test_listening_port_is_attributed_to_the_innermost_systemd_unit():
         "tcp: 2: 00000000:0051 00000000:0000 07 0",
         "udp: 0: 0100007F:0035 00000000:0000 07 0",
     )
-    assert found == Ports(
+    assert found == ListeningPorts(
         listeners={
             "80/tcp": listener("0.0.0.0", "127.0.0.1", program="web\tserver", unit="web.service"),
             "53/udp": listener("127.0.0.1", program="dns", unit="", loopback=True),
@@ -104,8 +106,8 @@ def test_random_and_on_demand_ports_are_not_expected_after_a_boot(parts, expecte
 
 
 def asked(number):
-    question = Question(id="q", protocol="http", endpoint="", owner="a.service", port=number)
-    return {"answers": {"q": Exchange(question=question, answer=ServiceReply())}}
+    question = ServiceRequest(id="q", protocol="http", endpoint="", owner="a.service", port=number)
+    return {"answers": {"q": RequestAndReply(question=question, answer=ServiceReply())}}
 
 
 def published(number, **fields):
@@ -147,7 +149,11 @@ TIMER = units({"a.timer": unit(triggers=("a.service",))})
     case("idle container", PROXY | published(80, on_demand=True), NONE),
     case(
         "beside an idle container",
-        {"ports": Ports(listeners={"80/tcp": listener(program="conmon"), "81/tcp": listener()})}
+        {
+            "ports": ListeningPorts(
+                listeners={"80/tcp": listener(program="conmon"), "81/tcp": listener()}
+            )
+        }
         | published(80, on_demand=True),
         NONE,
         lost(subject="81/tcp"),
@@ -171,7 +177,7 @@ def test_port_that_stopped_listening_is_a_regression_unless_ephemeral_or_opened_
 
 A, B = "192.0.2.10", "192.0.2.11"
 UPLINK = {
-    "addresses": {f"{it}/24": Interface(name="eth0") for it in (A, B, "2001:db8::1")},
+    "addresses": {f"{it}/24": AddressInterface(name="eth0") for it in (A, B, "2001:db8::1")},
     "routes": {"default via 192.0.2.1": "eth0"},
 }
 
@@ -200,7 +206,9 @@ def test_port_that_now_listens_on_other_addresses_is_a_regression(row):
 def test_port_of_a_dbus_service_is_expected_after_a_boot_only_if_the_service_is_enabled(
     file, is_lasting
 ):
-    ports = Ports(listeners={"27500/tcp": Listener(program="passimd", unit="passim.service")})
+    ports = ListeningPorts(
+        listeners={"27500/tcp": Listener(program="passimd", unit="passim.service")}
+    )
     host = state(ports=ports, **units({"passim.service": unit(file=file, type="dbus")}))
     assert bool(lasting_listeners(host)) is is_lasting
 

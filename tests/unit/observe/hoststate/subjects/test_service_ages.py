@@ -5,9 +5,9 @@ import json
 import pytest
 
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.comparison import Rules
+from blackstart.observe.hoststate.comparison import ComparisonOptions
 from blackstart.observe.hoststate.fault_window import FaultWindow
-from blackstart.observe.hoststate.model import Container, Unit, Units
+from blackstart.observe.hoststate.model import ContainerState, SystemdState, SystemdUnit
 from blackstart.observe.hoststate.subjects.containers import _parse_containers
 from blackstart.observe.hoststate.subjects.units import _parse_units
 from tests.support.states.host_states import state
@@ -18,13 +18,13 @@ DEAD = {"active": "inactive", "sub": "dead"}
 
 
 def host(boot, uptime_s, containers=None, **fields):
-    app = Unit(**{"active": "active", "sub": "running", "file": "enabled"} | fields)
-    units = Units(state="running", started=boot, age_s=uptime_s, units={"app.service": app})
+    app = SystemdUnit(**{"active": "active", "sub": "running", "file": "enabled"} | fields)
+    units = SystemdState(state="running", started=boot, age_s=uptime_s, units={"app.service": app})
     return state(units=units, containers=containers or {})
 
 
 def container_host(boot, uptime_s, status="running", **fields):
-    app = Container(name="app", image="app:1", image_id="1", status=status, **fields)
+    app = ContainerState(name="app", image="app:1", image_id="1", status=status, **fields)
     return host(boot, uptime_s, {"app": app})
 
 
@@ -150,7 +150,7 @@ def test_stopped_container_is_awaited_unless_it_exited_in_this_boot_or_despite_i
 def test_unit_disabled_after_the_baseline_is_not_awaited_and_its_fix_enables_it(
     wanted_by, installed, is_disabled
 ):
-    unloaded = Units(state="running", started="2", age_s=20, units={}, installed=installed)
+    unloaded = SystemdState(state="running", started="2", age_s=20, units={}, installed=installed)
     before = host("1", 900, wanted_by=(wanted_by,))
     (loss,) = compare(before, state(units=unloaded, containers={})).lost
     assert (loss.final, "enable --now" in loss.fix) == (is_disabled, is_disabled)
@@ -207,10 +207,14 @@ def test_health_check_time_is_read_in_the_time_zone_of_the_daemon():
 
 
 def test_fix_for_a_unit_that_did_not_start_is_to_enable_its_disabled_parent_unit():
-    parent = Unit(active="active", sub="exited", file="disabled")
-    child = Unit(active="active", sub="running", file="enabled-runtime", wanted_by=("db.service",))
-    before = Units(state="running", units={"db.service": parent, "db@main.service": child})
-    (loss,) = compare(state(units=before), state(units=Units(state="running", units={}))).lost
+    parent = SystemdUnit(active="active", sub="exited", file="disabled")
+    child = SystemdUnit(
+        active="active", sub="running", file="enabled-runtime", wanted_by=("db.service",)
+    )
+    before = SystemdState(state="running", units={"db.service": parent, "db@main.service": child})
+    (loss,) = compare(
+        state(units=before), state(units=SystemdState(state="running", units={}))
+    ).lost
     assert (loss.fix, loss.final) == ("systemctl enable --now -- db.service", True)
 
 
@@ -222,10 +226,12 @@ def test_socket_activated_sshd_is_exempt_from_the_minimum_uptime_requirement(
     name, file, is_awaited
 ):
     units = {
-        f"{name}.service": Unit(active="active", sub="running", file=file, age_s=1),
-        f"{name}.socket": Unit(active="active", sub="running", triggers=(f"{name}.service",)),
+        f"{name}.service": SystemdUnit(active="active", sub="running", file=file, age_s=1),
+        f"{name}.socket": SystemdUnit(
+            active="active", sub="running", triggers=(f"{name}.service",)
+        ),
     }
-    running = state(units=Units(state="running", units=units))
+    running = state(units=SystemdState(state="running", units=units))
     assert bool(compare(running, running).ages) is is_awaited
 
 
@@ -250,7 +256,7 @@ def test_minimum_uptime_is_required_only_of_units_that_ran_as_steady_daemons(
 ):
     others = {"web.service": unit(age_s=7)} | ({trigger: unit(triggers=(name,))} if trigger else {})
     before, after = (
-        state(units=Units(state="running", units={name: own} | others))
+        state(units=SystemdState(state="running", units={name: own} | others))
         for own in (unit(**fields), unit(age_s=0))
     )
     expected = {f"units/{name}": 0} if is_awaited else {}
@@ -294,5 +300,5 @@ def test_minimum_uptime_is_required_of_the_services_of_a_lingering_user():
 def test_restart_in_a_drill_is_measured_from_the_fault(restarted_after_s, is_awaited):
     after = host("1", 90_200, age_s=40, restarts=1).model_copy(update={"taken_at": NOON})
     began_at = NOON - 40 - restarted_after_s
-    rules = Rules(fault=FaultWindow(began_at, began_at + 1))
+    rules = ComparisonOptions(fault=FaultWindow(began_at, began_at + 1))
     assert bool(compare(STABLE, after, rules).pending) == is_awaited

@@ -3,8 +3,13 @@
 from blackstart.drivers.sections import SectionOutput, run_section
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import DaemonItem, DatabaseServer, Directory, HostState
-from blackstart.observe.hoststate.subject import Output
+from blackstart.observe.hoststate.model import (
+    DaemonResource,
+    DatabaseServer,
+    HostState,
+    ServiceDirectory,
+)
+from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.custom import LONGEST_VALUE, custom_subject
 from blackstart.observe.hoststate.subjects.jails import JAILS
 from blackstart.observe.hoststate.subjects.previous_boot import KILLED, killed_section
@@ -15,7 +20,7 @@ from tests.support.states.subject_cases import boot, case, lost, parse, table, w
 
 
 def daemon(**fields):
-    return {"daemons": {"zone": DaemonItem(owner="a.service", **fields)}}
+    return {"daemons": {"zone": DaemonResource(owner="a.service", **fields)}}
 
 
 NO_ITEMS, PROGRAM = {"daemons": {}}, {"programs": {"a": "cron"}}
@@ -35,7 +40,7 @@ def test_daemon_runtime_object_such_as_a_zone_that_disappears_is_a_regression(ro
 
 
 def killed(empty, owner="a.service", key="d"):
-    found = Directory(owner=owner, role="", path="/srv", empty=empty)
+    found = ServiceDirectory(owner=owner, role="", path="/srv", empty=empty)
     return {"killed": ("a.service",), "directories": {key: found}}
 
 
@@ -86,7 +91,7 @@ def test_jails_are_parsed_from_the_status_of_fail2ban():
 def test_long_value_from_a_custom_collector_is_stored_as_a_digest():
     subject, longest = custom_subject("own"), "x" * LONGEST_VALUE
     lines = ("a", "", "b one  two ", f"c {longest}", f"d {longest}x")
-    found = subject.parse(Output({subject.sections[0].name: SectionOutput(lines)}))
+    found = subject.parse(HostScriptOutput({subject.sections[0].name: SectionOutput(lines)}))
     assert found == {"a": "", "b": "one  two", "c": longest, "d": Ending("digest ...")}
     assert len(found["d"]) == len("digest ") + 12
 

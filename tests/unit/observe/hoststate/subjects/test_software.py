@@ -3,7 +3,7 @@
 import pytest
 
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import Module, Modules, Packages, System
+from blackstart.observe.hoststate.model import KernelModule, KernelModules, OsVersion, Packages
 from blackstart.observe.hoststate.subject import Unknown
 from blackstart.observe.hoststate.subjects.files import FILES
 from blackstart.observe.hoststate.subjects.modules import MODULES
@@ -26,12 +26,12 @@ def test_kernel_modules_are_parsed_with_their_origin_and_users():
         "device usb:a uas",
         "device usb:a ",
     )
-    assert found == Modules(
+    assert found == KernelModules(
         loaded={
-            "zfs": Module(foreign=True),
-            "spl": Module(helper=True),
-            "aes": Module(helper=True),
-            "x_fs": Module(),
+            "zfs": KernelModule(foreign=True),
+            "spl": KernelModule(helper=True),
+            "aes": KernelModule(helper=True),
+            "x_fs": KernelModule(),
         },
         available=("aes", "x_fs"),
         devices={"usb:a": "uas"},
@@ -40,16 +40,16 @@ def test_kernel_modules_are_parsed_with_their_origin_and_users():
 
 
 def loaded(kernel="6.1.0-1", available=("a",), **fields):
-    modules = Modules(loaded={"a": Module(**fields)}, available=available)
+    modules = KernelModules(loaded={"a": KernelModule(**fields)}, available=available)
     return {"modules": modules} | boot(kernel=kernel)
 
 
 def unloaded(kernel="6.1.9-2", available=(), boot_id="second", **fields):
-    return {"modules": Modules(available=available, **fields)} | boot(boot_id, kernel)
+    return {"modules": KernelModules(available=available, **fields)} | boot(boot_id, kernel)
 
 
 def device(driver, alias="usb:a"):
-    return {"modules": Modules(devices={alias: driver})}
+    return {"modules": KernelModules(devices={alias: driver})}
 
 
 MISSING = lost(
@@ -81,8 +81,8 @@ RENAMED = note("does not have under this name: a")
     case("modules known only now", loaded(available=None), unloaded(), MISSING),
     case(
         "after a module that stays",
-        {"modules": Modules(loaded={"a": Module(), "b": Module()})},
-        {"modules": Modules(loaded={"a": Module()}, available=())},
+        {"modules": KernelModules(loaded={"a": KernelModule(), "b": KernelModule()})},
+        {"modules": KernelModules(loaded={"a": KernelModule()}, available=())},
         lost(subject="b"),
     ),
     case("no driver", device("uas"), device(""), lost("uas now has no driver (usb:a)")),
@@ -97,7 +97,7 @@ def test_missing_kernel_module_is_a_regression_if_uninstalled_or_configured_to_l
 
 def test_system_parser_returns_kernel_version_boot_id_and_the_first_of_two_os_release_lines():
     lines = ("kernel 6.1", "boot a", 'release "Debian 12"', "release other")
-    assert parse(SYSTEM, *lines) == System(kernel="6.1", boot_id="a", release="Debian 12")
+    assert parse(SYSTEM, *lines) == OsVersion(kernel="6.1", boot_id="a", release="Debian 12")
 
 
 @pytest.mark.parametrize(

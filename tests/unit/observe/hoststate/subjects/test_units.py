@@ -7,12 +7,12 @@ from blackstart.observe.hoststate.model import (
     LONGEST_BOOT_S,
     LOOP,
     YOUNG_S,
-    Container,
+    ContainerState,
     Listener,
+    ListeningPorts,
     Packages,
-    Ports,
-    Unit,
-    Units,
+    SystemdState,
+    SystemdUnit,
 )
 from blackstart.observe.hoststate.subject import Unknown
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
@@ -67,7 +67,7 @@ def block(name, *lines, load="loaded", active="active"):
 )
 def test_unit_parser_reads_the_properties_from_systemctl_show(lines, fields):
     found = parse(UNITS, *MANAGER, *block("a.service", *lines))
-    assert found.units == {"a.service": Unit(active="active", sub="x", **fields)}
+    assert found.units == {"a.service": SystemdUnit(active="active", sub="x", **fields)}
 
 
 @pytest.mark.parametrize(("target", "expected"), [("active", "running"), ("inactive", "starting")])
@@ -358,7 +358,9 @@ def test_count_of_compared_units_excludes_inactive_units_and_user_managers():
 
 
 def docker(**fields):
-    return {"containers": {"a": Container(name="a", image="", image_id="", status="", **fields)}}
+    return {
+        "containers": {"a": ContainerState(name="a", image="", image_id="", status="", **fields)}
+    }
 
 
 @pytest.mark.parametrize(
@@ -370,7 +372,7 @@ def docker(**fields):
         ("container a", engines(a={"one_off": True}), True),
         ("container a", engines(a={"on_demand": True}), True),
         ("a.scope", {}, True),
-        ("a.scope", {"units": Units(state="running", units={})}, True),
+        ("a.scope", {"units": SystemdState(state="running", units={})}, True),
         ("a.service", {}, False),
         ("a.service", app(), False),
         ("a.service", app(file="static"), True),
@@ -396,7 +398,7 @@ def test_socket_of_a_masked_service_that_did_not_run_is_not_required(file, losse
     def host(active, listeners):
         socket = unit(active, "listening", triggers=("a.service",), listens="[::]:631")
         own = units({"a.socket": socket, "a.service": unit("inactive", "dead", file)})
-        return state(**own, ports=Ports(listeners=listeners))
+        return state(**own, ports=ListeningPorts(listeners=listeners))
 
     before = host("active", {"631/tcp": Listener(program="systemd", unit="init.scope")})
     assert len(compare(before, host("inactive", {})).lost) == losses

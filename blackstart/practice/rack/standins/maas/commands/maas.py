@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterator
 from datetime import datetime
 
-from ..units import DHCPD, NAMED, RACKD, REGIOND, Systemd, UnitControl, UnitState
+from ..units import DHCPD, NAMED, RACKD, REGIOND, SystemdUnitControl, UnitControl, UnitState
 
 USAGE = "usage: maas status"
 SERVICES = {
@@ -38,7 +38,7 @@ def main(arguments: list[str]) -> int:
     if os.geteuid() != 0:
         print("maas status: this command must be run as root", file=sys.stderr)
         return 1
-    print("\n".join(status_table_lines(Systemd(), time.time())))
+    print("\n".join(status_table_lines(SystemdUnitControl(), time.time())))
     return 0
 
 

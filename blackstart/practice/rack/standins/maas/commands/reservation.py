@@ -13,27 +13,27 @@ import sys
 from typing import Any
 
 from .. import omapi
-from ..client import Client, Refusal
-from ..layout import Layout
-from ..store import Store
-from ..units import DHCPD, Systemd
+from ..client import MaasClient, Refusal
+from ..layout import MaasPaths
+from ..store import MaasDatabase
+from ..units import DHCPD, SystemdUnitControl
 
 USAGE = "usage: maas-reservation {dynamic MAC | reserved MAC ADDRESS}"
 
 
 def main(arguments: list[str]) -> int:
     """Run ``maas-reservation``. Returns 1 if MAAS or dhcpd refuses, and 2 for wrong arguments."""
-    layout = Layout()
+    layout = MaasPaths()
     try:
-        state = Store(layout.state).snapshot()
-        client = Client.of_administrator(layout, state)
+        state = MaasDatabase(layout.state).snapshot()
+        client = MaasClient.of_administrator(layout, state)
         match arguments:
             case ["dynamic", mac]:
                 _make_dynamic(client, mac.lower(), state["dhcp"])
             case ["reserved", mac, address]:
                 fields = {"ip": address, "mac_address": mac.lower()}
                 client.call("POST", "reservedips/", fields)
-                if refused := Systemd().restart(DHCPD):
+                if refused := SystemdUnitControl().restart(DHCPD):
                     raise Refusal(refused)
             case _:
                 print(USAGE, file=sys.stderr)
@@ -44,7 +44,7 @@ def main(arguments: list[str]) -> int:
     return 0
 
 
-def _make_dynamic(client: Client, mac: str, dhcp: dict[str, Any]) -> None:
+def _make_dynamic(client: MaasClient, mac: str, dhcp: dict[str, Any]) -> None:
     """Replace a MAC address's reservation with a dynamic dhcpd entry, which a restart loses."""
     held = [each for each in client.call("GET", "reservedips/") if each["mac_address"] == mac]
     if not held:

@@ -6,7 +6,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from .. import API_ROOT, SUBVERSION, VERSION, views
-from ..routing import Call, Endpoint, EndpointResponse
+from ..routing import EndpointResponse, MaasApiRequest, MaasRoute
 from ..store import find
 
 CAPABILITIES = [
@@ -23,21 +23,21 @@ CAPABILITIES = [
 DEFAULT_EVENTS = 100
 
 
-def _get_version(_call: Call) -> Any:
+def _get_version(_call: MaasApiRequest) -> Any:
     return {"capabilities": CAPABILITIES, "version": VERSION, "subversion": SUBVERSION}
 
 
-def _whoami(call: Call) -> Any:
+def _whoami(call: MaasApiRequest) -> Any:
     record = find(call.maas.store.snapshot(), "users", id=call.user.id)
     return views.user_json(record or {})
 
 
-def _get_config(call: Call) -> Any:
+def _get_config(call: MaasApiRequest) -> Any:
     config = call.maas.store.snapshot()["config"]
     return EndpointResponse(config.get(call.values.get("name", "")), kind="application/json")
 
 
-def _query_events(call: Call) -> Any:
+def _query_events(call: MaasApiRequest) -> Any:
     """Return the newest events, of every level."""
     limit = int(call.values.get("limit") or DEFAULT_EVENTS)
     # Of a node that a user may not see they see nothing either; here all nodes are others'.
@@ -53,14 +53,14 @@ def _query_events(call: Call) -> Any:
     }
 
 
-def _event_page_url(call: Call, side: str, number: int | None) -> str:
+def _event_page_url(call: MaasApiRequest, side: str, number: int | None) -> str:
     since = {} if number is None else {side: str(number)}
     return f"{API_ROOT}events/?{urlencode({'op': 'query', **call.values, **since})}"
 
 
 ENDPOINTS = (
-    Endpoint("GET", "version/", _get_version, open_to_all=True),
-    Endpoint("GET", "users/", _whoami, "whoami"),
-    Endpoint("GET", "maas/", _get_config, "get_config"),
-    Endpoint("GET", "events/", _query_events, "query"),
+    MaasRoute("GET", "version/", _get_version, open_to_all=True),
+    MaasRoute("GET", "users/", _whoami, "whoami"),
+    MaasRoute("GET", "maas/", _get_config, "get_config"),
+    MaasRoute("GET", "events/", _query_events, "query"),
 )

@@ -6,12 +6,12 @@ from typing import Any
 
 from .. import API_ROOT
 from ..errors import TEXT, not_found_error
-from ..images import ImageSync
-from ..routing import Call, Endpoint, EndpointResponse
+from ..images import ImageImportRunner
+from ..routing import EndpointResponse, MaasApiRequest, MaasRoute
 from ..store import Record, by_id
 
 
-def _list_boot_resources(call: Call) -> Any:
+def _list_boot_resources(call: MaasApiRequest) -> Any:
     return [_resource_json(each) for each in call.maas.store.snapshot()["boot_resources"]]
 
 
@@ -29,7 +29,7 @@ def _resource_json(resource: Record) -> dict[str, Any]:
     }
 
 
-def _get_boot_resource(call: Call) -> Any:
+def _get_boot_resource(call: MaasApiRequest) -> Any:
     resource = by_id(call.maas.store.snapshot(), "boot_resources", call.id)
     if resource is None:
         raise not_found_error("BootResource")
@@ -40,7 +40,7 @@ def _get_boot_resource(call: Call) -> Any:
     return {**_resource_json(resource), "sets": sets}
 
 
-def _resource_set_json(images: ImageSync, resource: Record, version: str) -> dict[str, Any]:
+def _resource_set_json(images: ImageImportRunner, resource: Record, version: str) -> dict[str, Any]:
     held = resource["sets"][version]
     return {
         "version": version,
@@ -51,7 +51,7 @@ def _resource_set_json(images: ImageSync, resource: Record, version: str) -> dic
     }
 
 
-def _file_json(images: ImageSync, name: str, file: Record) -> dict[str, Any]:
+def _file_json(images: ImageImportRunner, name: str, file: Record) -> dict[str, Any]:
     return {
         "filename": name,
         "filetype": file["filetype"],
@@ -62,24 +62,24 @@ def _file_json(images: ImageSync, name: str, file: Record) -> dict[str, Any]:
     }
 
 
-def _is_importing(call: Call) -> Any:
+def _is_importing(call: MaasApiRequest) -> Any:
     return call.maas.images.running
 
 
-def _start_import(call: Call) -> Any:
+def _start_import(call: MaasApiRequest) -> Any:
     call.maas.images.start()
     return EndpointResponse("Import of boot resources started", kind=TEXT)
 
 
-def _stop_import(call: Call) -> Any:
+def _stop_import(call: MaasApiRequest) -> Any:
     call.maas.images.stop()
     return EndpointResponse("Import of boot resources is being stopped", kind=TEXT)
 
 
 ENDPOINTS = (
-    Endpoint("GET", "boot-resources/", _list_boot_resources),
-    Endpoint("GET", "boot-resources/{id}/", _get_boot_resource),
-    Endpoint("GET", "boot-resources/", _is_importing, "is_importing"),
-    Endpoint("POST", "boot-resources/", _start_import, "import", admin=True),
-    Endpoint("POST", "boot-resources/", _stop_import, "stop_import", admin=True),
+    MaasRoute("GET", "boot-resources/", _list_boot_resources),
+    MaasRoute("GET", "boot-resources/{id}/", _get_boot_resource),
+    MaasRoute("GET", "boot-resources/", _is_importing, "is_importing"),
+    MaasRoute("POST", "boot-resources/", _start_import, "import", admin=True),
+    MaasRoute("POST", "boot-resources/", _stop_import, "stop_import", admin=True),
 )

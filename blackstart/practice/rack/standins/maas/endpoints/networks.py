@@ -8,17 +8,17 @@ from typing import Any
 from .. import API_ROOT, views
 from ..addresses import used_address_ranges
 from ..errors import forbidden, not_found_error
-from ..routing import Call, Endpoint
+from ..routing import MaasApiRequest, MaasRoute
 from ..store import Record, State, by_id
 from .nodes import addresses_of, domain, fqdn, may_see
 
 
-def _list_subnets(call: Call) -> Any:
+def _list_subnets(call: MaasApiRequest) -> Any:
     state = call.maas.store.snapshot()
     return [views.subnet_json(state, each["id"]) for each in state["subnets"]]
 
 
-def _reserved_ranges(call: Call) -> Any:
+def _reserved_ranges(call: MaasApiRequest) -> Any:
     state = call.maas.store.snapshot()
     subnet = by_id(state, "subnets", call.id)
     if subnet is None:
@@ -34,7 +34,7 @@ def _reserved_ranges(call: Call) -> Any:
     ]
 
 
-def _list_ip_addresses(call: Call) -> Any:
+def _list_ip_addresses(call: MaasApiRequest) -> Any:
     """List the IP addresses of all users; the stand-in supports only ``all=true``."""
     if not call.user.is_superuser:
         raise forbidden("Listing all IP addresses requires admin privileges.")
@@ -42,7 +42,7 @@ def _list_ip_addresses(call: Call) -> Any:
     return [views.ip_address_json(state, held) for held in state["addresses"] if held["ip"]]
 
 
-def _list_dns_resources(call: Call) -> Any:
+def _list_dns_resources(call: MaasApiRequest) -> Any:
     """List DNS resources as MAAS does with ``all=true``.
 
     The records that are served come first, then the names that users created. A user who is not an
@@ -132,15 +132,15 @@ def _record_json(rrtype: str, rrdata: str, **known: Any) -> dict[str, Any]:
     return {**nobody, "ttl": None, "rrtype": rrtype, "rrdata": rrdata, **known}
 
 
-def _list_domains(call: Call) -> Any:
+def _list_domains(call: MaasApiRequest) -> Any:
     state = call.maas.store.snapshot()
     return [domain(state, each["id"]) for each in state["domains"]]
 
 
 ENDPOINTS = (
-    Endpoint("GET", "domains/", _list_domains),
-    Endpoint("GET", "subnets/", _list_subnets),
-    Endpoint("GET", "subnets/{id}/", _reserved_ranges, "reserved_ip_ranges"),
-    Endpoint("GET", "ipaddresses/", _list_ip_addresses),
-    Endpoint("GET", "dnsresources/", _list_dns_resources),
+    MaasRoute("GET", "domains/", _list_domains),
+    MaasRoute("GET", "subnets/", _list_subnets),
+    MaasRoute("GET", "subnets/{id}/", _reserved_ranges, "reserved_ip_ranges"),
+    MaasRoute("GET", "ipaddresses/", _list_ip_addresses),
+    MaasRoute("GET", "dnsresources/", _list_dns_resources),
 )

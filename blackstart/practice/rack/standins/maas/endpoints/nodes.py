@@ -7,7 +7,7 @@ from typing import Any
 
 from .. import API_ROOT
 from ..oauth import User
-from ..routing import Call, Endpoint
+from ..routing import MaasApiRequest, MaasRoute
 from ..store import Record, State, by_id, select
 from ..units import DHCPD, NAMED, RACKD, REGIOND, UnitControl, UnitState
 from ..views import interface_json
@@ -110,7 +110,7 @@ def _service_json(name: str, unit: str | None, state: UnitState | None) -> dict[
     return {"name": name, "status": status, "status_info": info}
 
 
-def _list_nodes(kind: str, call: Call) -> list[dict[str, Any]]:
+def _list_nodes(kind: str, call: MaasApiRequest) -> list[dict[str, Any]]:
     state = call.maas.store.snapshot()
     nodes = [each for each in select(state, "nodes", kind=kind) if may_see(each, call.user)]
     shown = [_node_json(state, each) for each in nodes]
@@ -121,6 +121,6 @@ def _list_nodes(kind: str, call: Call) -> list[dict[str, Any]]:
 
 
 ENDPOINTS = tuple(
-    Endpoint("GET", f"{path}/", partial(_list_nodes, kind), for_anonymous=kind != "device")
+    MaasRoute("GET", f"{path}/", partial(_list_nodes, kind), for_anonymous=kind != "device")
     for kind, path in PATHS.items()
 )

@@ -15,18 +15,18 @@ from ..addresses import (
     subnet_of,
 )
 from ..errors import Invalid, invalid_field_error, not_found_error
-from ..routing import DELETED, Call, Endpoint
+from ..routing import DELETED, MaasApiRequest, MaasRoute
 from ..store import Record, State, allocate_id, by_id, find
 
 MAC = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
 
 
-def _list_reserved_ips(call: Call) -> Any:
+def _list_reserved_ips(call: MaasApiRequest) -> Any:
     state = call.maas.store.snapshot()
     return [views.reserved_ip_json(state, each) for each in state["reservedips"]]
 
 
-def _create_reserved_ip(call: Call) -> Any:
+def _create_reserved_ip(call: MaasApiRequest) -> Any:
     with call.maas.store.transaction() as state:
         address, mac = _parse_address_and_mac(call)
         subnet = subnet_of(state, address)
@@ -46,7 +46,7 @@ def _create_reserved_ip(call: Call) -> Any:
     return views.reserved_ip_json(call.maas.store.snapshot(), record)
 
 
-def _parse_address_and_mac(call: Call) -> tuple[IPv4Address, str]:
+def _parse_address_and_mac(call: MaasApiRequest) -> tuple[IPv4Address, str]:
     errors: dict[str, list[str]] = {}
     ip, mac = call.values.get("ip", ""), call.values.get("mac_address", "").lower()
     address = read_address(ip)
@@ -86,7 +86,7 @@ def _require_free(state: State, subnet: Record, address: IPv4Address, mac: str) 
         raise invalid_field_error("ip", f"The ip {ip} is already in use by another machine.")
 
 
-def _delete_reserved_ip(call: Call) -> Any:
+def _delete_reserved_ip(call: MaasApiRequest) -> Any:
     with call.maas.store.transaction() as state:
         record = by_id(state, "reservedips", call.id)
         if record is None:
@@ -97,7 +97,7 @@ def _delete_reserved_ip(call: Call) -> Any:
 
 
 ENDPOINTS = (
-    Endpoint("GET", "reservedips/", _list_reserved_ips),
-    Endpoint("POST", "reservedips/", _create_reserved_ip, admin=True),
-    Endpoint("DELETE", "reservedips/{id}/", _delete_reserved_ip, admin=True),
+    MaasRoute("GET", "reservedips/", _list_reserved_ips),
+    MaasRoute("POST", "reservedips/", _create_reserved_ip, admin=True),
+    MaasRoute("DELETE", "reservedips/{id}/", _delete_reserved_ip, admin=True),
 )

@@ -5,21 +5,21 @@ from __future__ import annotations
 from typing import Any
 
 from .. import RELEASE, REPOSITORY_ID, VERSION
-from ..routing import Call, Endpoint
+from ..routing import PveApiRequest, PveRoute
 
 
-def _get_version(_call: Call) -> dict[str, str]:
+def _get_version(_call: PveApiRequest) -> dict[str, str]:
     return {"version": VERSION, "release": RELEASE, "repoid": REPOSITORY_ID}
 
 
-def _list_permissions(call: Call) -> dict[str, dict[str, int]]:
+def _list_permissions(call: PveApiRequest) -> dict[str, dict[str, int]]:
     accounts, subject = call.identity.accounts, call.identity.subject
     paths = [call.values["path"]] if "path" in call.values else accounts.acl_paths()
     granted = {path: accounts.privileges(subject, path) for path in paths}
     return {path: dict.fromkeys(sorted(names), 1) for path, names in granted.items() if names}
 
 
-def _list_acl_rules(call: Call) -> list[dict[str, Any]]:
+def _list_acl_rules(call: PveApiRequest) -> list[dict[str, Any]]:
     """List all ACL rules for a caller with ``Sys.Audit`` on ``/access``, and none for others."""
     if not call.identity.has_any_privilege("/access", "Sys.Audit"):
         return []
@@ -36,7 +36,7 @@ def _list_acl_rules(call: Call) -> list[dict[str, Any]]:
 
 
 ENDPOINTS = (
-    Endpoint("GET", "/version", _get_version),
-    Endpoint("GET", "/access/acl", _list_acl_rules),
-    Endpoint("GET", "/access/permissions", _list_permissions, ("path",)),
+    PveRoute("GET", "/version", _get_version),
+    PveRoute("GET", "/access/acl", _list_acl_rules),
+    PveRoute("GET", "/access/permissions", _list_permissions, ("path",)),
 )

@@ -5,23 +5,23 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from ..node import Node
+from ..node import EmulatedNode
 from ..propertystring import parse
-from ..routing import Call, Endpoint
-from ..sections import Section, read_sections
+from ..routing import PveApiRequest, PveRoute
+from ..sections import ConfigSection, read_sections
 
 _SWITCHES = ("all", "enabled", "protected", "quiet", "remove", "repeat-missed", "stdexcludes")
 
 
-def _list_backup_jobs(call: Call) -> list[dict[str, Any]]:
+def _list_backup_jobs(call: PveApiRequest) -> list[dict[str, Any]]:
     return [_job_json(section) for section in _backup_job_sections(call.node.layout.etc_pve)]
 
 
-def _backup_job_sections(etc_pve: Path) -> list[Section]:
+def _backup_job_sections(etc_pve: Path) -> list[ConfigSection]:
     return [s for s in read_sections(etc_pve / "jobs.cfg") if s.kind == "vzdump"]
 
 
-def _job_json(section: Section) -> dict[str, Any]:
+def _job_json(section: ConfigSection) -> dict[str, Any]:
     job: dict[str, Any] = {"id": section.name, "type": "vzdump", **section.settings}
     job |= {key: int(section.get_boolean(key)) for key in _SWITCHES if key in job}
     if "prune-backups" in job:
@@ -30,7 +30,7 @@ def _job_json(section: Section) -> dict[str, Any]:
     return job
 
 
-def _list_guests_without_backup(call: Call) -> list[dict[str, Any]]:
+def _list_guests_without_backup(call: PveApiRequest) -> list[dict[str, Any]]:
     """List the guests that no backup job covers; as in Proxmox VE, a disabled job counts."""
     node = call.node
     covered = _backed_up_vmids(node)
@@ -43,7 +43,7 @@ def _list_guests_without_backup(call: Call) -> list[dict[str, Any]]:
     return missing
 
 
-def _backed_up_vmids(node: Node) -> set[int]:
+def _backed_up_vmids(node: EmulatedNode) -> set[int]:
     covered: set[int] = set()
     for section in _backup_job_sections(node.layout.etc_pve):
         everyone = {
@@ -62,8 +62,8 @@ def _backed_up_vmids(node: Node) -> set[int]:
 
 _AUDIT = ("/", "Sys.Audit")
 ENDPOINTS = (
-    Endpoint("GET", "/cluster/backup", _list_backup_jobs, needs=_AUDIT),
-    Endpoint(
+    PveRoute("GET", "/cluster/backup", _list_backup_jobs, needs=_AUDIT),
+    PveRoute(
         "GET", "/cluster/backup-info/not-backed-up", _list_guests_without_backup, needs=_AUDIT
     ),
 )

@@ -11,12 +11,12 @@ import socket
 from pathlib import Path
 from typing import Any
 
-from ..accounts import Identity
+from ..accounts import AuthenticatedToken
 from ..guestviews import cluster_resource_entry
-from ..node import Node
+from ..node import EmulatedNode
 from ..propertystring import parse
 from ..replication.corosync import read_configuration
-from ..routing import Call, Endpoint
+from ..routing import PveApiRequest, PveRoute
 from .nodes import fingerprint
 
 _LIVE_FIGURES = ("cpu", "mem", "disk", "uptime")
@@ -35,7 +35,7 @@ _ANSWER_TIMEOUT_S = 15.0
 Entry = dict[str, Any]
 
 
-def _cluster_status(call: Call) -> list[Entry]:
+def _cluster_status(call: PveApiRequest) -> list[Entry]:
     membership = call.node.membership()
     entries: list[Entry] = []
     if membership.cluster is not None:
@@ -66,7 +66,7 @@ def _cluster_status(call: Call) -> list[Entry]:
     return entries
 
 
-def _list_cluster_tasks(call: Call) -> list[Entry]:
+def _list_cluster_tasks(call: PveApiRequest) -> list[Entry]:
     shown = []
     for name in call.node.membership().names():
         audits = call.identity.has_any_privilege(f"/nodes/{name}", "Sys.Audit")
@@ -81,7 +81,7 @@ def _user_with_token(task: Entry) -> str:
     return f"{task['user']}!{token}" if token else str(task["user"])
 
 
-def _ha_status(call: Call) -> list[Entry]:
+def _ha_status(call: PveApiRequest) -> list[Entry]:
     quorate = call.node.membership().quorate
     name = call.node.name
     return [
@@ -102,7 +102,7 @@ def _ha_status(call: Call) -> list[Entry]:
     ]
 
 
-def _list_nodes(call: Call) -> list[Entry]:
+def _list_nodes(call: PveApiRequest) -> list[Entry]:
     """List the nodes, with figures only for those that are online and that the caller may audit."""
     entries = []
     for name in call.node.membership().names():
@@ -114,7 +114,7 @@ def _list_nodes(call: Call) -> list[Entry]:
     return entries
 
 
-def _list_resources(call: Call) -> list[Entry]:
+def _list_resources(call: PveApiRequest) -> list[Entry]:
     """List the cluster's resources, or those of one kind (vm, storage, node, sdn)."""
     node, identity, kind = call.node, call.identity, call.values.get("type", "")
     entries: list[Entry] = []
@@ -132,12 +132,12 @@ def _list_resources(call: Call) -> list[Entry]:
     return entries
 
 
-def _published_figures(node: Node, name: str) -> Entry:
+def _published_figures(node: EmulatedNode, name: str) -> Entry:
     stats: Entry = node.broadcast.published_value(name, "stats") or {}
     return stats
 
 
-def _node_entry(node: Node, identity: Identity, name: str) -> Entry:
+def _node_entry(node: EmulatedNode, identity: AuthenticatedToken, name: str) -> Entry:
     online = node.membership().online(name)
     figures: Entry = _published_figures(node, name).get("node", {})
     entry: Entry = {"id": f"node/{name}", "type": "node", "node": name, "level": ""}
@@ -149,7 +149,7 @@ def _node_entry(node: Node, identity: Identity, name: str) -> Entry:
     return entry | figures | {"status": "online" if figures else "unknown"}
 
 
-def _guest_entries(node: Node, identity: Identity) -> list[Entry]:
+def _guest_entries(node: EmulatedNode, identity: AuthenticatedToken) -> list[Entry]:
     entries = []
     for name in node.guests.nodes():
         figures = _published_figures(node, name).get("guests", {})
@@ -159,7 +159,7 @@ def _guest_entries(node: Node, identity: Identity) -> list[Entry]:
     return entries
 
 
-def _store_entries(node: Node, identity: Identity, name: str) -> list[Entry]:
+def _store_entries(node: EmulatedNode, identity: AuthenticatedToken, name: str) -> list[Entry]:
     figures = _published_figures(node, name).get("stores", {})
     entries = []
     for section in node.storage.declared_for(name):
@@ -195,7 +195,7 @@ def _network_entry(name: str) -> Entry:
     }
 
 
-def _voting_nodes(call: Call) -> list[dict[str, str]]:
+def _voting_nodes(call: PveApiRequest) -> list[dict[str, str]]:
     """Return the node list of ``corosync.conf``, all as text; empty for a standalone node."""
     configuration = read_configuration(call.node.layout.etc_pve / "corosync.conf")
     return [
@@ -210,7 +210,7 @@ def _voting_nodes(call: Call) -> list[dict[str, str]]:
     ]
 
 
-def _quorum_device(call: Call) -> dict[str, str]:
+def _quorum_device(call: PveApiRequest) -> dict[str, str]:
     return quorum_device(call.node.layout.qdevice)
 
 
@@ -227,7 +227,7 @@ def quorum_device(path: Path) -> dict[str, str]:
     return {key: value.strip() for key, colon, value in pairs if colon and key in _SHOWN}
 
 
-def _datacenter_options(call: Call) -> Entry:
+def _datacenter_options(call: PveApiRequest) -> Entry:
     """Return ``datacenter.cfg``, with some settings split into fields (datacenter.cfg(5))."""
     file = call.node.layout.etc_pve / "datacenter.cfg"
     found: Entry = {}
@@ -239,24 +239,24 @@ def _datacenter_options(call: Call) -> Entry:
     return found
 
 
-def _empty_list(_call: Call) -> list[Entry]:
+def _empty_list(_call: PveApiRequest) -> list[Entry]:
     return []  # the rack replicates no guest, maps no device, and high availability manages none
 
 
 _AUDIT = ("/", "Sys.Audit")
 ENDPOINTS = (
-    Endpoint("GET", "/nodes", _list_nodes),
-    Endpoint("GET", "/cluster/status", _cluster_status, needs=_AUDIT),
-    Endpoint("GET", "/cluster/resources", _list_resources, ("type",)),
-    Endpoint("GET", "/cluster/tasks", _list_cluster_tasks),
-    Endpoint("GET", "/cluster/ha/resources", _empty_list, needs=_AUDIT),
-    Endpoint("GET", "/cluster/ha/status/current", _ha_status, needs=_AUDIT),
-    Endpoint("GET", "/cluster/options", _datacenter_options, needs=_AUDIT),
-    Endpoint("GET", "/cluster/config/nodes", _voting_nodes, needs=_AUDIT),
-    Endpoint("GET", "/cluster/config/qdevice", _quorum_device, needs=_AUDIT),
-    Endpoint("GET", "/cluster/replication", _empty_list),
+    PveRoute("GET", "/nodes", _list_nodes),
+    PveRoute("GET", "/cluster/status", _cluster_status, needs=_AUDIT),
+    PveRoute("GET", "/cluster/resources", _list_resources, ("type",)),
+    PveRoute("GET", "/cluster/tasks", _list_cluster_tasks),
+    PveRoute("GET", "/cluster/ha/resources", _empty_list, needs=_AUDIT),
+    PveRoute("GET", "/cluster/ha/status/current", _ha_status, needs=_AUDIT),
+    PveRoute("GET", "/cluster/options", _datacenter_options, needs=_AUDIT),
+    PveRoute("GET", "/cluster/config/nodes", _voting_nodes, needs=_AUDIT),
+    PveRoute("GET", "/cluster/config/qdevice", _quorum_device, needs=_AUDIT),
+    PveRoute("GET", "/cluster/replication", _empty_list),
     *(
-        Endpoint("GET", f"/cluster/mapping/{kind}", _empty_list, ("check-node",))
+        PveRoute("GET", f"/cluster/mapping/{kind}", _empty_list, ("check-node",))
         for kind in ("pci", "usb", "dir")
     ),
 )

@@ -13,25 +13,25 @@ from typing import Any
 from .. import agent
 from ..configkeys import GuestKind
 from ..errors import Died
-from ..guests import Guest
+from ..guests import GuestId
 from ..guestviews import current_status_json
 from ..power import Work, reboot, shutdown, start, stop, task_kind, vitals_of
-from ..routing import Call, Endpoint
+from ..routing import PveApiRequest, PveRoute
 
 Entry = dict[str, Any]
 
 
-def _requested_guest(kind: GuestKind, call: Call) -> Guest:
+def _requested_guest(kind: GuestKind, call: PveApiRequest) -> GuestId:
     return call.node.guests.guest_on_this_node(int(call.values["vmid"]), kind)
 
 
-def _current_status(kind: GuestKind, call: Call) -> Entry:
+def _current_status(kind: GuestKind, call: PveApiRequest) -> Entry:
     guest = _requested_guest(kind, call)
     config = call.node.guests.config(guest)
     return current_status_json(guest, config, vitals_of(call.node, guest))
 
 
-def _get_config(kind: GuestKind, call: Call) -> Entry:
+def _get_config(kind: GuestKind, call: PveApiRequest) -> Entry:
     """Return a guest's configuration with pending changes applied, as its next start
     will use it.
     """
@@ -39,7 +39,7 @@ def _get_config(kind: GuestKind, call: Call) -> Entry:
     return config.to_api_types(config.with_pending_applied().values) | {"digest": config.digest}
 
 
-def _list_pending_changes(kind: GuestKind, call: Call) -> list[Entry]:
+def _list_pending_changes(kind: GuestKind, call: PveApiRequest) -> list[Entry]:
     config = call.node.guests.config(_requested_guest(kind, call))
     values = config.to_api_types(config.values) | {"digest": config.digest}
     waiting = {key: text for key, text in config.pending.items() if key != "delete"}
@@ -51,20 +51,20 @@ def _list_pending_changes(kind: GuestKind, call: Call) -> list[Entry]:
     return list(rows.values())
 
 
-def _start_task(call: Call, guest: Guest, _timeout_s: int | None) -> Work:
+def _start_task(call: PveApiRequest, guest: GuestId, _timeout_s: int | None) -> Work:
     call.node.membership().require_quorum()
     return start(call.node, guest)
 
 
-def _stop_task(call: Call, guest: Guest, _timeout_s: int | None) -> Work:
+def _stop_task(call: PveApiRequest, guest: GuestId, _timeout_s: int | None) -> Work:
     return stop(call.node, guest)
 
 
-def _shutdown_task(call: Call, guest: Guest, timeout_s: int | None) -> Work:
+def _shutdown_task(call: PveApiRequest, guest: GuestId, timeout_s: int | None) -> Work:
     return shutdown(call.node, guest, timeout_s=timeout_s)
 
 
-def _reboot_task(call: Call, guest: Guest, timeout_s: int | None) -> Work:
+def _reboot_task(call: PveApiRequest, guest: GuestId, timeout_s: int | None) -> Work:
     if not vitals_of(call.node, guest).running:
         raise Died(f"VM {guest.vmid} not running")
     return reboot(call.node, guest, timeout_s=timeout_s)
@@ -78,7 +78,7 @@ _VERBS = {
 }
 
 
-def _spawn_power_task(kind: GuestKind, verb: str, call: Call) -> str:
+def _spawn_power_task(kind: GuestKind, verb: str, call: PveApiRequest) -> str:
     """Start a power operation on a guest as a task, and return the task's UPID."""
     guest = _requested_guest(kind, call)
     timeout_s = int(call.values["timeout"]) if "timeout" in call.values else None
@@ -87,11 +87,11 @@ def _spawn_power_task(kind: GuestKind, verb: str, call: Call) -> str:
     return call.node.tasks.spawn(task_kind(guest, verb), str(guest.vmid), subject, work)
 
 
-def _agent_interfaces(call: Call) -> Entry:
+def _agent_interfaces(call: PveApiRequest) -> Entry:
     return {"result": agent.interfaces(call.node, _requested_guest("qemu", call))}
 
 
-def _container_interfaces(call: Call) -> list[Entry] | None:
+def _container_interfaces(call: PveApiRequest) -> list[Entry] | None:
     guest = _requested_guest("lxc", call)
     call.node.guests.config(guest)
     if not vitals_of(call.node, guest).running:
@@ -122,25 +122,25 @@ _AGENT = ("/vms/{vmid}", "VM.GuestAgent.Audit", "VM.GuestAgent.Unrestricted")
 _POWER = ("/vms/{vmid}", "VM.PowerMgmt")
 
 
-def _endpoints(kind: GuestKind) -> Iterator[Endpoint]:
+def _endpoints(kind: GuestKind) -> Iterator[PveRoute]:
     root = f"/nodes/{{node}}/{kind}/{{vmid}}"
-    yield Endpoint("GET", f"{root}/status/current", partial(_current_status, kind), needs=_AUDIT)
-    yield Endpoint("GET", f"{root}/config", partial(_get_config, kind), needs=_AUDIT)
-    yield Endpoint("GET", f"{root}/pending", partial(_list_pending_changes, kind), needs=_AUDIT)
+    yield PveRoute("GET", f"{root}/status/current", partial(_current_status, kind), needs=_AUDIT)
+    yield PveRoute("GET", f"{root}/config", partial(_get_config, kind), needs=_AUDIT)
+    yield PveRoute("GET", f"{root}/pending", partial(_list_pending_changes, kind), needs=_AUDIT)
     for verb in _VERBS:
         timeout = ("timeout",) if verb in ("shutdown", "reboot") else ()
         act = partial(_spawn_power_task, kind, verb)
-        yield Endpoint("POST", f"{root}/status/{verb}", act, timeout, _POWER)
+        yield PveRoute("POST", f"{root}/status/{verb}", act, timeout, _POWER)
 
 
 ENDPOINTS = (
     *_endpoints("qemu"),
     *_endpoints("lxc"),
-    Endpoint(
+    PveRoute(
         "GET",
         "/nodes/{node}/qemu/{vmid}/agent/network-get-interfaces",
         _agent_interfaces,
         needs=_AGENT,
     ),
-    Endpoint("GET", "/nodes/{node}/lxc/{vmid}/interfaces", _container_interfaces, needs=_AUDIT),
+    PveRoute("GET", "/nodes/{node}/lxc/{vmid}/interfaces", _container_interfaces, needs=_AUDIT),
 )

@@ -17,7 +17,7 @@ from typing import Any
 
 from .. import hoststats
 from ..errors import Died
-from ..routing import Call, Endpoint
+from ..routing import PveApiRequest, PveRoute
 
 UNITS = (
     "corosync",
@@ -36,12 +36,12 @@ _ASKED = ("Id", "Description", "LoadState", "ActiveState", "SubState", "UnitFile
 Entry = dict[str, Any]
 
 
-def _node_status(call: Call) -> Entry:
+def _node_status(call: PveApiRequest) -> Entry:
     stats = call.node.broadcast.published_value(call.node.name, "stats") or {}
     return hoststats.node_status_stats() | {"cpu": stats.get("node", {}).get("cpu", 0)}
 
 
-def _list_certificates(call: Call) -> list[Entry]:
+def _list_certificates(call: PveApiRequest) -> list[Entry]:
     """Return the cluster's authority and the node's own certificate, where they exist."""
     layout = call.node.layout
     files = (layout.ca_certificate_file, layout.certificate(layout.node))
@@ -74,7 +74,7 @@ def _distinguished_name(parts: tuple[tuple[tuple[str, str], ...], ...]) -> str:
     return "".join(f"/{key}={value}" for part in parts for key, value in part)
 
 
-def _node_time(_call: Call) -> Entry:
+def _node_time(_call: PveApiRequest) -> Entry:
     """Return the present time of this machine; ``localtime`` is local time expressed as if it were
     UTC.
     """
@@ -90,7 +90,7 @@ def _time_zone() -> str:
         return "UTC"
 
 
-def _list_services(call: Call) -> list[Entry]:
+def _list_services(call: PveApiRequest) -> list[Entry]:
     """Return the units' states now and at the next boot, from one call of systemctl(1)."""
     try:
         answer = subprocess.run(
@@ -126,26 +126,26 @@ def _parse_properties(block: str) -> Iterator[tuple[str, str]]:
             yield key, value
 
 
-def _get_hosts_file(call: Call) -> Entry:
+def _get_hosts_file(call: PveApiRequest) -> Entry:
     """Return the content of ``/etc/hosts`` with its digest."""
     raw = call.node.layout.hosts.read_bytes()
     digest = hashlib.sha1(raw, usedforsecurity=False).hexdigest()
     return {"data": raw.decode(errors="replace"), "digest": digest}
 
 
-def _empty_list(_call: Call) -> list[Entry]:
+def _empty_list(_call: PveApiRequest) -> list[Entry]:
     return []  # the rack has no ZFS pool, no thin pool, and replicates no guest
 
 
 _AUDIT = ("/nodes/{node}", "Sys.Audit")
 _AUDIT_ALL = ("/", "Sys.Audit")
 ENDPOINTS = (
-    Endpoint("GET", "/nodes/{node}/status", _node_status, needs=_AUDIT),
-    Endpoint("GET", "/nodes/{node}/certificates/info", _list_certificates),
-    Endpoint("GET", "/nodes/{node}/time", _node_time, needs=_AUDIT),
-    Endpoint("GET", "/nodes/{node}/services", _list_services, needs=_AUDIT),
-    Endpoint("GET", "/nodes/{node}/hosts", _get_hosts_file, needs=_AUDIT_ALL),
-    Endpoint("GET", "/nodes/{node}/disks/zfs", _empty_list, needs=_AUDIT_ALL),
-    Endpoint("GET", "/nodes/{node}/disks/lvmthin", _empty_list, needs=_AUDIT_ALL),
-    Endpoint("GET", "/nodes/{node}/replication", _empty_list),
+    PveRoute("GET", "/nodes/{node}/status", _node_status, needs=_AUDIT),
+    PveRoute("GET", "/nodes/{node}/certificates/info", _list_certificates),
+    PveRoute("GET", "/nodes/{node}/time", _node_time, needs=_AUDIT),
+    PveRoute("GET", "/nodes/{node}/services", _list_services, needs=_AUDIT),
+    PveRoute("GET", "/nodes/{node}/hosts", _get_hosts_file, needs=_AUDIT_ALL),
+    PveRoute("GET", "/nodes/{node}/disks/zfs", _empty_list, needs=_AUDIT_ALL),
+    PveRoute("GET", "/nodes/{node}/disks/lvmthin", _empty_list, needs=_AUDIT_ALL),
+    PveRoute("GET", "/nodes/{node}/replication", _empty_list),
 )

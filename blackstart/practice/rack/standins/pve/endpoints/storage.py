@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..accounts import Identity
+from ..accounts import AuthenticatedToken
 from ..errors import Forbidden
-from ..routing import Call, Endpoint
+from ..routing import PveApiRequest, PveRoute
 from ..storage import Volume
 
 _PRIVILEGES = ("Datastore.Audit", "Datastore.AllocateSpace")
 
 
-def _list_storages(call: Call) -> list[dict[str, Any]]:
+def _list_storages(call: PveApiRequest) -> list[dict[str, Any]]:
     shown = []
     for section in call.node.storage.declared_on_this_node():
         enabled = not section.get_boolean("disable")
@@ -36,13 +36,13 @@ def _list_storages(call: Call) -> list[dict[str, Any]]:
     return shown
 
 
-def _list_volumes(call: Call) -> list[dict[str, Any]]:
+def _list_volumes(call: PveApiRequest) -> list[dict[str, Any]]:
     store = call.values["storage"]
     volumes = call.node.storage.volumes(store)
     return [_volume_json(it) for it in volumes if _may_see(call.identity, store, it)]
 
 
-def _may_see(identity: Identity, store: str, volume: Volume) -> bool:
+def _may_see(identity: AuthenticatedToken, store: str, volume: Volume) -> bool:
     """Return whether the caller may see a volume (PVE::Storage, check_volume_access)."""
     path, guest = f"/storage/{store}", f"/vms/{volume.vmid}"
     if identity.has_any_privilege(path, "Datastore.Allocate"):
@@ -60,7 +60,7 @@ def _may_see(identity: Identity, store: str, volume: Volume) -> bool:
     )
 
 
-def _extract_backup_config(call: Call) -> str:
+def _extract_backup_config(call: PveApiRequest) -> str:
     """Return the configuration in a backup."""
     archive = call.values.get("volume", "")
     store = archive.partition(":")[0]
@@ -70,7 +70,7 @@ def _extract_backup_config(call: Call) -> str:
     return call.node.storage.archived_configuration(archive)
 
 
-def _list_storage_definitions(call: Call) -> list[dict[str, Any]]:
+def _list_storage_definitions(call: PveApiRequest) -> list[dict[str, Any]]:
     return [
         definition
         for definition in call.node.storage.definitions()
@@ -96,10 +96,10 @@ def _volume_json(volume: Volume) -> dict[str, Any]:
 
 
 ENDPOINTS = (
-    Endpoint("GET", "/nodes/{node}/vzdump/extractconfig", _extract_backup_config, ("volume",)),
-    Endpoint("GET", "/storage", _list_storage_definitions),
-    Endpoint("GET", "/nodes/{node}/storage", _list_storages, ("enabled",)),
-    Endpoint(
+    PveRoute("GET", "/nodes/{node}/vzdump/extractconfig", _extract_backup_config, ("volume",)),
+    PveRoute("GET", "/storage", _list_storage_definitions),
+    PveRoute("GET", "/nodes/{node}/storage", _list_storages, ("enabled",)),
+    PveRoute(
         "GET",
         "/nodes/{node}/storage/{storage}/content",
         _list_volumes,

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..routing import Call, Endpoint, Page
+from ..routing import PveApiRequest, PveRoute, ResultPage
 from ..tasks import Upid, parse_upid
 
 DEFAULT_LIMIT = 50
 
 
-def _list_tasks(call: Call) -> Page:
+def _list_tasks(call: PveApiRequest) -> ResultPage:
     """List a node's finished tasks, optionally of one type; ``source=all`` puts running
     ones first.
     """
@@ -28,10 +28,10 @@ def _list_tasks(call: Call) -> Page:
         and ("vmid" not in call.values or str(call.values["vmid"]) == upid.fields()["id"])
     ]
     limit = int(call.values.get("limit", DEFAULT_LIMIT)) or len(kept)
-    return Page(kept[:limit], len(kept))
+    return ResultPage(kept[:limit], len(kept))
 
 
-def _task_status(call: Call) -> dict[str, Any]:
+def _task_status(call: PveApiRequest) -> dict[str, Any]:
     upid = call.values["upid"]
     if call.identity.subject != parse_upid(upid).user:
         call.identity.require_any_privilege(f"/nodes/{call.node.name}", "Sys.Audit")
@@ -39,6 +39,6 @@ def _task_status(call: Call) -> dict[str, Any]:
 
 
 ENDPOINTS = (
-    Endpoint("GET", "/nodes/{node}/tasks", _list_tasks, ("typefilter", "source", "limit", "vmid")),
-    Endpoint("GET", "/nodes/{node}/tasks/{upid}/status", _task_status),
+    PveRoute("GET", "/nodes/{node}/tasks", _list_tasks, ("typefilter", "source", "limit", "vmid")),
+    PveRoute("GET", "/nodes/{node}/tasks/{upid}/status", _task_status),
 )

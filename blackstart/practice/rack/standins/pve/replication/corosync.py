@@ -10,7 +10,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from ..members import Cluster, Member, Membership
+from ..members import ClusterInfo, MemberNode, Membership
 
 CONFIGURATION = Path("/etc/corosync/corosync.conf")
 AUTHKEY = Path("/etc/corosync/authkey")
@@ -31,7 +31,7 @@ class ClusterNode:
 
 
 @dataclass(frozen=True, slots=True)
-class Configuration:
+class CorosyncConfig:
     """The cluster's name, version and nodes, from ``corosync.conf``."""
 
     name: str
@@ -58,7 +58,7 @@ class QuorumState:
 NO_QUORUM = QuorumState(quorate=False, present=frozenset())
 
 
-def read_configuration(path: Path) -> Configuration | None:
+def read_configuration(path: Path) -> CorosyncConfig | None:
     """Read ``corosync.conf``; None for a standalone node."""
     try:
         lines = path.read_text().splitlines()
@@ -79,7 +79,7 @@ def read_configuration(path: Path) -> Configuration | None:
             totem[setting[1]] = setting[2]
         elif setting and section == ["nodelist", "node"]:
             nodes[-1][setting[1]] = setting[2]
-    return Configuration(
+    return CorosyncConfig(
         name=totem.get("cluster_name", ""),
         version=int(totem.get("config_version", "1")),
         nodes=tuple(
@@ -103,12 +103,12 @@ def parse_quorum(text: str) -> QuorumState:
     )
 
 
-def membership(node: str, configuration: Configuration, state: QuorumState) -> Membership:
+def membership(node: str, configuration: CorosyncConfig, state: QuorumState) -> Membership:
     """Return the cluster membership for ``.members``, in which this node is always online."""
     return Membership(
         node=node,
         members={
-            each.name: Member(
+            each.name: MemberNode(
                 each.name,
                 each.node_id,
                 each.node_id in state.present or each.name == node,
@@ -116,5 +116,5 @@ def membership(node: str, configuration: Configuration, state: QuorumState) -> M
             )
             for each in configuration.nodes
         },
-        cluster=Cluster(configuration.name, configuration.version, state.quorate),
+        cluster=ClusterInfo(configuration.name, configuration.version, state.quorate),
     )

@@ -13,19 +13,19 @@ from importlib import import_module
 from pathlib import Path
 
 from .. import notify
-from ..layout import Layout
+from ..layout import NodePaths
 from ..members import non_loopback_addresses
-from .corosync import CONFIGURATION, NO_QUORUM, Configuration, membership, read_configuration
+from .corosync import CONFIGURATION, NO_QUORUM, CorosyncConfig, membership, read_configuration
 from .mount import BindMount
 from .replica import Replica
-from .tree import Tree
+from .tree import ReplicaDirectory
 
 STATE = Path("/var/lib/pve-cluster")
 
 
 def main(_arguments: list[str]) -> int:
     """Serve until SIGTERM. Blocks as long as the node's name has only loopback addresses."""
-    layout = Layout.for_this_machine()
+    layout = NodePaths.for_this_machine()
     await_address(layout.node)
     configuration = read_configuration(CONFIGURATION)
     if configuration is None:
@@ -38,11 +38,11 @@ def main(_arguments: list[str]) -> int:
     return 0
 
 
-def prepare(node: str, configuration: Configuration, state: Path, mount: BindMount) -> Replica:
+def prepare(node: str, configuration: CorosyncConfig, state: Path, mount: BindMount) -> Replica:
     """Create this node's configuration and mount it, read-only and without quorum."""
     names = tuple(each.name for each in configuration.nodes)
     (state / "config").mkdir(parents=True, exist_ok=True)
-    tree = Tree(state / "config", node, names)
+    tree = ReplicaDirectory(state / "config", node, names)
     replica = Replica(tree, state / "versions.json", configuration.node_id(node))
     replica.load_saved_state()
     # The file from before the boot may say quorate.

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from ..broadcast import Broadcast
+from ..broadcast import StatusBroadcast
 from ..errors import Died
 from .corosync import ClusterNode
 from .replica import Replica
@@ -33,7 +33,7 @@ _FAILURES = (OSError, EOFError, TimeoutError, Died, ValueError, KeyError, TypeEr
 
 
 @dataclass(frozen=True, slots=True)
-class Credentials:
+class PeerCredentials:
     """This node's name, certificate and key, the cluster's CA, and corosync's key."""
 
     node: str
@@ -47,7 +47,7 @@ class Credentials:
         return hmac.new(self.authkey.read_bytes(), node.encode(), "sha256").hexdigest()
 
 
-class Peers:
+class PeerConnections:
     """The connections over which this node replicates ``/etc/pve`` with the other nodes.
 
     ``heard`` is called with the name of each node that has just been synchronised.
@@ -55,9 +55,9 @@ class Peers:
 
     def __init__(
         self,
-        credentials: Credentials,
+        credentials: PeerCredentials,
         replica: Replica,
-        broadcast: Broadcast,
+        broadcast: StatusBroadcast,
         heard: Callable[[str], None],
     ) -> None:
         self._credentials = credentials

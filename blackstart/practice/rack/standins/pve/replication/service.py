@@ -13,21 +13,21 @@ from pathlib import Path
 from typing import Any
 
 from .. import REPLICATION_PORT
-from ..broadcast import Broadcast
-from ..layout import Layout
+from ..broadcast import StatusBroadcast
+from ..layout import NodePaths
 from .corosync import (
     AUTHKEY,
     MEMBER_ROW,
     MEMBER_TABLE,
     NO_QUORUM,
     QUORUMTOOL,
-    Configuration,
+    CorosyncConfig,
     QuorumState,
     membership,
     parse_quorum,
 )
 from .mount import BindMount
-from .peers import Credentials, Peers
+from .peers import PeerConnections, PeerCredentials
 from .replica import Replica
 
 EVERYWHERE = "0.0.0.0"  # noqa: S104  peers prove themselves before they are heard
@@ -46,11 +46,11 @@ for its quorum device, and a new monitor begins with the current state.
 
 
 @dataclass(frozen=True, slots=True)
-class Setting:
+class ClusterFsDependencies:
     """What the cluster file system service depends on; tests substitute their own."""
 
-    configuration: Configuration
-    credentials: Credentials
+    configuration: CorosyncConfig
+    credentials: PeerCredentials
     mount: BindMount
     watch_quorum: Callable[[Callable[[QuorumState], None]], Coroutine[Any, Any, None]]
     listen: tuple[str, int]
@@ -58,15 +58,17 @@ class Setting:
     patience_s: float = PATIENCE_S
 
 
-class Service:
+class ClusterFsService:
     """The running cluster file system."""
 
-    def __init__(self, setting: Setting, replica: Replica, broadcast: Broadcast) -> None:
+    def __init__(
+        self, setting: ClusterFsDependencies, replica: Replica, broadcast: StatusBroadcast
+    ) -> None:
         self._setting = setting
         self._node = setting.credentials.node
         self._replica = replica
         self._heard: set[str] = set()
-        self._peers = Peers(setting.credentials, replica, broadcast, self._heard.add)
+        self._peers = PeerConnections(setting.credentials, replica, broadcast, self._heard.add)
         self._quorum = NO_QUORUM
         self._quorate_since = 0.0
         self._open = False
@@ -190,13 +192,13 @@ async def _terminate_process(process: asyncio.subprocess.Process) -> None:
         raise
 
 
-def serve(layout: Layout, config: Path, configuration: Configuration, replica: Replica) -> None:
+def serve(layout: NodePaths, config: Path, configuration: CorosyncConfig, replica: Replica) -> None:
     """Run the service of this machine until SIGTERM; ``config`` is what is mounted."""
     own = config / "nodes" / layout.node
     has_peers = len(configuration.nodes) > 1
-    setting = Setting(
+    setting = ClusterFsDependencies(
         configuration=configuration,
-        credentials=Credentials(
+        credentials=PeerCredentials(
             layout.node,
             own / "pve-ssl.pem",
             own / "pve-ssl.key",
@@ -207,4 +209,4 @@ def serve(layout: Layout, config: Path, configuration: Configuration, replica: R
         watch_quorum=partial(watch_quorum, ask_again_s=ASK_AGAIN_S if has_peers else None),
         listen=(EVERYWHERE, REPLICATION_PORT),
     )
-    asyncio.run(Service(setting, replica, Broadcast(layout)).run())
+    asyncio.run(ClusterFsService(setting, replica, StatusBroadcast(layout)).run())
