@@ -41,8 +41,8 @@ from tests import reach, speed_patches
 
 ROOT = Path(__file__).parents[1]
 PARTS = (
-    *("plugin", "cli", "drill", "reports", "simulation", "checks", "scenarios"),
-    *("collect", "drivers", "probes", "upgrades", "forecast", "power", "rehearsal", "monitoring"),
+    *("plugin", "cli", "drills", "reports", "practice/simulation", "checks", "scenarios"),
+    *("observe/collect", "drivers", "observe/probes", "predict", "copies/rehearsal", "verify"),
 )
 PRODUCT = (
     *(
@@ -55,6 +55,7 @@ PRODUCT = (
         ".".join(file.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
         for part in PARTS
         for file in sorted((ROOT / "blackstart" / part).rglob("*.py"))
+        if "starter" not in file.parts
     ),
 )
 """The modules that each command or pytest run would otherwise import."""

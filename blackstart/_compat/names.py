@@ -10,11 +10,12 @@ from importlib import import_module
 from types import ModuleType
 
 from blackstart._compat.deprecation import is_unused_star_import, warn_renamed
+from blackstart._compat.modules import current_path, moved_modules
 from blackstart._compat.table import FIELDS, KEYWORDS, NAMES
 
 _PARENTS = {
     path.rsplit(".", up)[0]
-    for path in (*NAMES, *FIELDS, *KEYWORDS)
+    for path in (*NAMES, *FIELDS, *KEYWORDS, *moved_modules())
     for up in range(1, path.count(".") + 1)
 }
 _PREPARED = "__has_old_names__"
@@ -22,6 +23,15 @@ _PREPARED = "__has_old_names__"
 
 class _PackageWithOldNames(ModuleType):
     """A package that has a module with old names somewhere below it."""
+
+    def __getattribute__(self, name: str) -> object:
+        try:
+            return super().__getattribute__(name)
+        except AttributeError:
+            old_path = f"{self.__name__}.{name}"
+            if current_path(old_path) == old_path:
+                raise
+            return import_module(current_path(old_path))
 
     def __setattr__(self, name: str, value: object) -> None:
         if isinstance(value, ModuleType):

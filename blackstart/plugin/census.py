@@ -44,7 +44,7 @@ class SiteUnderCheck:
 
 
 CHECKED = pytest.StashKey[SiteUnderCheck]()
-READ_SITE = pytest.StashKey["Site"]()
+READ_SITE = pytest.StashKey["SiteDrivers"]()
 """The site that the facts were read from; there is none if a conftest.py supplies them."""
 
 

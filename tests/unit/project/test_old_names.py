@@ -9,14 +9,14 @@ from importlib import import_module
 from pkgutil import resolve_name
 
 import pytest
-from blackstart.faults.base import PLAN, FaultPlan, Reversibility
-from blackstart.model.observed import unknown_record
 from pydantic import BaseModel
 
 from blackstart import RestoreBatch, custom_fault, mains_return_event
 from blackstart._compat.table import FIELDS, KEYWORDS, NAMES
 from blackstart.checking import HostBootView
+from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
 from blackstart.facts import HostBootFacts, Observed
+from blackstart.model.values.observed import unknown_record
 from tests.support.drills.plugin_runner import run
 
 PLANNED = FaultPlan("reboot", "a1", Reversibility.SELF_HEALING, (), (), unreachable_s=5.0)

@@ -13,11 +13,11 @@ from types import FunctionType
 from unittest import mock
 
 import pytest
-from blackstart.drill.source import MAKERS
 
 from blackstart import __version__, api
-from blackstart._compat.modules import moved_modules
+from blackstart._compat.modules import current_path, moved_modules
 from blackstart._compat.table import NAMES as RENAMED
+from blackstart.drills.engine.source import MAKERS
 from tests.support.common.import_statements import statements
 from tests.support.paths import ROOT
 
@@ -53,9 +53,39 @@ def test_an_old_path_yields_the_moved_module(old: str, new: str) -> None:
     assert import_module(new).__spec__.name == new
 
 
+def test_module_of_a_moved_package_is_not_loaded_twice_under_pytest(pytester) -> None:
+    pytester.makepyfile(
+        """
+        import pytest
+
+        def test_old_paths():
+            pytest.register_assert_rewrite("blackstart.rack.kvm")  # as for an installed wheel
+            import blackstart.rack.kvm as old
+            import blackstart.practice.rack.kvm as new
+            from blackstart.collect import looking
+
+            assert old is new
+            assert looking.__name__ == "blackstart.observe.collect.snapshots"
+        """
+    )
+    pytester.runpytest_subprocess(timeout=120).assert_outcomes(passed=1)
+
+
+def test_old_path_of_a_module_does_not_replace_the_function_of_the_same_name() -> None:
+    module = import_module("blackstart.invariants.guests_boot")
+    assert import_module("blackstart.invariants").guests_boot is module.guests_boot
+
+
+def test_rack_runs_as_a_module_under_its_old_path() -> None:
+    command = [sys.executable, "-m", "blackstart.rack", "--help"]
+    assert "Usage: blackstart rack" in subprocess.check_output(command, text=True, timeout=120)
+
+
 def test_an_unknown_path_is_still_an_import_error() -> None:
     with pytest.raises(ModuleNotFoundError):
         import_module("blackstart.reading.nothing")
+    with pytest.raises(ModuleNotFoundError):
+        import_module("blackstart.collect.nothing")
 
 
 @pytest.mark.parametrize("path", RENAMED)
@@ -124,7 +154,8 @@ def test_source_imports_no_old_path_or_name() -> None:
         for file in (ROOT / directory).rglob("*.py")
         for node in statements(file)
         if isinstance(node, ast.ImportFrom)
-        and old & {node.module, *(f"{node.module}.{it.name}" for it in node.names)}
+        for path in (f"{node.module}.{alias.name}" for alias in node.names)
+        if path in old or current_path(path) != path
     ]
     assert outdated == [], "blackstart/_compat/moved.txt and renamed.txt have the current names"
 
