@@ -21,7 +21,7 @@ HEAD = """\
     tox -e bench -- NAME
 
 Each heading ends with the benchmark's NAME. A load average above the number of CPUs inflates the
-times. [Component benchmarks](../benchmarks/README.md) cover host reads, probes, large sites and
+times. [Component benchmarks](../../benchmarks/README.md) cover host reads, probes, large sites and
 forecasts."""
 DETAILS_HEAD = """\
 <!-- Generated: tox -e bench -- NAME -->
@@ -310,7 +310,8 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
 def twin_summary(result: dict[str, Any]) -> Iterator[str]:
     """Describe the time to a twin's verdict, without its stages."""
     seconds, floor_s = result["command"]["seconds"], 2 * result["rows"]["floor"]["seconds"]
-    yield f"`verify --twin` [takes {seconds:.0f} s](../benchmarks/README.md#the-whole-command) for"
+    details = "../../benchmarks/README.md#the-whole-command"
+    yield f"`verify --twin` [takes {seconds:.0f} s]({details}) for"
     yield f"the demo host, and two local boots take {floor_s:.0f} s ({result['emulator']})."
 
 

@@ -44,10 +44,11 @@ COMMANDS = """\
     blackstart verify --help   # likewise for every command
 
 Exit codes are 0 for pass, 1 for fail, 2 for a usage or inventory error, and 3 for unproven.
-Without `--inventory`, a command uses the [default site](sites.md#the-default-site). `--drills` is
-where drills are kept, by default `reports/drills`. `--json -` writes to standard output. `drill`
-passes other options to pytest, among them `-k`, `--plan`, `--waive`, `--attended`, `--unattended`,
-`--drills`, [`--testinfra`](testinfra.md) and [`--refuse-blockers`](guards.md).
+Without `--inventory`, a command uses the [default site](../how-to/sites.md#the-default-site).
+`--drills` is where drills are kept, by default `reports/drills`. `--json -` writes to standard
+output. `drill` passes other options to pytest, among them `-k`, `--plan`, `--waive`, `--attended`,
+`--unattended`, `--drills`, [`--testinfra`](../how-to/testinfra.md) and
+[`--refuse-blockers`](guards.md).
 
 | `blackstart ...` | purpose | options |
 |---|---|---|
@@ -58,8 +59,9 @@ WORLDS = """\
     echo 'node_moves: {nuc1: 192.0.2.99}' > world.yaml
     blackstart drill --simulated --world world.yaml
 
-The file for a [simulated drill](simulated.md) can have these keys. `NAME` is usually a name from
-the inventory. A time is the number of seconds since the drill began, or a duration such as `5m`.
+The file for a [simulated drill](../how-to/simulated.md) can have these keys. `NAME` is usually a
+name from the inventory. A time is the number of seconds since the drill began, or a duration such
+as `5m`.
 
 | name | example | what goes wrong |
 |---|---|---|

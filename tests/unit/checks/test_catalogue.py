@@ -22,7 +22,8 @@ HEAD = """\
 
     python -m pydoc blackstart.checks.test_fstab   # sources, reasons and limits of these checks
 
-Each heading is a file of `checks/`. `checks.md` says which findings block an operation.
+Each heading is a file of `checks/`. [How `verify` decides](../explanation/checks.md) says
+which findings block an operation.
 """
 
 
@@ -98,7 +99,7 @@ def test_check_summary_in_the_docs_is_the_first_sentence_of_its_docstring(
     assert summary(docstring) == row
 
 
-@pytest.mark.parametrize("page", sorted(ROOT.glob("docs/*.md")), ids=lambda page: page.name)
+@pytest.mark.parametrize("page", sorted(ROOT.glob("docs/*/*.md")), ids=lambda page: page.name)
 def test_severity_in_the_docs_matches_the_check(page: Path) -> None:
     rows = re.findall(r"^\| `(\w+)`.*?\| (critical|warning)\b", page.read_text(), re.MULTILINE)
     for name, severity in rows:

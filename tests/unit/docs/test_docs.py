@@ -32,22 +32,22 @@ def first_column(page: str) -> set[str]:
 
 
 def test_every_fault_is_described() -> None:
-    assert set(SHIPPED) <= first_column("faults.md")
+    assert set(SHIPPED) <= first_column("reference/faults.md")
 
 
 def test_every_guard_is_described() -> None:
-    assert {guard.name for guard in GUARDS} <= first_column("guards.md")
+    assert {guard.name for guard in GUARDS} <= first_column("reference/guards.md")
 
 
 @pytest.mark.parametrize(
     ("name", "page"),
     [
-        ("inventory.md", inventory_page),
-        ("commands.md", commands_page),
-        ("write.md", write_page),
-        ("worlds.md", worlds_page),
-        ("api.md", api_page),
-        ("helpers.md", helpers_page),
+        ("reference/inventory.md", inventory_page),
+        ("reference/commands.md", commands_page),
+        ("how-to/write.md", write_page),
+        ("reference/worlds.md", worlds_page),
+        ("reference/api.md", api_page),
+        ("reference/helpers.md", helpers_page),
     ],
 )
 def test_generated_page_is_up_to_date(name: str, page: Callable[[], str]) -> None:
@@ -122,7 +122,7 @@ def test_a_missing_page_or_heading_is_a_broken_link(tmp_path: Path) -> None:
 def test_the_index_links_to_every_page() -> None:
     index = (ROOT / "docs/README.md").resolve()
     linked = {index, *(file for file, _ in links(index))}
-    assert [page.name for page in index.parent.glob("*.md") if page not in linked] == []
+    assert [page.name for page in index.parent.glob("*/*.md") if page not in linked] == []
 
 
 def test_pages_that_the_source_refers_to_exist() -> None:
