@@ -45,8 +45,8 @@ LONG = frozenset(
     f"tests/unit/{name}.py"
     for name in (
         *("cli/test_interrupted", "cli/test_stopped_terminal"),
-        *("cli/test_verify", "cli/test_verify_isolation", "forecast/test_predict"),
-        *("plugin/test_plugin", "power/test_outlook", "reports/test_browser"),
+        *("cli/test_verify", "cli/test_verify_isolation", "predict/forecast/test_predict"),
+        *("plugin/test_plugin", "predict/power/test_outlook", "reports/test_browser"),
         *("reports/test_report", "project/test_stored", "project/test_wheel"),
     )
 )

@@ -200,11 +200,12 @@ class Runner:
         for test in sorted(tests, key=lambda it: (self.seconds[it], it)):
             by_file[self.items[test].path] += self.seconds[test]
             ends_at[test] = by_file[self.items[test].path]
-        package = mutant.file.relative_to(ROOT / "blackstart").parts[0]
+        package = mutant.file.parent.relative_to(ROOT / "blackstart")
+        own_tests = ROOT.joinpath("tests/unit", *package.parts[:2])
 
         def distance(test):
             path = self.items[test].path
-            return package not in path.relative_to(ROOT).parts, mutant.file.stem not in path.stem
+            return not path.is_relative_to(own_tests), mutant.file.stem not in path.stem
 
         # Tests of the mutant's own package and module come first. Each file gets equal time.
         turns = sorted(ends_at, key=ends_at.get)

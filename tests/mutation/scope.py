@@ -1,43 +1,49 @@
 """The code that is mutated, and the tests that run against it."""
 
+
+def _modules(directory: str, *names: str) -> list[str]:
+    return [f"{directory}/{name}.py" for name in names]
+
+
+def _tests(directory: str, *names: str) -> list[str]:
+    return [f"{directory}/test_{name}.py" for name in names]
+
+
 AREAS = {
     "verdict": (
-        "model/results/verdict.py",
-        "model/results/finding.py",
-        "model/results/verify_result.py",
+        *_modules("model/results", "verdict", "finding", "verify_result"),
         "observe/suites/judge.py",
         "checking/accepted_failures.py",
-        *(f"verification/{it}.py" for it in ("run", "record", "evidence", "recall", "status")),
-        *(f"verification/{it}.py" for it in ("reboots", "losses", "neighbours", "boot_summary")),
-        "observe/hoststate/recovery.py",
-        "invariants/*.py",
-        "drills/engine/judging.py",
-        *(f"hoststate/{it}.py" for it in ("compare", "comparison", "assessment", "tolerances")),
-        "hoststate/subjects/*.py",
-        *(f"twin/{it}.py" for it in ("judge", "comparison", "findings", "hosted")),
+        *_modules("verify/verification", "run", "record", "evidence", "open_failures", "status"),
+        *_modules("verify/verification", "reboots", "losses", "neighbours", "boot_summary"),
+        *_modules("drills", "invariants/*", "engine/judging"),
+        *_modules("observe/hoststate", "compare", "comparison", "assessment", "tolerances"),
+        *_modules("observe/hoststate", "recovery", "subjects/*"),
+        *_modules("copies/twin", "judge", "comparison", "findings", "hosted"),
     ),
-    "consent": ("drills/safety/guard.py", "safety/guards/*.py", "model/site/consents.py"),
+    "consent": ("drills/safety/guard.py", "drills/safety/guards/*.py", "model/site/consents.py"),
     "undo": (
-        *(f"safety/{it}.py" for it in ("journal", "deadman", "open_faults")),
-        *("model/faults/undo.py", "model/faults/deadman.py", "drills/faults/planned_undo.py"),
-        *("drills/engine/rollback.py", "drills/engine/recover.py"),
+        *_modules("drills/safety", "journal", "deadman", "open_faults"),
+        *_modules("model/faults", "undo", "deadman"),
+        *_modules("drills", "faults/planned_undo", "engine/rollback", "engine/recover"),
     ),
 }
 """Glob patterns below ``blackstart/``."""
 
 TESTS = (
-    *(f"unit/{it}/test_*.py" for it in ("safety", "invariants", "verification", "hoststate")),
-    *(f"unit/{it}/test_*.py" for it in ("hoststate/*", "drill", "faults", "model")),
-    *(f"unit/twin/test_{it}*.py" for it in ("judge", "trial", "comparison", "lacks", "verdict")),
-    *(f"unit/cli/test_{it}.py" for it in ("decision", "recover", "verify")),
-    *(f"unit/upgrades/test_{it}.py" for it in ("system_state", "verify_upgrade")),
+    "unit/drills/*/test_*.py",
+    "unit/model/**/test_*.py",
+    "unit/observe/hoststate/**/test_*.py",
+    "unit/verify/verification/test_*.py",
+    *_tests("unit/cli", "decision", "recover", "verify"),
+    *_tests("unit/predict/upgrades", "system_state", "verify_upgrade"),
     "unit/verify/automation/test_watch.py",
     "unit/observe/suites/test_judge.py",
-    "unit/copies/twin/test_findings.py",
-    "unit/copies/twin/test_coverage.py",
     "unit/drivers/switches/test_guards.py",
-    *(f"unit/twin/guests/test_{it}.py" for it in ("appliance_judge", "hypervisor")),
+    *_tests("unit/copies/twin", "judge*", "trial", "comparison*", "lacks", "verdict"),
+    *_tests("unit/copies/twin", "findings", "coverage"),
+    *_tests("unit/copies/twin/guests", "appliance_judge", "hypervisor"),
     "unit/copies/twin/site/test_first_boot.py",
-    *(f"simulation/test_{it}.py" for it in ("cases", "recover_released")),
+    *_tests("simulation", "cases", "recover_released"),
 )
 """Glob patterns below ``tests/``. Only the fast tests in these files run."""

@@ -40,6 +40,7 @@ RELEASED_TESTS = {
     "c12a0586": 819,
 }
 """The released commits, with the number of tests that each has for its example inventory."""
+OLD_NAMES_IN_SCENARIO = "ignore:.* is deprecated; use :DeprecationWarning:released_scenario"
 
 
 @pytest.fixture
@@ -187,13 +188,15 @@ def test_released_scenarios_pass_in_the_simulation(version: str, tmp_path: Path)
     assert done.returncode == 0, done.stdout[-4000:]
 
 
+@pytest.mark.filterwarnings(OLD_NAMES_IN_SCENARIO)
 @pytest.mark.parametrize("version", [*RELEASED_TESTS][1:], indirect=True)
 @pytest.mark.parametrize(("name", "lost"), [("test_restore", None), ("test_node_lost", "a2")])
 def test_released_rehearsals_pass_in_the_simulation(
     version: str, name: str, lost: str | None, tmp_path: Path
 ) -> None:
     """``--simulated`` skips these scenarios, because only ``rehearse`` gives them a batch."""
-    scenario = runpy.run_path(str(tmp_path / f"scenarios/{name}.py"))[name]
+    file = tmp_path / f"scenarios/{name}.py"
+    scenario = runpy.run_path(str(file), run_name="released_scenario")[name]
     harness = Harness(tmp_path, World(shared_site(), LiesOfCopies()))
     scenario(
         harness.drill(budget_s=900.0), RestoreBatch(host="a1", copies=copies("box"), lost=lost)

@@ -12,6 +12,7 @@ import pytest
 
 from tests import preloaded, suites
 from tests.conftest import LONG
+from tests.mutation import scope
 from tests.support.paths import ROOT
 
 
@@ -31,6 +32,12 @@ def test_release_environment_runs_the_suites_that_ci_leaves_out() -> None:
 
 def test_files_with_special_scheduling_exist() -> None:
     assert [name for name in LONG if not (ROOT / name).is_file()] == []
+
+
+def test_each_pattern_of_the_mutation_scope_matches_a_file() -> None:
+    patterns = [f"blackstart/{pattern}" for area in scope.AREAS.values() for pattern in area]
+    patterns += [f"tests/{pattern}" for pattern in scope.TESTS]
+    assert [pattern for pattern in patterns if not any(ROOT.glob(pattern))] == []
 
 
 @pytest.mark.parametrize("name", ["demo", "test"])
