@@ -3,6 +3,7 @@
 - ``cgroups``: the machine, manager and service to which a process belongs
 - ``databases``: database servers and their files
 - ``mounts``: the mount table, and network file systems
+- ``networks``: the kinds of network interfaces and addresses
 - ``resolvers``: a host's name servers
 - ``systemd``: the properties of units
 - ``virtualisation``: whether a host is a container

@@ -15,4 +15,5 @@ The entry point is ``trial.TwinTrial``, which ``cli/twins/`` runs for each host.
 - ``upgrade/`` installs the pending packages in the twin, for ``--before upgrade``.
 - ``change/`` applies an owner's script or command to the twin.
 - ``races/`` boots the twin with late providers, for ``--races``.
+- ``site/`` runs drills on twins of a whole site, and ``frozen/`` takes snapshots of its disks.
 """

@@ -10,5 +10,4 @@ Entry point: ``forecast.site_forecast``, used by ``blackstart power`` and the po
 - ``forecast``: derive the verdict, the problems and the unproven items.
 - ``report``, ``timeline``, ``page``: terminal and JSON, the SVG chart, the stored file and its
   HTML.
-- ``faults``, ``ups_shutdown``: the faults ``power-history`` and ``ups-shutdown``.
 """

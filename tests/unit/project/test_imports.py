@@ -216,3 +216,11 @@ def test_the_architecture_page_names_every_package() -> None:
     page = (PACKAGE.parent / "docs/development/architecture.md").read_text()
     packages = [path.parent.name for path in PACKAGE.glob("*/__init__.py")]
     assert [name for name in packages if f"{name}/" not in page] == []
+
+
+def test_the_architecture_page_shows_the_groups_in_their_order() -> None:
+    page = (ROOT / "docs/development/architecture.md").read_text()
+    rows = re.findall(r"(?m)^\| (\w+)/ +\|(.*(?:\n\| +\|.*)*)", page)
+    shown = {group: " ".join(re.sub(r"\(.*\)|\|", "", text).split()) for group, text in rows[::-1]}
+    expected = [(group, parts) for group, parts in GROUPS.items() if parts or group in shown]
+    assert list(shown.items()) == expected
