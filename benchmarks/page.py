@@ -32,7 +32,7 @@ DETAILS_HEAD = """\
 
 [Performance](../docs/reference/speed.md) has the times of whole commands; this page measures their
 parts. Each heading ends with the benchmark's NAME. Where possible, figures are ratios within one
-run, so they do not depend on the computer's speed. [`results/`](results/) has the full data of both
+run, so they do not depend on the computer's speed. `benchmarks/results/` has the full data of both
 pages, and a run also prints whether it meets its goal. Figures from before 2026-12-29 predate
 version 0.4.0, which reads more of each host."""
 

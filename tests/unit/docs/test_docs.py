@@ -119,10 +119,10 @@ def test_a_missing_page_or_heading_is_a_broken_link(tmp_path: Path) -> None:
     assert broken_links(page) == ["gone.md", "page.md#gone"]
 
 
-def test_the_index_links_to_every_page() -> None:
-    index = (ROOT / "docs/README.md").resolve()
-    linked = {index, *(file for file, _ in links(index))}
-    assert [page.name for page in index.parent.glob("*/*.md") if page not in linked] == []
+def test_an_index_links_to_every_page() -> None:
+    docs = (ROOT / "docs").resolve()
+    linked = {file for index in docs.rglob("README.md") for file, _ in links(index)}
+    assert set(docs.rglob("*.md")) - linked == {docs / "README.md"}
 
 
 def test_pages_that_the_source_refers_to_exist() -> None:
