@@ -74,10 +74,10 @@ nodes:
     # and permit a power cut only after several attended reboots have gone well.
     # may_break:
     #   reboot:
-    #     until: 2026-06-30
+    #     until: 2030-12-31
     #     reason: spring maintenance, attended
     #   power-cut:
-    #     until: 2026-06-30
+    #     until: 2030-12-31
     #     reason: the UPS is on the bench
 
   pve-b:
@@ -91,7 +91,7 @@ nodes:
     # DECIDE: without a BMC, blackstart cannot read whether it starts after a power cut. Check
     # its firmware ("after power loss"), then record what you saw and when to check again.
     # power_returns:
-    #   until: 2026-12-31
+    #   until: 2030-12-31
     #   seen: "firmware: after power loss: power on; plug pulled on 2026-01-04, it came back"
 
   nas:
@@ -107,13 +107,13 @@ nodes:
     # a client hangs forever. Remember that someone may be watching a film from it.
     # may_break:
     #   nas-stop:
-    #     until: 2026-12-31
+    #     until: 2030-12-31
     #     reason: winter maintenance, attended
     #   nas-block:
-    #     until: 2026-12-31
+    #     until: 2030-12-31
     #     reason: winter maintenance, attended
     #   nas-stale:
-    #     until: 2026-12-31
+    #     until: 2030-12-31
     #     reason: winter maintenance, attended
 
 # The guests that must recover, each with its address and its recovery time objective.
@@ -330,4 +330,4 @@ backups:
 # tolerate:
 #   - path: hosts/nas/failed_units
 #     reason: the vendor's cloud agent fails at every boot; reported
-#     until: 2026-06-30
+#     until: 2030-12-31

@@ -480,7 +480,7 @@ backups:
 # tolerate:
 #   - path: hosts/pve1/failed_units
 #     reason: the sensor daemon loses its race at boot, ticket 12
-#     until: 2026-12-31
+#     until: 2030-12-31
 
 # Findings of `blackstart verify` that are accepted: the check, its target, the reason, and the
 # last day. Every run still shows them.

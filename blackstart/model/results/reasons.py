@@ -1,6 +1,6 @@
 """The reasons why a drill can fail or be unproven, other than its invariants.
 
-The values are the names of judgements in journals and reports. ``docs/reference/faults.md`` lists
+The values are the names of judgements in journals and reports. ``docs/reference/verdicts.md`` lists
 them.
 """
 

@@ -1,6 +1,6 @@
 """One definition of "came back": read a host's state, and compare two states.
 
-The host before a fault is the specification. docs/explanation/came-back.md lists the rules.
+The host before a fault is the specification. docs/reference/comparison.md lists the rules.
 
 - ``model`` has the records of a state, and ``changes`` those of a comparison.
 - ``subjects/`` has one file for each subject, with its script, its parser and its rules.

@@ -5,13 +5,13 @@ from __future__ import annotations
 from blackstart.model.results.reasons import EngineVerdictReason
 from tests.support.paths import ROOT
 
-PAGE = ROOT / "docs/reference/faults.md"
+PAGE = ROOT / "docs/reference/verdicts.md"
 HEAD = "| judgement | verdict | meaning |\n|---|---|---|\n"
 
 
 def test_docs_table_lists_every_reason_for_a_drill_verdict_with_its_meaning() -> None:
     table = "".join(f"| `{it}` | {it.verdict} | {it.meaning} |\n" for it in EngineVerdictReason)
-    assert f"{HEAD}{table}\n" in PAGE.read_text(), f"docs/reference/faults.md needs:\n{HEAD}{table}"
+    assert f"{HEAD}{table}\n" in PAGE.read_text(), f"{PAGE} needs:\n{HEAD}{table}"
 
 
 def test_verdict_reason_names_written_by_earlier_releases_are_still_defined() -> None:
