@@ -69,10 +69,11 @@ def invocations(line: str) -> Iterator[list[str]]:
 
 
 def commands_in(text: str) -> list[list[str]]:
-    """Return the calls of blackstart in a page's indented blocks and inline code."""
+    """Return the calls of blackstart in a page's shell blocks and inline code."""
     prose = FENCE.sub("", text).replace("\\\n", "")
     lines = re.findall(r"(?m)^ {4,}(.*blackstart .*)", prose)
     lines += re.findall(r"`(blackstart [a-z-][^`]*)`", prose)
+    lines += re.findall(r"(?m)^blackstart .*", "".join(code_blocks(text, "sh")))
     return [arguments for line in lines for arguments in invocations(line)]
 
 
@@ -150,9 +151,10 @@ def test_examples_are_found_in_blocks_cron_lines_and_sentences() -> None:
         "    blackstart verify \\\n        nas  # comment\n"
         "    0 3 * * *  cd lab && bin/blackstart watch run >/dev/null\n"
         "Run `blackstart halt`.\n"
+        "```sh\nblackstart resume\n```\n"
         "   ```yaml\n   hold: 5s\n   ```\n"
     )
-    assert commands_in(text) == [["verify", "nas"], ["watch", "run"], ["halt"]]
+    assert commands_in(text) == [["verify", "nas"], ["watch", "run"], ["halt"], ["resume"]]
     assert code_blocks(text, "yaml") == ["hold: 5s\n"]
 
 
