@@ -550,6 +550,20 @@ def host_cost(result: dict[str, Any]) -> Iterator[str]:
     yield goal(f"a third of both figures of {revision}", max(processes, cpu) <= 1 / 3, why)
 
 
+def suite_time(result: dict[str, Any]) -> Iterator[str]:
+    """Describe the duration of the README's test command, beside that of an earlier version."""
+    runs = [result[name] for name in ("baseline", "current") if name in result]
+    yield "`tox -e test` in a clean clone (one run each). The total includes the installation.\n"
+    yield "| revision | passed tests | total, s | pytest, s | CPU time, s |"
+    yield "|---|---|---|---|---|"
+    row = "| `{revision}` | {passed} | {total_s:.0f} | {pytest_s:.0f} | {cpu_s} |"
+    yield from map(row.format_map, runs)
+    if len(runs) == 2:
+        ratio = runs[1]["total_s"] / runs[0]["total_s"]
+        yield f"\nThe later revision takes {ratio:.2f} times as long."
+        yield goal("at most 0.85 times the baseline", ratio <= 0.85, f"{ratio:.2f}")
+
+
 COMMANDS: Sections = {
     "first_drill": ("From a clone to the report", first_drill),
     "overhead": ("Overhead of a drill", overhead),
@@ -577,6 +591,7 @@ COMPONENTS: Sections = {
     "forecast": ("Forecast of an outage", forecast),
     "twin": ("Booting a twin", twin),
     "sibling": ("Booting a guest's twin", sibling),
+    "suite_time": ("The fast tests", suite_time),
 }
 
 

@@ -1,0 +1,72 @@
+"""Time the README's test command, including its installation, against an earlier version.
+
+    tox -e bench -- suite_time --baseline --directory OLD_CLONE COMMAND...
+    tox -e bench -- suite_time COMMAND...
+
+``COMMAND`` runs ``tox -e test`` in a clean clone of the directory's HEAD. Measure the baseline
+first, and both back to back on an idle computer.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import subprocess
+import sys
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import results
+
+NAME = "suite_time"
+PYTEST_SUMMARY = re.compile(r"(?P<passed>\d+) passed.* in (?P<seconds>[\d.]+)s")
+
+
+def measure(command: Sequence[str], directory: Path) -> dict[str, Any]:
+    """Run a test command that must pass, and print its output."""
+    git = ["git", "rev-parse", "--short=8", "HEAD"]
+    revision = subprocess.check_output(git, cwd=directory, text=True, timeout=60).strip()
+    began, summary = time.monotonic(), None
+    with subprocess.Popen(
+        command, cwd=directory, stdout=subprocess.PIPE, text=True, errors="replace"
+    ) as process:
+        for line in process.stdout or ():
+            print(line, end="", flush=True)
+            summary = PYTEST_SUMMARY.search(line) or summary
+    if process.returncode:
+        sys.exit(
+            f"the command exited with {process.returncode} after {time.monotonic() - began:.0f} s"
+        )
+    if summary is None:
+        sys.exit("the command printed no pytest summary")
+    times = os.times()
+    return {
+        "revision": revision,
+        "passed": int(summary["passed"]),
+        "total_s": round(time.monotonic() - began, 1),
+        "pytest_s": float(summary["seconds"]),
+        "cpu_s": round(times.children_user + times.children_system),
+    }
+
+
+def main() -> None:
+    """Measure the command, and store the result. A new baseline discards the older results."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--baseline", action="store_true", help="measure the earlier version")
+    parser.add_argument("--directory", type=Path, default=Path(), help="where COMMAND starts")
+    parser.add_argument("command", nargs=argparse.REMAINDER)
+    options = parser.parse_args()
+    if not options.command:
+        parser.error("COMMAND is missing")
+    run = measure(options.command, options.directory)
+    if options.baseline:
+        results.keep(NAME, {"baseline": run}, {})
+    else:
+        results.keep(NAME, results.earlier(NAME, "baseline") | {"current": run}, {})
+
+
+if __name__ == "__main__":
+    main()
