@@ -31,7 +31,7 @@ from tests.support.reports.drill_directory import WALL, Story, make, nginx_back
 TODAY = date(2026, 3, 1)
 DOCS = ROOT / "docs"
 DASHBOARD, ALERTS = DOCS / "grafana.json", DOCS / "alerts.yaml"
-MANUAL = DOCS / "how-to/status-and-metrics.md"
+MANUAL = DOCS / "reference/metrics.md"
 LATE = Judgement(name="services", target="web", verdict=Verdict.FAIL, reason="no answer")
 LONG = FaultStrength(values={"duration": 300.0})
 TEXT = r'"(?:[^"\\\n]|\\[\\"n])*"'
