@@ -1,4 +1,4 @@
-"""Simulate the rack's UPS: ``power.play`` computes an outage, and the world follows it.
+"""Simulate the rack's UPS: ``predict.power.simulate`` computes an outage, and the world follows it.
 
 Like the real one, it continues without blackstart and restores the site by itself.
 """

@@ -1,6 +1,6 @@
 """A host with packages that are due, for the checks of ``verify --before upgrade``.
 
-``== due``, ``== due_ground`` and ``== due_checker`` are what ``collect/host/due.sh`` prints; with
+``== due``, ``== due_ground`` and ``== due_checker`` are what ``upgrades/collect.sh`` prints; with
 ``+`` and ``-WORD`` they change a Debian 12 on which nothing is due. ``== running`` names further
 services that run, each with those that require it. ``== containers`` has a name and a restart
 policy in each line. The real script prints ``due_rules`` for a case with ``== file`` parts, or with

@@ -14,7 +14,7 @@ HOLE = "§"
 """Stands for what a text gets at run time."""
 OWN = "@blackstart"
 """Stands for the program's name where it comes from ``blackstart.runtime.invocation``."""
-NOT_FOR_PEOPLE = ("rack/standins", "rack/seed", "simulation")
+NOT_FOR_PEOPLE = ("practice/rack/standins", "practice/rack/seed", "practice/simulation")
 TOOLS = "systemctl|virsh|ifreload|pveum|pvesh|pvesm|pvecm|pvenode|ha-manager|qm|pct|vzdump"
 _BEGINS = r"(?:^|(?<=[:;&|] )|(?<=then )|(?<=\n))"
 _ENDS = r"(?=$|[;\n)]|, | [&|(]|  | \d?>)"

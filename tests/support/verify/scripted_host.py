@@ -268,22 +268,24 @@ def scripted_home(path, kind=Home):
     home = kind(path)
     home.declare()
     replacements = {
-        "verification.run.run_checks": home.run_checks,
-        "verification.reboots.read_boot": home.read_boot,
-        "verification.maintenance.read_boot": home.read_boot,
-        "monitoring.watch.reboots.read_boot": home.read_boot,
-        "verification.reboots.read_previous_boot": lambda _, name, *__: home.host(name).previous,
-        "verification.reboots.time": VirtualTime(),
-        "hoststate.diagnosis.read_logs": lambda *_: {},
-        "hoststate.read.StateReader._read": lambda reader, *_: home.read_state(reader.host),
+        "verify.verification.run.run_checks": home.run_checks,
+        "verify.verification.reboots.read_boot": home.read_boot,
+        "verify.verification.maintenance.read_boot": home.read_boot,
+        "verify.automation.watch.reboots.read_boot": home.read_boot,
+        "verify.verification.reboots.read_previous_boot": lambda _, name, *__: (
+            home.host(name).previous
+        ),
+        "verify.verification.reboots.time": VirtualTime(),
+        "observe.hoststate.diagnosis.read_logs": lambda *_: {},
+        "observe.hoststate.read.StateReader._read": lambda reader, *_: home.read_state(reader.host),
         "cli.verify.boot_twins": home.boot_twins,
         "cli.verify.read_named": home.read_named,
         "cli.verify_reboot.boot_budget_s": lambda *_: 0.0,
-        "monitoring.watch.verifying.run_verify": home.run_verify,
+        "verify.automation.watch.verifying.run_verify": home.run_verify,
         "wiring.connect": lambda inventory, **_: nullcontext(home.site(inventory)),
-        "probes.runner.RETRY_PAUSES_S": (0.0,),
+        "observe.probes.runner.RETRY_PAUSES_S": (0.0,),
         **{
-            f"verification.reboots.{it}": 0.0
+            f"verify.verification.reboots.{it}": 0.0
             for it in ("PAUSE_S", "STARTUP_S", "UNATTENDED_STARTUP_S")
         },
     }

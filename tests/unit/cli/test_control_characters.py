@@ -67,7 +67,7 @@ def test_control_character_filter_keeps_the_colour_and_redraw_sequences_of_pytes
 
 def test_no_module_creates_a_rich_console_without_the_control_character_filter() -> None:
     files = (ROOT / "blackstart").rglob("*.py")
-    texts = {file.name: file.read_text() for file in files}
+    texts = {str(file): file.read_text() for file in files}
     plain = re.compile(r"(?s)from rich\.console import [^\n]*\bConsole\b.*\bConsole\(")
     assert [name for name, text in texts.items() if plain.search(text)] == []
 

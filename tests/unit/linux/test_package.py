@@ -26,9 +26,10 @@ def other_sources():
     return {
         str(path.relative_to(PACKAGE.parent)): path.read_text()
         for package in PACKAGE.parent.iterdir()
-        if package.name not in ("linux", "rack") and not package.is_symlink()
+        if package.name != "linux" and not package.is_symlink()
         for pattern in ("*.py", "*.sh")
         for path in package.rglob(pattern)
+        if "rack" not in path.relative_to(package).parts
     }
 
 

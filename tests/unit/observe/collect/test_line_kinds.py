@@ -125,7 +125,8 @@ def _inline_scripts(value: object) -> Iterator[str]:
 PARSERS = sorted(
     str(path.relative_to(PACKAGE))
     for path in PACKAGE.rglob("*.py")
-    if _scripts_of(path) or (path.is_relative_to(PACKAGE / "collect") and path.stem != "__init__")
+    if _scripts_of(path)
+    or (path.is_relative_to(PACKAGE / "observe/collect") and path.stem != "__init__")
 )
 
 

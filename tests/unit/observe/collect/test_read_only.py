@@ -49,16 +49,16 @@ HERE = Path(collect.__file__).parent
 OUTSIDE_COLLECT = (
     *("drivers.libvirt.domains", "drivers.libvirt.needs"),
     *("drivers.incus.host", "drivers.incus.guests"),
-    *("hoststate.storage.health", "services.collect"),
+    *("observe.hoststate.storage.health", "observe.services.collect"),
 )
 """Modules outside ``collect`` that read hosts for checks and drills."""
-SHELL_FILES = sorted([*HERE.rglob("*.sh"), *HERE.parent.glob("drivers/*/*.sh")])
+SHELL_FILES = sorted([*HERE.rglob("*.sh"), *HERE.parents[1].glob("drivers/*/*.sh")])
 SHELL_FILES += [
-    HERE.parent / "observe/hoststate/storage/health.sh",
-    HERE.parent / "observe/services/collect.sh",
+    HERE.parent / "hoststate/storage/health.sh",
+    HERE.parent / "services/collect.sh",
 ]
 MAKERS = {"program_section", "shell_section", "builtin_section", "ScriptSection"}
-RAW = {("circumstances", "newest_file"), ("circumstances", "ups_status")}
+RAW = {("precondition_facts", "newest_file"), ("precondition_facts", "ups_status")}
 RAW |= {("jump_hosts", "login_source"), ("jump_hosts", "addresses_hosted_on")}
 RAW |= {("automounts", "collect_after_automount"), ("dhcp_clients", "_read_each")}
 RAW.add(("dhcp_clients", "read_maas_backends"))
@@ -112,7 +112,7 @@ def sections_of(module: str) -> Iterator[ScriptSection]:
         yield from client.sections()
     elif module == "writes.server":
         yield from server.sections(ServerQuery("nas", frozenset({"nfs", "smb"}), needs_paths=True))
-    elif module == "services.collect":
+    elif module == "observe.services.collect":
         yield from services.script()
 
 
@@ -220,7 +220,10 @@ def test_no_command_is_run_where_nobody_looks() -> None:
         if owner and isinstance(node.func, ast.Attribute) and node.func.attr == "run"
         if "runner" in ast.unparse(node.func.value)
     }
-    nested = {("circumstances", "read"), ("dhcp_clients", "read")}  # in newest_file and _read_each
+    nested = {
+        ("precondition_facts", "read"),
+        ("dhcp_clients", "read"),
+    }  # in newest_file and _read_each
     assert raw - {("sections", "run")} - nested == RAW
 
 
@@ -296,9 +299,15 @@ def test_what_only_looks_passes(text: str) -> None:
 
 
 def test_the_list_of_modules_is_the_folder() -> None:
-    assert {"host.state", "host.storage", "upkeep", "compose", "dhcp", "rescue", "login"} <= set(
-        modules()
-    )
+    assert {
+        "host.state",
+        "host.storage",
+        "maintenance",
+        "compose",
+        "dhcp",
+        "rescue",
+        "login",
+    } <= set(modules())
     names = [section.name for module in modules() for section in sections_of(module)]
     assert len(names) > 25
     assert len(SHELL_FILES) > 20

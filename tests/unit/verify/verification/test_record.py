@@ -176,7 +176,7 @@ def test_slow_verify_run_does_not_close_a_finding_that_a_newer_run_opened(home):
     assert (result.verdict, decisions(home)) == (Verdict.FAIL, {"no-go"})
 
 
-@pytest.mark.parametrize("writer", ["reports.findings.book", "verification.memory"])
+@pytest.mark.parametrize("writer", ["reports.findings.book", "verify.verification.stored_states"])
 def test_disk_full_error_neither_hides_a_failed_reboot_nor_duplicates_its_history_entry(
     home, writer
 ):
