@@ -38,6 +38,7 @@ from blackstart.reports.drill.overview import MARK, AllureLinks
 from blackstart.reports.drill.sites import StatusReader
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.permissions import write_private
+from blackstart.ui.terminal import format_line
 
 # --- Patching Allure's page so that it opens from disk or a web server and contacts no other host.
 #
@@ -177,7 +178,7 @@ def render(  # noqa: PLR0913 - a keyword each
             f"{out} contains files that are not a report; choose a new folder with --out"
         )
     _write_own_pages(out, found, AllureLinks(missing=UNFINISHED))
-    say(f"report: {out / INDEX}")
+    say(format_line("report", str(out / INDEX)) if after_drill else f"report: {out / INDEX}")
     try:
         launcher = allure_program.allure_launch_command(retry=not after_drill)
         with tempfile.TemporaryDirectory(prefix="blackstart-report-") as aside:

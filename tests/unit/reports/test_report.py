@@ -274,7 +274,7 @@ def test_failed_allure_download_after_drills_is_not_retried_and_is_noted_in_the_
     index = tmp_path / "html/index.html"
     for _ in range(2):
         assert (
-            CliRunner().invoke(report, [*options, "--after-drill"]).output == f"report: {index}\n"
+            CliRunner().invoke(report, [*options, "--after-drill"]).output == f"report    {index}\n"
         )
         assert index.read_text().count("registry does not answer") == 1
     assert offline.read_text() == "\n"
