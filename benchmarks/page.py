@@ -219,6 +219,33 @@ def verify(result: dict[str, Any]) -> Iterator[str]:
         yield from profiled(site, "the two processes of `verify`")
 
 
+RELEASE_ROWS = {
+    "verify": "`verify HOST`, CPU time",
+    "drill": "a drill, from the command to its verdict, without outage and hold time",
+    "startup": "of which startup",
+    "before": "of which guards, baselines and the steady state",
+    "after": "of which the last reads and the verdict",
+}
+
+
+def releases(result: dict[str, Any]) -> Iterator[str]:
+    """Compare two installations on one host."""
+    yield "Both versions are installed from wheels, and take turns on one host with filled caches"
+    yield f"(medians; rounds: {result['rounds']}). The drill is `{result['drill']}`, and the"
+    yield f"inventory declares {result['services']} services. With any probe other than ping, the"
+    yield "3 s of steady state cannot overlap the baselines.\n"
+    yield f"| | {result['earlier']} | now | ratio |"
+    yield "|---|---|---|---|"
+    for name, title in RELEASE_ROWS.items():
+        earlier, current = (result["medians"][f"{side} {name}"] for side in ("earlier", "current"))
+        ratio = current / earlier
+        yield f"| {title} | {earlier:.1f} s | {current:.1f} s | {ratio:.2f} |"
+        if name in ("verify", "drill"):
+            yield goal(
+                f"{result['goal']} times for {name}", ratio <= result["goal"], f"{ratio:.2f}"
+            )
+
+
 def stored_drills(result: dict[str, Any]) -> Iterator[str]:
     """Describe how the number of stored drills affects whole commands."""
     yield "The commands run against one real host, and publish a status page and metrics. `drill`"
@@ -568,6 +595,7 @@ COMMANDS: Sections = {
     "first_drill": ("From a clone to the report", first_drill),
     "overhead": ("Overhead of a drill", overhead),
     "verify": ("Verification of a site", verify),
+    "releases": ("One host, compared with an earlier release", releases),
     "stored_drills": ("Years of stored drills", stored_drills),
     "twin": ("Booting a twin", twin_summary),
     "races": ("Finding boot races", races),
