@@ -174,10 +174,27 @@ class ProbeRecording:
     log: DrillLog
     stopped: bool = False
     series: tuple[ProbeSeries, ...] = ()
+    started: bool = False
+
+    def start_if_only_pings(self) -> None:
+        """Start pings before the baselines are read, so that the steady state needs no extra time.
+
+        Any other probe must wait: its requests would count as a service's normal activity.
+        """
+        if isinstance(self.session, ProbeRunner) and self.session.only_pings:
+            self.start()
+
+    def start(self) -> None:
+        """Start the probes. If they run already, keep only the samples for the steady state."""
+        if not self.started:
+            self.started = True
+            self.session.start()
+        elif isinstance(self.session, ProbeRunner):
+            self.session.keep_last(STEADY_S)
 
     def stop(self) -> None:
         """Stop the probes and save their samples. Later calls do nothing."""
-        if self.stopped:
+        if self.stopped or not self.started:
             return
         self.stopped, self.series = True, self.session.stop()
         text = ",\n".join(item.model_dump_json() for item in self.series)
@@ -282,17 +299,18 @@ class DrillPreflight:
             then = FollowUpFaults(self.site, self.log, tuple(zip(others, plans, strict=True)))
             end_forecast = self._begin_forecast(plan, before)
             states = DrillHostStates(self.site, self.log, self.terms.known_failures())
-            states.read_baselines(self.previous)  # before the probes, which its load could disturb
-            self.check_baselines(states.records)
-            suites = DrillSuites(self.site, self.log, clock, self.suites, self.faults)
             conditions = stop_conditions(self.site, self.terms, self.log)
-            with clock.watching_abort_conditions(*conditions):
-                suites.require_steady_state()
-                wait_until_idle(self.site, plan, self.log.note)
             watch = ProbeRecording(self.site.probes(), self.log)
-            AutomountProbes(watch.session, plan).suspend()
-            watch.session.start()
             try:
+                watch.start_if_only_pings()
+                states.read_baselines(self.previous)
+                self.check_baselines(states.records)
+                suites = DrillSuites(self.site, self.log, clock, self.suites, self.faults)
+                with clock.watching_abort_conditions(*conditions):
+                    suites.require_steady_state()
+                    wait_until_idle(self.site, plan, self.log.note)
+                AutomountProbes(watch.session, plan).suspend()
+                watch.start()
                 with clock.watching_abort_conditions(*conditions):
                     self.wait_for_steady_baseline(watch.session)
                     end_forecast()

@@ -35,6 +35,7 @@ from blackstart.observe.probes.base import (
     Probe,
     ProbeResult,
 )
+from blackstart.observe.probes.icmp import IcmpProbe
 from blackstart.pace import paced
 
 OWN_BOUND_S = paced(1.0)
@@ -212,6 +213,20 @@ class ProbeRunner:
         """Record ``answer`` instead of sending requests to a subject; ``None`` resumes them."""
         for track in self._by_subject[subject]:
             track.substitute = answer
+
+    @property
+    def only_pings(self) -> bool:
+        """Whether every probe is a ping, which the kernel answers without involving a service."""
+        return all(isinstance(track.probe, IcmpProbe) for track in self._tracks)
+
+    def keep_last(self, seconds: float) -> None:
+        """Discard the samples that are not needed to cover the last ``seconds``."""
+        since = self._clock.monotonic() - seconds
+        with self._lock:
+            for track in self._tracks:
+                count = bisect_left(track.samples, since - 2 * track.period_s, key=_sample_time)
+                del track.samples[:count]
+                track.asked -= count
 
     def subjects(self) -> frozenset[str]:
         """Return the full names of all probed subjects."""

@@ -1,0 +1,58 @@
+"""Only pings run while a drill reads its baselines."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+from blackstart.drills.engine import preflight
+from blackstart.drivers.time import SystemClock, wait_for
+from blackstart.observe.probes.base import ProbeResult
+from blackstart.observe.probes.icmp import IcmpProbe
+from blackstart.observe.probes.runner import ProbeRunner
+from tests.support.drills.scripted_probe import Scripted
+
+
+class LossySocket:
+    """Loses the first ping, and answers the others."""
+
+    sent = 0
+
+    def send_echo_request(self, address, timeout_s, on_result):
+        self.sent += 1
+        on_result(ProbeResult(self.sent > 1))
+
+    async def close(self):
+        pass
+
+
+def create_recording(files, *others):
+    ping = IcmpProbe("icmp a1", "node/a1", "192.0.2.1", 1.0, LossySocket())
+    runner = ProbeRunner([ping, *others], SystemClock(), 50.0)
+    return preflight.ProbeRecording(runner, SimpleNamespace(save=files.__setitem__))
+
+
+def test_pings_from_before_the_steady_state_are_discarded(monkeypatch):
+    monkeypatch.setattr(preflight, "STEADY_S", 0.1)
+    recording = create_recording({})
+    recording.start_if_only_pings()
+    try:
+        assert wait_for(
+            SystemClock(),
+            lambda: (recording.session.held("node/a1") or 0) > 0.2 or None,
+            bound_s=60,
+        )
+        recording.start()
+    finally:
+        recording.stop()
+    (series,) = recording.series
+    assert all(sample.ok for sample in series.samples)
+    assert series.asked == len(series.samples)
+
+
+def test_no_probe_starts_early_if_one_would_reach_a_service():
+    files = {}
+    recording = create_recording(files, Scripted("web", None))
+    recording.start_if_only_pings()
+    recording.stop()
+    assert not recording.started
+    assert not files
