@@ -1,4 +1,7 @@
-"""blackstart: test whether servers come back after a reboot or a power cut."""
+"""blackstart: test whether servers come back after a reboot or a power cut.
+
+A command imports this package before it starts pytest: PYTEST_DONT_REWRITE.
+"""
 
 from importlib import import_module
 

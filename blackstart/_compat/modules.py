@@ -7,9 +7,13 @@ same module object as the new one. ``moved.txt`` lists the pairs; a package move
 import os
 import sys
 from importlib import import_module
-from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec
 from types import CodeType, ModuleType
+
+TYPE_CHECKING = False  # see blackstart/__init__
+if TYPE_CHECKING:
+    from collections.abc import Sequence
 
 _TABLE = os.path.join(os.path.dirname(__file__), "moved.txt")  # noqa: PTH118, PTH120 - see __init__
 
@@ -51,15 +55,25 @@ class _AliasLoader(SourceFileLoader):
 
 
 class _AliasFinder:
-    """Finds modules by their old paths."""
+    """Finds blackstart's modules, by their old paths and by their current ones.
 
-    def find_spec(self, name: str, _path: object, _target: object = None) -> ModuleSpec | None:
+    pytest rewrites the assertions of every module in a package that has a plugin, on each run if it
+    cannot write its cache. ``PYTEST_DONT_REWRITE`` does not prevent the compilation. So only the
+    scenarios, whose assertions explain a failed drill, are left to pytest's finder.
+    """
+
+    def find_spec(
+        self, name: str, directories: "Sequence[str] | None", _target: object = None
+    ) -> ModuleSpec | None:
         if not name.startswith("blackstart."):
             return None
         path = current_path(name)
         if path in _MOVED:
             return ModuleSpec(name, None, is_package=True)
-        if path == name or (spec := find_spec(path)) is None:
+        if path == name:
+            is_scenario = name.startswith("blackstart.scenarios.")
+            return None if is_scenario else PathFinder.find_spec(name, directories)
+        if (spec := find_spec(path)) is None:
             return None
         is_package = spec.submodule_search_locations is not None
         loader = _AliasLoader(path, spec.origin or "")

@@ -1,8 +1,8 @@
 """Keep the old names in modules working, with a ``DeprecationWarning``.
 
 ``renamed.txt`` lists them. A listed module gets a ``__getattr__`` (PEP 562) when the import system
-binds it to its parent package. An import hook would not do: pytest puts its own hook first, and
-that one loads the modules of plugins such as blackstart.
+binds it to its parent package. An import hook would not do, because pytest's hook loads some of
+blackstart's modules.
 """
 
 import sys
@@ -24,14 +24,12 @@ _PREPARED = "__has_old_names__"
 class _PackageWithOldNames(ModuleType):
     """A package that has a module with old names somewhere below it."""
 
-    def __getattribute__(self, name: str) -> object:
-        try:
-            return super().__getattribute__(name)
-        except AttributeError:
-            old_path = f"{self.__name__}.{name}"
-            if current_path(old_path) == old_path:
-                raise
-            return import_module(current_path(old_path))
+    def __getattr__(self, name: str) -> object:
+        old_path = f"{self.__name__}.{name}"
+        if current_path(old_path) == old_path:
+            message = f"module {self.__name__!r} has no attribute {name!r}"
+            raise AttributeError(message, name=name, obj=self)
+        return import_module(current_path(old_path))
 
     def __setattr__(self, name: str, value: object) -> None:
         if isinstance(value, ModuleType):

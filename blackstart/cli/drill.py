@@ -42,7 +42,6 @@ from blackstart.runtime.shipped import (
     short_path,
 )
 from blackstart.ui.console import EscapingConsole
-from blackstart.ui.heartbeat import Heartbeat
 from blackstart.ui.terminal import echo, print_line
 from blackstart.verify.automation import notify as telling
 from blackstart.verify.automation import publish as monitoring
@@ -216,8 +215,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     if code != UsageError.exit_code and not planned:
         drills = drills_directory(pytest_args)
         options = f"--results={site_path(RESULTS)}", f"--drills={drills}", "--after-drill"
-        with Heartbeat(lambda: _print_labelled("", "still writing the report")).running():
-            HERE.run(module_command("blackstart", "report", *options))
+        HERE.run(module_command("blackstart", "report", *options))
         print_overdue_findings(inventory, pytest_args)
         monitoring.publish_results(inventory, drills)
     _print_log_path(site_path(LOG), pytest_args)

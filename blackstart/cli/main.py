@@ -14,6 +14,7 @@ import click
 from click.shell_completion import CompletionItem
 
 from blackstart.errors import BlackstartError, Unproven, UsageError, missing_dependency_error
+from blackstart.runtime.processes import allow_forks
 from blackstart.ui.streams import ERASE_LINE, can_redraw, filter_streams, unfiltered
 
 GROUPS: Mapping[str, Mapping[str, str]] = {
@@ -160,6 +161,7 @@ def main() -> None:
     """Run the command line; on an error, print it and exit with its exit code."""
     _escape_unencodable_output()
     filter_streams()
+    allow_forks()
     try:
         blackstart()
     except BlackstartError as error:
@@ -172,6 +174,8 @@ def main() -> None:
     except OSError as error:  # such as a full disk or a missing directory
         where = f"{error.filename}: " if error.filename else ""
         _exit_with_error(f"{where}{error.strerror}", UsageError.exit_code)
+    finally:
+        gc.freeze()  # the interpreter would scan every object several times as it exits
 
 
 def _exit_with_error(message: str, exit_code: int) -> NoReturn:

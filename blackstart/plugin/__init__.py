@@ -3,7 +3,7 @@
 It is installed with the package. Exit codes: 0 passed, 1 failed (which outranks unproven), 2 usage
 or inventory error, 3 unproven. An unproven drill is a failure in pytest, and ``broken`` in Allure.
 Every pytest run loads this module, even in unrelated projects. It and the modules that it imports
-therefore make slow imports only inside functions.
+therefore make slow imports only inside functions. It has no assertion: PYTEST_DONT_REWRITE.
 """
 
 from __future__ import annotations

@@ -9,6 +9,7 @@ It has no assertion: PYTEST_DONT_REWRITE.
 
 from __future__ import annotations
 
+import gc
 import sys
 from collections.abc import Sequence
 from importlib.machinery import ModuleSpec, PathFinder
@@ -16,6 +17,8 @@ from pathlib import Path
 
 import pytest
 
+from blackstart._compat import modules
+from blackstart.plugin.together import YOUNG
 from blackstart.runtime.shipped import PACKAGE
 from blackstart.runtime.signals import end_with_parent
 
@@ -32,6 +35,18 @@ class StartupPathFinder:
         """Find a top-level module; submodules and namespace packages are left to Python."""
         spec = PathFinder.find_spec(name, _INSTALLED) if path is None else None
         return spec if spec is not None and spec.origin is not None else None
+
+
+def pytest_addhooks() -> None:
+    """Speed up the imports of the other plugins; pytest calls no hook earlier than this one."""
+    modules.install()  # in a fork, pytest has put its finder first
+    gc.set_threshold(YOUNG)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_unconfigure() -> None:
+    """Exclude all objects from pytest's final garbage collections."""
+    gc.freeze()
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -1,6 +1,7 @@
 """Records the state of every host before the checks, sharing their connections.
 
 Only ``verify`` loads this plugin, with ``-p``, before and after an upgrade.
+It has no assertion: PYTEST_DONT_REWRITE.
 """
 
 from __future__ import annotations

@@ -46,6 +46,11 @@ def repeating_options(**options: str | Path) -> Iterator[None]:
         _given.update(before)
 
 
+def clear_repeated_options() -> None:
+    """Forget the options of the current run, in a fork that runs another command."""
+    _given.clear()
+
+
 def inventory_file() -> str | None:
     """Return the absolute path of the current run's inventory, or ``None`` for the rack's."""
     file = _given.get("inventory")

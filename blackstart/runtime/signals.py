@@ -18,6 +18,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from types import FrameType
 
+from blackstart.runtime.processes import ForkedProcess, start_process
+
 ENDS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 ONE_WISH_S = 2.0
 """Signals within this many seconds of the first one count as the same request to stop."""
@@ -111,7 +113,7 @@ def run_forwarding_signals(
     If this process is killed, a blackstart or pytest child rolls back and ends, too.
     """
     received: list[int] = []
-    child: subprocess.Popen[bytes] | None = None
+    child: subprocess.Popen[bytes] | ForkedProcess | None = None
 
     def forward(number: int, _: FrameType | None) -> None:
         received.append(number)
@@ -120,7 +122,7 @@ def run_forwarding_signals(
             child.send_signal(number)
 
     with _handling_signals(forward):
-        child = subprocess.Popen(words, env=child_environment(environment), pass_fds=pass_fds)
+        child = start_process(words, child_environment(environment), pass_fds=pass_fds)
         for number in tuple(received):  # signals from before the child existed
             child.send_signal(number)
         code = child.wait()

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import json
+import os
 import re
+import signal
 import subprocess
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -28,6 +31,7 @@ from blackstart.predict.upgrades.rollback import READINGS, HostUpgradeFacts
 from blackstart.reports import verify as result
 from blackstart.runtime.directories import own_checks_path, site_path
 from blackstart.runtime.invocation import pytest_command
+from blackstart.runtime.processes import start_process
 from blackstart.runtime.shipped import PACKAGE, is_source_copy
 from blackstart.runtime.signals import child_environment
 from blackstart.ui.progress import last_step, showing_progress
@@ -40,6 +44,8 @@ CHECKS = (Path("checks"), PACKAGE / "checks")
 """The directory of the user's checks, and that of the shipped checks, which run with them."""
 BOUND_S = paced(600.0)
 """The timeout for the whole run of checks. Each query in it has a shorter timeout of its own."""
+CLEANUP_S = 0.25
+"""How long pytest may clean up after Ctrl-C, before it is killed."""
 BEFORE, AFTER = "before", "after"
 NOT_BY_WORKERS = "the Dask workers of --engine cannot record the state of hosts"
 INCOMPLETE = (
@@ -235,6 +241,7 @@ def _pytest_settings(checks: Path, scratch: str) -> list[str]:
     words += ["-o", f"cache_dir={Path(scratch, 'cache')}"]
     if own_checks(checks) is None:  # the user's settings are for other tests
         words += ["-o", "addopts=", "-o", "python_files=test_*.py"]
+        words.append("--assert=plain")  # the shipped checks have no assert statement
     elif checks != CHECKS[0]:
         words.append(f"--rootdir={checks.absolute().parent}")
     return words
@@ -278,21 +285,30 @@ def _run_pytest(
 ) -> subprocess.CompletedProcess[str]:
     """Run pytest and show its progress. Raises ``Unproven`` after the timeout."""
     plugin = ("-p", "blackstart.plugin.verify", f"--progress-file={progress}")
-    try:
-        with showing_progress(progress):
-            return subprocess.run(
-                pytest_command(*arguments, *plugin),
-                env=child_environment(),
-                stdin=subprocess.DEVNULL,
-                capture_output=True,
-                text=True,
-                errors="replace",
-                timeout=timeout_s,
-                check=False,
-            )
-    except subprocess.TimeoutExpired:
-        step = last_step(progress)
-        raise Unproven(f"the checks timed out after {timeout_s:.0f} s, while {step}") from None
+    command = pytest_command(*arguments, *plugin)
+    with (
+        Path(os.devnull).open() as stdin,
+        tempfile.TemporaryFile("w+", errors="replace") as stdout,
+        tempfile.TemporaryFile("w+", errors="replace") as stderr,
+    ):
+        # The progress thread starts later, because it would prevent a fork.
+        child = start_process(command, child_environment(), (stdin, stdout, stderr))
+        try:
+            with showing_progress(progress):
+                code = child.wait(timeout_s)
+        except subprocess.TimeoutExpired:
+            step = last_step(progress)
+            raise Unproven(f"the checks timed out after {timeout_s:.0f} s, while {step}") from None
+        except KeyboardInterrupt:
+            with suppress(subprocess.TimeoutExpired):
+                child.wait(CLEANUP_S)
+            raise
+        finally:
+            child.send_signal(signal.SIGKILL)
+            child.wait()
+        stdout.seek(0)
+        stderr.seek(0)
+        return subprocess.CompletedProcess(command, code, stdout.read(), stderr.read())
 
 
 def _read_forecast(file: Path) -> ExplainedForecast:
