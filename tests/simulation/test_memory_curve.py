@@ -59,10 +59,11 @@ def test_memory_drill_reports_its_effect_in_the_verdict_and_in_allure(tmp_path):
     run_to_end(made, block)
     directory = made.options.directory
     summary = write_files(directory, pictures=False)
-    (line,) = (line for line in lines(summary, directory) if line.label == "memory")
-    assert line.brief
+    brief = {line.label: line.text for line in lines(summary, directory) if line.brief}
+    assert brief["PASS"].endswith(": all invariants passed, and no outage was seen")
+    assert all(len(brief[label]) <= 90 for label in ("effect", "memory", "probes"))
     assert summary.memory.available_mib.during < summary.memory.available_mib.before / 2
-    assert "pressure not reported" in line.text
+    assert "pressure not reported" in brief["memory"]
     assert "image/svg+xml;base64" in html_description(summary, directory)
     (chart,) = (item for item in list_attachments(directory) if item.name == memory_curve.TITLE)
     assert fromstring(chart.path.read_text()).tag.endswith("svg")
@@ -70,8 +71,8 @@ def test_memory_drill_reports_its_effect_in_the_verdict_and_in_allure(tmp_path):
 
 def test_summary_has_the_worst_values_before_and_during_the_fault_and_the_longest_gap():
     assert stalled_host().impact().describe() == (
-        "home, before -> at worst: available 900 MiB -> 30 MiB; pressure 0% -> 85%; slowest "
-        "response 2 ms -> 1500 ms (http web); 10 of 43 requests failed; no memory sample for 30 s"
+        "home at worst: available 900 MiB -> 30 MiB; pressure 0% -> 85%; no sample for 30 s; "
+        "10 of 43 requests failed; slowest response 2 ms -> 1500 ms (http web)"
     )
 
 

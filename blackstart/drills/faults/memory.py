@@ -456,12 +456,13 @@ class MemoryPressure(_MemoryFault):
         def check_memory_filled() -> Confirmation:
             now = read_memory_use(site, self.target)
             fell_mib = before_mib - now.available_mib
+            filled_mib = now.tmpfs_mib - int(plan.state_before["tmpfs_mib"])
             if fell_mib >= LEAST_SEEN * held_mib:
                 fell = f"available memory fell from {before_mib} MiB to {now.available_mib} MiB"
                 return Confirmation(True, f"{self.target}: {fell}; {self.share:.0%} in use")
-            if now.tmpfs_mib - int(plan.state_before["tmpfs_mib"]) >= LEAST_SEEN * held_mib:
-                freed = "other programs have since ended or freed memory"
-                return Confirmation(True, f"{self.target}: the drill holds {held_mib} MiB; {freed}")
+            if filled_mib >= LEAST_SEEN * held_mib:
+                left = f"{now.available_mib} of {now.total_mib} MiB remain available"
+                return Confirmation(True, f"{self.target}: filled {filled_mib} MiB; {left}")
             return Confirmation(
                 False, f"available memory fell by only {fell_mib} MiB instead of {held_mib} MiB"
             )

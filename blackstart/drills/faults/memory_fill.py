@@ -2,10 +2,10 @@
 
 Near the end the kernel evicts program pages, which must then be read again. A script that starts
 programs (``head``, ``grep``) stalls at that point with all memory taken, for ten minutes or more.
-So this one uses only shell builtins, and releases some memory as soon as the kernel has killed
-something or writing stalls. It writes the last part with real-time priority (chrt(1)). Otherwise
-other processes read the evicted pages back, the kernel sees progress, and nothing is killed for
-minutes.
+So this one uses ``cat``, which is faster, only while memory is plentiful. It writes the last part
+with shell builtins and real-time priority (chrt(1)). Otherwise other processes read the evicted
+pages back, the kernel sees progress, and nothing is killed for minutes. It releases some memory as
+soon as the kernel has killed something or writing stalls.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ BLOBS_PER_LOOK = 16
 """Writes between checks for a kill; checks are slow because ``read`` goes byte by byte."""
 LEAST_BACK_CHUNKS = 8
 STUCK_S = 30
-"""Seconds that one 256 KiB write may take before the machine counts as stalled."""
+"""Seconds that one write may take before the machine counts as stalled."""
 TRIES = 3
 LAST_MIB = 256
 """Free MiB at which writing switches to real-time priority; a twentieth on large machines."""
@@ -80,8 +80,9 @@ while [ $i -lt {chunks} ] && [ $stuck -lt {tries} ]; do
   fi
   while [ $q -lt {blobs} ]; do
     clock; began=$now
-    printf "$blob" >>{path}/$i || exit 0
-    q=$((q+1)); clock
+    if [ $last = no ] && [ $i -gt 0 ] && [ $q = 0 ] && cat {path}/0 >{path}/$i; then q={blobs}
+    else printf "$blob" >>{path}/$i || exit 0; q=$((q+1)); fi
+    clock
     if [ $((now-began)) -ge {stuck_s} ]; then i=$((i+1)); stuck=$((stuck+1)); back; continue 2; fi
     if [ $((q%{look})) = 0 ]; then look; if killed; then break 2; fi; fi
   done
@@ -95,7 +96,7 @@ exec sleep infinity
 def fill_script(path: str, mib: int, *, services: bool = False) -> str:
     """Return a script that writes up to ``mib`` MiB below ``path``, until the first OOM kill.
 
-    After a kill, or if writing 256 KiB takes 30 s, the script frees an eighth of the data (at least
+    After a kill, or if one write takes 30 s, the script frees an eighth of the data (at least
     128 MiB). That way the drill kills one guest rather than all of them. With ``services``, only
     the kill of a service or container counts; those can be small, so it checks more often.
     """

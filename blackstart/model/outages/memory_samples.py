@@ -60,18 +60,24 @@ class MemoryImpact(_MemoryRecordBase):
 
     def describe(self) -> str:
         """Return one line with the worst values before and during the fault."""
+        return f"{self.describe_memory()}; {self.describe_requests()}"
+
+    def describe_memory(self) -> str:
+        """Return the least available memory and the highest pressure, before and in the fault."""
         parts = [f"available {_format_change(self.available_mib, '{:.0f} MiB')}"]
         if self.pressure == BeforeAndDuring():
             parts.append("pressure not reported")
         else:
             parts.append(f"pressure {_format_change(self.pressure, '{:.0f}%')}")
-        if self.probe:
-            change = _format_change(self.response_s, "{:.0f} ms", scale=1000)
-            parts.append(f"slowest response {change} ({self.probe})")
-        parts.append(f"{self.failed_requests} of {self.requests} requests failed")
         if self.unsampled_s:
-            parts.append(f"no memory sample for {self.unsampled_s:.0f} s")
-        return f"{self.host}, before -> at worst: {'; '.join(parts)}"
+            parts.append(f"no sample for {self.unsampled_s:.0f} s")
+        return f"{self.host} at worst: {'; '.join(parts)}"
+
+    def describe_requests(self) -> str:
+        """Return how many of the probes' requests failed, and how much slower they became."""
+        failed = f"{self.failed_requests} of {self.requests} requests failed"
+        change = _format_change(self.response_s, "{:.0f} ms", scale=1000)
+        return f"{failed}; slowest response {change} ({self.probe})" if self.probe else failed
 
 
 def _format_change(values: BeforeAndDuring, template: str, scale: float = 1) -> str:

@@ -151,8 +151,8 @@ def _describe_recovery(recorded: RecordedDrill, summary: DrillSummary) -> str:
         return f"everything was back {when} {origin} (budget {format_duration(budget.seconds)})"
     has_outage = any(probe.outage is not None or probe.distrusted for probe in summary.probes)
     if has_outage or any(host.services or host.untimed for host in summary.services):
-        return f"{_describe_outcome(summary)}; times since {origin}"
-    return f"{_describe_outcome(summary)}, and no outage was seen"
+        return f"all invariants passed; times since {origin}"
+    return "all invariants passed, and no outage was seen"
 
 
 def _describe_outcome(summary: DrillSummary) -> str:
@@ -193,7 +193,8 @@ def _effect_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
         evidence = summary.proof or "no evidence was recorded"
         yield LabelledLine("effect", f"{effect}: {evidence}", brief=names_victim)
     if summary.memory is not None:
-        yield LabelledLine("memory", summary.memory.describe(), brief=True)
+        yield LabelledLine("memory", summary.memory.describe_memory(), brief=True)
+        yield LabelledLine("probes", summary.memory.describe_requests(), brief=True)
     if summary.stop_s is not None:
         off = f"{summary.targets[0]} powered off {format_duration(summary.stop_s)}"
         yield LabelledLine("shutdown", f"{off} after its shutdown command", brief=True)

@@ -172,6 +172,20 @@ def test_memory_fill_uses_realtime_priority_only_when_memory_is_nearly_full(
     assert (bench.run("\n".join(lines)).split() == ["RR"]) is first
 
 
+@pytest.mark.parametrize(("left_kib", "attempts"), [(8_000_000, 3), (200_000, 0)])
+def test_memory_fill_tries_cat_only_while_memory_is_plentiful_and_survives_its_failure(
+    bench: Bench, left_kib: int, attempts: int
+) -> None:
+    (bench.root / "meminfo").write_text(f"MemTotal: 9000000 kB\nMemAvailable: {left_kib} kB\n")
+    (bench.root / "calls").touch()
+    (bench.root / "bin/cat").write_text('#!/bin/sh\necho cat >>"$STATE/calls"; exit 1\n')
+    (bench.root / "bin/cat").chmod(0o755)
+    filled = WAIT.format(until=WROTE.format(mib=MIB))
+    lines = [bench.fill.command(), filled, 'rm "$STATE/bin/cat"', HELD, bench.undo()]
+    assert int(bench.run("\n".join(lines))) >= MIB - 1
+    assert (bench.root / "calls").read_text().split() == ["cat"] * attempts
+
+
 def test_memory_fill_undo_succeeds_before_the_fill_starts_and_while_it_runs(bench: Bench) -> None:
     assert bench.run(bench.undo()) == ""
     assert bench.run(f"{bench.fill.command()}\nsleep 0.05\n{bench.undo()}") == ""

@@ -362,4 +362,6 @@ def test_memory_pressure_is_confirmed_by_shmem_growth_when_available_memory_did_
     fault = fill_memory("a1", "80%")
     plan = fault.plan(site)
     shell.rules["MemTotal"] = f"{MEMINFO}Shmem: {shmem_kib} kB\n"
-    assert fault.prove_active(site, plan).holds is holds
+    proof = fault.prove_active(site, plan)
+    assert proof.holds is holds
+    assert proof.detail.startswith("a1: filled 1260 MiB; 2048 of ") is holds
