@@ -1,9 +1,10 @@
-"""Time a newcomer's first drills, from an empty cache to the report.
+"""Time the README's demo, from an empty cache to the report, beside an earlier version.
 
-    tox -e bench -- first_drill DRILLS COMMAND...
+    tox -e bench -- first_drill --baseline --directory OLD_CLONE COMMAND...
+    tox -e bench -- first_drill COMMAND...
 
-``COMMAND`` runs ``tox -e demo`` in a clean clone, and leaves its evidence in the directory
-``DRILLS``. Run it on an idle computer, as root.
+``COMMAND`` runs ``tox -e demo`` in a clean clone of the repository in which it starts. Run both on
+an idle computer, one after the other, with the same ``BLACKSTART_SLOWNESS``.
 """
 
 from __future__ import annotations
@@ -21,9 +22,12 @@ from typing import Any
 import results
 
 from blackstart.drivers.time import every
-from blackstart.reports.drill.summary import stored_summary
 
-REAL_VERDICT = re.compile(r"PASS +test_")
+NAME = "first_drill"
+DRILL = r"drill +test_"
+INJECTION = r" *\d\S* +injecting the fault"
+JUDGING = r" *\d\S* +checking the invariants"
+VERDICT = r"PASS +test_"
 SAMPLE_S = 3.0
 
 
@@ -37,11 +41,15 @@ def resident_mib(pid: str) -> float:
     return sum(int(kib) for member, _, kib in rows if member in family) / 1024
 
 
-def measure(command: Sequence[str]) -> dict[str, Any]:
+def measure(command: Sequence[str], directory: Path) -> dict[str, Any]:
     """Run a command that must pass, and print its output with the time of each line."""
+    git = ["git", "rev-parse", "--short=8", "HEAD"]
+    revision = subprocess.check_output(git, cwd=directory, text=True, timeout=60).strip()
     began, memory, lines = time.monotonic(), [0.0], [(0.0, "")]
     with (
-        subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process,
+        subprocess.Popen(
+            command, cwd=directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+        ) as process,
         every(SAMPLE_S, lambda: memory.append(resident_mib(str(process.pid)))),
     ):
         for line in process.stdout or ():
@@ -50,37 +58,39 @@ def measure(command: Sequence[str]) -> dict[str, Any]:
     if process.returncode:
         sys.exit(f"the command exited with {process.returncode}")
     return {
+        "revision": revision,
         "total_s": round(lines[-1][0]),
-        "first_verdict_s": round(next(at for at, text in lines if REAL_VERDICT.match(text))),
+        "first_verdict_s": round(next(at for at, text in lines if re.match(VERDICT, text))),
+        "before_s": seconds_between(lines, DRILL, INJECTION),
+        "judging_s": seconds_between(lines, JUDGING, VERDICT),
         "silence_s": round(max(later[0] - earlier[0] for earlier, later in pairwise(lines))),
         "memory_mib": round(max(memory)),
     }
 
 
-def measure_phases(drills: Path) -> dict[str, int]:
-    """Return the total time that the drills spent before their faults, and on judging."""
-    before_s = judging_s = 0.0
-    for journal in drills.glob("*/journal.jsonl"):
-        drill = stored_summary(journal.parent)
-        judge = next(phase for phase in drill.phases if phase.phase == "judge")
-        assert drill.marks.injected_at is not None
-        assert judge.ended_at is not None
-        before_s += drill.marks.injected_at - drill.phases[0].began_at
-        judging_s += judge.ended_at - judge.began_at
-    if not before_s:
-        sys.exit(f"{drills} has no drill")
-    return {"before_s": round(before_s), "judging_s": round(judging_s)}
+def seconds_between(lines: Sequence[tuple[float, str]], start: str, end: str) -> int:
+    """Return the total time from each drill's line that matches ``start`` to its ``end``."""
+    starts = [at for at, text in lines if re.match(start, text)]
+    ends = [at for at, text in lines if re.match(end, text)]
+    if not starts or len(starts) != len(ends):
+        sys.exit(f"{len(starts)} lines match {start!r}, but {len(ends)} match {end!r}")
+    return round(sum(ends) - sum(starts))
 
 
 def main() -> None:
-    """Measure the command, and store the result."""
+    """Measure the command, and store the result. A new baseline discards the older results."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("drills", type=Path)
+    parser.add_argument("--baseline", action="store_true", help="measure the earlier version")
+    parser.add_argument("--directory", type=Path, default=Path(), help="where COMMAND starts")
     parser.add_argument("command", nargs=argparse.REMAINDER)
     options = parser.parse_args()
-    result = measure(options.command) | measure_phases(options.drills)
-    result["floor_s"] = result["total_s"] - result["before_s"] - result["judging_s"]
-    results.keep("first_drill", result, {})
+    if not options.command:
+        parser.error("COMMAND is missing")
+    run = measure(options.command, options.directory)
+    if options.baseline:
+        results.keep(NAME, {"baseline": run}, {})
+    else:
+        results.keep(NAME, results.earlier(NAME, "baseline") | {"current": run}, {})
 
 
 if __name__ == "__main__":

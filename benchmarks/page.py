@@ -64,26 +64,31 @@ def dated(name: str, part: dict[str, Any]) -> str:
 
 
 FIRST_DRILL_ROWS = {
-    "first_verdict_s": "until the first real verdict",
-    "floor_s": "the floor: installation, image, boots, outages, hold times and the report",
-    "before_s": "before the faults: guards, baselines and the steady state",
-    "judging_s": "judging after the recoveries",
-    "total_s": "the whole command",
+    "first_verdict_s": "until the first verdict, s",
+    "total_s": "the whole command, s",
+    "before_s": "of that, before the faults: guards, baselines and the steady state, s",
+    "judging_s": "of that, judging after the recoveries, s",
+    "memory_mib": "peak memory, MiB",
 }
 
 
 def first_drill(result: dict[str, Any]) -> Iterator[str]:
-    """Describe a newcomer's first drills, beside their floor."""
+    """Describe the duration of the README's demo, beside that of an earlier version."""
+    runs = [result[name] for name in ("baseline", "current") if name in result]
     yield "`tox -e demo` runs four drills on four emulated hosts. It starts in a clean clone on a"
-    yield "bare Debian, with no cache and no KVM (one run).\n"
-    yield "| | seconds |"
-    yield "|---|---|"
+    yield "bare Debian, with no cache and no KVM (one run for each revision).\n"
+    yield "| |" + "".join(f" `{run['revision']}` |" for run in runs)
+    yield "|---|" + "---|" * len(runs)
     for key, title in FIRST_DRILL_ROWS.items():
-        yield f"| {title} | {result[key]} |"
-    yield f"\nThat is {result['total_s'] / result['floor_s']:.2f} times the floor."
-    yield f"The peak memory is {result['memory_mib']} MiB."
-    yield goal("at most 4 GiB", result["memory_mib"] <= 4096, "see above")
-    silence_s = result["silence_s"]
+        yield f"| {title} |" + "".join(f" {run[key]} |" for run in runs)
+    if len(runs) == 2:
+        first, whole = (runs[1][key] / runs[0][key] for key in ("first_verdict_s", "total_s"))
+        yield f"\nThe later revision takes {first:.2f} times as long until the first verdict, and"
+        yield f"{whole:.2f} times as long in all."
+        yield goal("the first verdict in 0.7 times the baseline", first <= 0.7, f"{first:.2f}")
+        yield goal("the whole demo in 0.8 times the baseline", whole <= 0.8, f"{whole:.2f}")
+    memory_mib, silence_s = runs[-1]["memory_mib"], runs[-1]["silence_s"]
+    yield goal("at most 4 GiB", memory_mib <= 4096, f"{memory_mib} MiB")
     yield goal("a line at least every 30 s", silence_s <= 30, f"{silence_s} s without one")
 
 
