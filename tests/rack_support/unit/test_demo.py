@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from importlib.util import find_spec
+
 import pytest
 from click.testing import CliRunner
 
 from blackstart.loader.inventory import load
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.practice.rack import cli, host
+from blackstart.practice.rack.demo import prefetch
 from blackstart.practice.rack.demo.drills import DEFECTS, DRILLS, INVENTORY
 from blackstart.practice.rack.seed import corosync, dns
 from blackstart.practice.rack.topology import DEMO, PVE
@@ -32,6 +35,11 @@ def test_single_node_topology_configures_no_quorum_device_and_only_one_name_serv
     assert corosync.total_votes(topology) == votes
     assert ("device {" in corosync.render_corosync_conf(topology)) is (votes > 1)
     assert dns.render_forward_zone(topology).count(" NS ") == servers
+
+
+@pytest.mark.parametrize("module", prefetch.MODULES)
+def test_prefetched_module_exists(module):
+    assert find_spec(module) is not None
 
 
 def test_each_demo_drill_has_a_defect_that_can_be_planted():

@@ -1,20 +1,31 @@
-"""Install Allure in a background process, so that the report does not wait for the download."""
+"""Prepare what the drills and the report need in the background, while the machines are built."""
 
 from __future__ import annotations
 
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from importlib import import_module
 
 from blackstart.reports.drill import allure_program
 from blackstart.runtime.invocation import module_command
 from blackstart.runtime.location import caller_environment, caller_prefix
 from blackstart.runtime.signals import child_environment, end_with_parent, signals_as_interrupts
 
+MODULES = (
+    "blackstart.practice.rack.controller",
+    "blackstart.cli.drill",
+    "blackstart.plugin.scenarios",
+    "blackstart.connect.wiring",
+    "blackstart.drills.engine.run",
+    "blackstart.reports.drill.timeline",
+)
+"""Importing these caches most of the bytecode that a drill needs, and matplotlib's font list."""
+
 
 @contextmanager
-def installing_allure() -> Iterator[None]:
-    """Install Allure during the block, as the calling user and at a low priority."""
+def prefetching() -> Iterator[None]:
+    """Run ``main`` during the block, as the calling user and at a low priority."""
     with subprocess.Popen(
         [*caller_prefix(), "nice", *module_command(__name__)],
         env=child_environment(caller_environment()),
@@ -28,10 +39,13 @@ def installing_allure() -> Iterator[None]:
 
 
 def main() -> None:
-    """Install Allure if it is missing. After a failure, the report tries again and explains it."""
+    """Fill the caches and install Allure. After a failure, the report retries and explains it."""
     cache = allure_program.cache_directory()
     with suppress(allure_program.NoReport, KeyboardInterrupt), signals_as_interrupts():
         end_with_parent()
+        for module in MODULES:
+            with suppress(ImportError):  # matplotlib is optional
+                import_module(module)
         if not allure_program.allure_cli_path(cache).exists():
             allure_program.ensure_allure_installed(allure_program.find_node(), cache)
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from blackstart.errors import Refusal
 from blackstart.practice.rack import host, ssh, status
 from blackstart.practice.rack.demo.drills import DRILLS, INVENTORY, LatentMisconfiguration
-from blackstart.practice.rack.demo.prefetch import installing_allure
+from blackstart.practice.rack.demo.prefetch import prefetching
 from blackstart.practice.rack.directories import cache
 from blackstart.practice.rack.errors import HostError, MachineError
 from blackstart.practice.rack.location import RackLocation
@@ -40,7 +40,7 @@ def run(defect: LatentMisconfiguration | None, *, keep: bool) -> int:
         _print(label, text)
     host.make_directory_for_caller(cache())
     location = RackLocation(DEMO.name)
-    with installing_allure(), location.running(keep=keep):
+    with prefetching(), location.running(keep=keep):
         code = _drill_defect(defect) if defect else _drill(DRILLS)
     if defect and location.is_up:
         _print("next", f"{program_command()} rack reset  # remove the defect")
