@@ -10,7 +10,7 @@ from blackstart.practice.rack.image import RackImage
 from blackstart.practice.rack.network import tap_name
 from blackstart.practice.rack.topology import RackMachine
 
-# MiB of translated code of the emulator; part of the rack's 6 GiB.
+# The defaults, with which the larger topologies fit into 6 GiB.
 TRANSLATION_CACHE_MIB = {"hypervisor": 256, "libvirt": 256, "nas": 128}
 TICKING = "nohz=off highres=off"
 """Kernel arguments for a periodic timer under emulation. A one-shot timer stops forever when QEMU
@@ -52,7 +52,7 @@ def kernel_arguments(seed_hash: str) -> str:
         "root=/dev/vda rw console=ttyS0 quiet loglevel=4 mitigations=off nowatchdog audit=0 "
         "lsm=capability 8250.nr_uarts=1 systemd.show_status=0 systemd.getty_auto=0 "
         "init_on_alloc=0 randomize_kstack_offset=off hardened_usercopy=off cryptomgr.notests "
-        f"SYSTEMD_SECCOMP=0 blackstart.seed={seed_hash}"
+        f"nokaslr norandmaps SYSTEMD_SECCOMP=0 blackstart.seed={seed_hash}"
     )
 
 
@@ -109,10 +109,15 @@ def command_line(machine: RackMachine, boot: QemuBootFiles) -> list[str]:
     return [*words, *_disk_arguments(files, boot.image)]
 
 
+def translation_cache_mib(machine: RackMachine) -> int:
+    """Return the size of QEMU's cache of translated code, which QEMU empties when it is full."""
+    return machine.translation_cache_mib or TRANSLATION_CACHE_MIB[machine.role]
+
+
 def _accelerator_arguments(machine: RackMachine, boot: QemuBootFiles) -> list[str]:
     if boot.kvm:
         return ["-accel", "kvm", "-cpu", "host"]
-    size = TRANSLATION_CACHE_MIB[machine.role]
+    size = translation_cache_mib(machine)
     return [word.replace("multi", f"multi,tb-size={size}") for word in EMULATED]
 
 

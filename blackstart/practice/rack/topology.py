@@ -32,6 +32,7 @@ class RackMachine:
     memory_mib: int
     cpus: int = 2
     data_disk_gib: int = 4
+    translation_cache_mib: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,8 +186,8 @@ DEMO = replace(
     name="demo",
     site="rack-demo",
     machines=(
-        replace(PVE.machine("pve1"), memory_mib=1280),
-        replace(PVE.machine("nas1"), memory_mib=384, cpus=1),
+        replace(PVE.machine("pve1"), memory_mib=1280, translation_cache_mib=1024),
+        replace(PVE.machine("nas1"), memory_mib=384, cpus=1, translation_cache_mib=320),
     ),
     guests=tuple(
         replace(guest, up_delay_s=0) for guest in PVE.guests if guest.role in ("maas", "docker")

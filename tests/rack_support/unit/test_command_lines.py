@@ -10,9 +10,9 @@ import pytest
 from blackstart.practice.rack import enter, image, record, ssh
 from blackstart.practice.rack.directories import RackDirectory
 from blackstart.practice.rack.image import RackImage
-from blackstart.practice.rack.qemu_command import TRANSLATION_CACHE_MIB, QemuBootFiles, command_line
+from blackstart.practice.rack.qemu_command import QemuBootFiles, command_line, translation_cache_mib
 from blackstart.practice.rack.record import RunningRackRecord
-from blackstart.practice.rack.topology import PVE, TOPOLOGIES, RackTopology
+from blackstart.practice.rack.topology import DEMO, PVE, TOPOLOGIES, RackTopology
 
 EMULATOR_MIB = 64  # measured: what QEMU itself takes besides memory and translated code
 BUDGET_MIB = 6 * 1024
@@ -59,10 +59,16 @@ def test_disks_come_in_the_order_that_the_initramfs_expects() -> None:
 @pytest.mark.parametrize("topology", TOPOLOGIES.values(), ids=lambda topology: topology.name)
 def test_each_rack_topology_needs_at_most_six_gib_of_memory(topology: RackTopology) -> None:
     needed = sum(
-        machine.memory_mib + TRANSLATION_CACHE_MIB[machine.role] + EMULATOR_MIB
+        machine.memory_mib + translation_cache_mib(machine) + EMULATOR_MIB
         for machine in topology.machines
     )
     assert needed <= BUDGET_MIB
+
+
+@pytest.mark.parametrize(("topology", "mib"), [(PVE, 256), (DEMO, 1024)])
+def test_topology_can_enlarge_the_translation_cache(topology: RackTopology, mib: int) -> None:
+    boot = QemuBootFiles(RackImage(Path("/image")), RackDirectory(Path("/home")), "1", kvm=False)
+    assert f"tcg,thread=multi,tb-size={mib}" in command_line(topology.machine("pve1"), boot)
 
 
 @pytest.fixture

@@ -22,6 +22,37 @@ chroot "$root" sh -c 'cd /tmp/initramfs && find . | sort | cpio --quiet --reprod
     >"$root/boot/initrd.img-$release"
 rm -r "$work"
 
+# Decompressing NFS's modules takes an emulated CPU so long that mounts time out. kmod detects a
+# module's format by its content, so the names stay.
+chroot "$root" modprobe --show-depends --set-version "$release" --all \
+    nfsv4 nfsd rpcsec_gss_krb5 sctp bridge br_netfilter veth overlay loop autofs4 ip_tables \
+    nf_tables nf_conntrack_netlink xfrm_user |
+    awk '$1 == "insmod" && !seen[$2]++ { print $2 }' | while read -r file; do
+    chroot "$root" busybox unxz -c "$file" >"$root/tmp/module"
+    mv "$root/tmp/module" "$root$file"
+done
+
+# The seeds contain the stand-ins' sources. Python uses this bytecode only while it matches them.
+programs=/usr/lib/blackstart-rack
+mkdir -p "$root$programs"
+cp -R "$recipe/../standins" "$recipe/../standins/pve" "$recipe/../standins/k3s" "$root$programs"
+find "$root$programs" -type f ! -name '*.py' -delete
+chroot "$root" python3 -m compileall -q --invalidation-mode checked-hash "$programs"
+find "$root$programs" -name '*.py' -delete
+chmod -R u=rwX,go=rX "$root$programs"
+
+# With SOURCE_DATE_EPOCH, Debian's bytecode makes every import read and hash the source. Clear that
+# flag (PEP 552).
+chroot "$root" python3 - <<'PYTHON'
+import glob
+
+for path in glob.glob("/usr/lib/python3*/**/*.pyc", recursive=True):
+    with open(path, "r+b") as file:
+        if file.read(5)[4] == 0b11:
+            file.seek(4)
+            file.write(bytes([0b01]))
+PYTHON
+
 # Nothing runs unless the seed of a machine or guest asks for it.
 mkdir -p "$root/etc/systemd/system-preset"
 cat >"$root/etc/systemd/system-preset/00-blackstart.preset" <<'PRESET'
@@ -61,6 +92,8 @@ cat >"$units/networking.service.d/card.conf" <<'CARD'
 Wants=sys-subsystem-net-devices-enp0s18.device
 After=sys-subsystem-net-devices-enp0s18.device
 CARD
+# These hooks notify services that no machine runs.
+rm -f "$root"/etc/network/if-*.d/bind9 "$root"/etc/network/if-*.d/resolved
 # Disks by their names, the card's own name, the power button, and nothing else: each event of a
 # guest's network card or disk would start half a dozen programs.
 mkdir -p "$root/etc/udev/rules.d"
