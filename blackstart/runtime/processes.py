@@ -7,6 +7,7 @@ modules and their validators. It is still a separate process, which can be signa
 from __future__ import annotations
 
 import atexit
+import gc
 import os
 import runpy
 import signal
@@ -29,7 +30,7 @@ from blackstart.runtime.invocation import (
     pytest_command,
 )
 
-POLL_S = 0.02
+POLL_S = 0.05
 THREAD_EXIT_S = 0.5
 """How long a fork waits for threads that are ending, such as those of a closed ssh connection."""
 _IGNORE_EARLY_IMPORTS = "-Wignore:Module already imported:pytest.PytestAssertRewriteWarning"
@@ -92,6 +93,7 @@ class ForkedProcess:
         import multiprocessing  # noqa: PLC0415 - every run of pytest imports this module
 
         self._command = command
+        gc.freeze()  # a collection in the child would copy every page that it scans
         # Until the child has replaced this process's handlers, they would consume its signals.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
         try:

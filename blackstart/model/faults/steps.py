@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, ClassVar, Protocol, TypeVar
 
 from pydantic import BaseModel, ConfigDict
 
+from blackstart.model.values.observed import DEFERRED
+
 if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
 
@@ -22,7 +24,7 @@ PATIENCE_S = 20
 class HostStep(BaseModel):
     """Base of every change and undo action: strict, immutable, and safe in a shell command."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid")
+    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=DEFERRED)
 
     kind: str
     """The step's name in journals."""

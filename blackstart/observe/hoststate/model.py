@@ -6,7 +6,7 @@ import re
 from enum import Enum, auto
 from typing import Any
 
-from pydantic import Field
+from pydantic import ConfigDict, Field
 
 from blackstart.model.snapshots.cluster import HostClusters, MachineClusterReport
 from blackstart.model.values.observed import Observed, Record
@@ -553,6 +553,9 @@ class HostState(Record):
     ``killed`` has the seconds for which the shutdown waited for each unit, or 0 if they are
     unknown; earlier formats have only the names.
     """
+
+    # Otherwise each record that contains a state would build this large schema again.
+    model_config = ConfigDict(defer_build=False)
 
     system: Observed[OsVersion] = _NOT_READ
     packages: Observed[Packages] = _NOT_READ

@@ -22,7 +22,6 @@ from blackstart.observe.probes import icmp, jump, maas
 from blackstart.observe.probes.base import Probe, ProbeResult
 from blackstart.observe.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe
 from blackstart.observe.probes.dns import MAX_QUERIES_HZ, DnsProbe
-from blackstart.observe.probes.http import HttpProbe, create_tls_context
 from blackstart.observe.probes.icmp import EchoSocket, IcmpProbe
 from blackstart.observe.probes.jump import BlockingProbe
 from blackstart.observe.probes.mount import MAX_QUESTIONS_HZ, RACK_QUESTIONS_HZ, MountProbe
@@ -145,6 +144,9 @@ def _service_probes(
                 )
             yield probe
         if service.http is not None:
+            # httpx is slow to import.
+            from blackstart.observe.probes.http import HttpProbe, create_tls_context  # noqa: PLC0415
+
             url, status = service.http, service.expect_status
             tls = create_tls_context(resolve_path(service.ca) if service.ca is not None else None)
             http = HttpProbe(f"http {name}", full_name, url, status, timeout_s, tls)

@@ -32,6 +32,7 @@ from blackstart.model.results.questions import repeats_comparison
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
+from blackstart.model.values.observed import DEFERRED
 from blackstart.predict.forecast.expectation import SCORED
 from blackstart.predict.forecast.model import STEP, Forecast, ForecastScore
 from blackstart.reports.drill.directory import RecordedDrill, read_directory
@@ -52,7 +53,9 @@ T = TypeVar("T", Forecast, ForecastScore)
 class SummaryRecord(BaseModel):
     """Base of every part of a summary."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True)
+    model_config = ConfigDict(
+        frozen=True, extra="forbid", populate_by_name=True, defer_build=DEFERRED
+    )
 
 
 class DrillPhase(SummaryRecord):
