@@ -33,6 +33,8 @@ class StartupPathFinder:
         self, name: str, path: Sequence[str] | None, _: object = None
     ) -> ModuleSpec | None:
         """Find a top-level module; submodules and namespace packages are left to Python."""
+        if name == "conftest":  # with --assert=plain, pytest's finder does not claim it
+            return None
         spec = PathFinder.find_spec(name, _INSTALLED) if path is None else None
         return spec if spec is not None and spec.origin is not None else None
 
