@@ -155,8 +155,9 @@ def poll_until_proven(  # noqa: PLR0913
     host: str | None = None,
     otherwise: str = "",
     on_timeout: type[Confirmation] = Confirmation,
+    poll_s: float = 1.0,
 ) -> Confirmation:
-    """Call ``ask`` every second until it returns a positive proof, for up to ``bound_s`` seconds.
+    """Call ``ask`` every ``poll_s`` until it returns a positive proof, for up to ``bound_s``.
 
     A ``DriverError`` counts as a negative proof, and drops the connection to ``host``. On a
     timeout, the result is an ``on_timeout`` whose detail is ``otherwise`` and the last detail seen.
@@ -178,7 +179,7 @@ def poll_until_proven(  # noqa: PLR0913
             else None
         )
 
-    proof = wait_for(site.clock, poll_once, bound_s=bound_s)
+    proof = wait_for(site.clock, poll_once, bound_s=bound_s, poll_s=poll_s)
     return proof or on_timeout(False, f"{otherwise}: {last}" if otherwise else last)
 
 

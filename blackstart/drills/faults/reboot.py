@@ -33,6 +33,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.switches.base import CYCLE_S
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.faults.parameters import Value, number
+from blackstart.pace import paced
 
 __all__ = [
     "BITE_WINDOW_S",
@@ -48,6 +49,8 @@ __all__ = [
 ]
 
 BOOTED = "systemctl is-active default.target"
+POLL_S = paced(1.0)
+"""The pause between queries, each of which delays the boot of an emulated machine."""
 
 
 def has_booted(site: SiteDrivers, node: str) -> bool:
@@ -166,6 +169,7 @@ class Reboot:
             host=self.target,
             otherwise=late,
             on_timeout=UnobservedFaultResult,
+            poll_s=POLL_S,
         )
 
     def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
@@ -200,7 +204,7 @@ class Reboot:
 
         late = f"{self.target} had not finished booting after {timeout_s:.0f} s"
         return poll_until_proven(
-            site, check_booted, bound_s=timeout_s, host=self.target, otherwise=late
+            site, check_booted, bound_s=timeout_s, host=self.target, otherwise=late, poll_s=POLL_S
         )
 
 

@@ -83,8 +83,8 @@ def build(topology: str) -> None:
 def demo(defect: str | None, keep: bool) -> None:
     """Run four real drills on two small virtual machines.
 
-    The drills reboot a hypervisor, stop its NAS, fill its memory and restart MAAS. The first run
-    builds the machines, which needs root and Debian's packages.
+    The drills fill a hypervisor's memory, restart MAAS, stop the NAS and reboot the hypervisor. The
+    first run builds the machines, which needs root and Debian's packages.
 
     Exit code 0: all drills passed, or the drill detected the planted defect; 1: otherwise; 3: a
     drill is unproven, or the machines cannot run here and the drills were only simulated.

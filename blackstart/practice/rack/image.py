@@ -221,9 +221,10 @@ def _build(image: RackImage, log: Path, say: Say, more: Sequence[str]) -> None:
     # Unlike an executor, this pool does not wait for its thread after Ctrl-C.
     with ThreadPool(1) as beside:
         unpacking = beside.apply_async(unpack, (image.qemu.parent, extract))
-        words = mmdebstrap_command(root, [*packages(), *more], RECIPE / "customize.sh")
+        program, *words = mmdebstrap_command(root, [*packages(), *more], RECIPE / "customize.sh")
+        prepare = f'--essential-hook=sh {shlex.quote(str(RECIPE / "prepare.sh"))} "$1"'
         stream(
-            words,
+            [program, prepare, *words],
             timeout=BUILD_TIMEOUT_S,
             log=log,
             line=step_reporter(say),
@@ -295,7 +296,11 @@ def step_reporter(say: Say) -> Callable[[str], None]:
 
 def mmdebstrap_command(root: Path, included: Sequence[str], hook: Path) -> list[str | Path]:
     """Return the command that installs Debian into ``root`` and then runs ``hook`` on it."""
-    excludes = [f"--dpkgopt=path-exclude=/usr/share/{name}/*" for name in NOT_NEEDED]
+    # With --dpkgopt=path-exclude, mmdebstrap would start Python to filter each essential package.
+    exclude = (
+        f'for name in {" ".join(NOT_NEEDED)}; do rm -rf "$1/usr/share/$name"/*; '
+        'echo "path-exclude=/usr/share/$name/*"; done >"$1"/etc/dpkg/dpkg.cfg.d/excludes'
+    )
     return [
         "mmdebstrap",
         "--mode=root",
@@ -303,7 +308,7 @@ def mmdebstrap_command(root: Path, included: Sequence[str], hook: Path) -> list[
         "--variant=apt",
         f"--include={','.join(included)}",
         *APT,
-        *excludes,
+        f"--extract-hook={exclude}",
         # An interrupted build is discarded, so dpkg need not sync each file during it.
         "--dpkgopt=force-unsafe-io",
         '--customize-hook=sed -i /force-unsafe-io/d "$1"/etc/dpkg/dpkg.cfg.d/99mmdebstrap',

@@ -23,9 +23,9 @@ log = logging.getLogger(__name__)
 class MachinePower:
     """The power control of one rack machine; it runs in the rack's controller process.
 
-    Calls are serialised. A machine is on exactly while its QEMU process runs, so one that shuts
+    Calls are serialised. A machine is on while its QEMU process runs, so one that shuts
     itself down is off. If QEMU crashes, it is restarted up to three times, which looks like a short
-    power loss.
+    power loss. An emulated machine gets a new process at each reset, and stays on meanwhile.
     """
 
     def __init__(self, machine: RackMachine, boot: QemuBootFiles) -> None:
@@ -39,11 +39,13 @@ class MachinePower:
         self._lock = asyncio.Lock()
         self._timer: asyncio.Task[None] | None = None
         self._watch: asyncio.Task[None] | None = None
+        self._reset_watch: asyncio.Task[None] | None = None
+        self._is_resetting = False
 
     @property
     def state(self) -> PowerState:
-        """The power state: ``On`` while the machine's QEMU process runs."""
-        return "On" if self._qemu is not None and self._qemu.alive else "Off"
+        """The power state: ``On`` while the machine's QEMU process runs or is being replaced."""
+        return "On" if self.pid is not None or self._is_resetting else "Off"
 
     @property
     def pid(self) -> int | None:
@@ -71,7 +73,8 @@ class MachinePower:
 
     async def reset(self) -> None:
         """Press the reset button: the processor restarts while the power stays on."""
-        await self._require_running().execute("system_reset")
+        async with self._lock:
+            await self._require_running().execute("system_reset")
         log.info("%s: reset", self.name)
 
     async def press_power_button(self) -> None:
@@ -106,12 +109,33 @@ class MachinePower:
     async def _on(self, *, load: bool = False) -> None:
         if self.state == "On":
             return
+        if self._reset_watch is not None:
+            self._reset_watch.cancel()
+        await self._start_process(load=load)
+
+    async def _start_process(self, *, load: bool = False) -> None:
         if self._qemu is not None:
             await self._qemu.kill()
         self._qemu = await QemuProcess.start(self.machine, self._boot, load=load)
         record_machine_process(self.name, self._qemu.pid)
         self._watch = asyncio.create_task(self._restart_after_crash(self._qemu))
+        if not self._boot.kvm:
+            self._reset_watch = asyncio.create_task(self._replace_after_reset(self._qemu))
         log.info("%s: on, QEMU process %d%s", self.name, self._qemu.pid, " (saved)" * load)
+
+    async def _replace_after_reset(self, qemu: QemuProcess) -> None:
+        """Boot in a new process, since the old one's translated code slows writes to memory."""
+        await qemu.wait_for_reset()
+        async with self._lock:
+            if self._qemu is not qemu or not qemu.alive:
+                return
+            self._is_resetting = True
+            try:
+                await self._start_process()
+            except MachineError as error:
+                log.error("%s", error)
+            finally:
+                self._is_resetting = False
 
     async def _restart_after_crash(self, qemu: QemuProcess) -> None:
         said = await qemu.crash()

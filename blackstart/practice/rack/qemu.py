@@ -109,6 +109,12 @@ class QemuProcess:
         """Wait until QEMU exits; return its last log line if it crashed, else ``None``."""
         return _last_line(self._log) if await self.process.wait() in CRASHES else None
 
+    async def wait_for_reset(self) -> None:
+        """Wait until the machine resets, as at the end of its shutdown for a reboot."""
+        async for event in self._client.events:
+            if event["event"] == "RESET":
+                return
+
     async def execute(self, command: str, **arguments: object) -> Any:
         """Run a QMP command. Raises `MachineError` if QEMU does not answer within 20 s."""
         try:

@@ -52,7 +52,7 @@ def kernel_arguments(seed_hash: str) -> str:
         "root=/dev/vda rw console=ttyS0 quiet loglevel=4 mitigations=off nowatchdog audit=0 "
         "lsm=capability 8250.nr_uarts=1 systemd.show_status=0 systemd.getty_auto=0 "
         "init_on_alloc=0 randomize_kstack_offset=off hardened_usercopy=off cryptomgr.notests "
-        f"nokaslr norandmaps SYSTEMD_SECCOMP=0 blackstart.seed={seed_hash}"
+        f"nokaslr norandmaps udev.children_max=2 SYSTEMD_SECCOMP=0 blackstart.seed={seed_hash}"
     )
 
 

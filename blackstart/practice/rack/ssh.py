@@ -32,6 +32,7 @@ def ssh_command_line(
         "BatchMode=yes",
         "IdentitiesOnly=yes",
         "LogLevel=ERROR",
+        "KexAlgorithms=curve25519-sha256",  # the post-quantum default is slow under emulation
         f"UserKnownHostsFile={home.secrets_directory / 'known_hosts'}",
         "GlobalKnownHostsFile=none",
         f"ConnectTimeout={math.ceil(CONNECT_TIMEOUT_S * slowness)}",

@@ -43,7 +43,7 @@ def test_prefetched_module_exists(module):
 
 
 def test_each_demo_drill_has_a_defect_that_can_be_planted():
-    assert tuple(defect.drill for defect in DEFECTS.values()) == DRILLS
+    assert sorted(defect.drill for defect in DEFECTS.values()) == sorted(DRILLS)
 
 
 @pytest.mark.parametrize(

@@ -29,10 +29,12 @@ class MadeUpQemu:
         self.commands: list[str] = []
         self.said: str | None = None
         self.ended = asyncio.Event()
+        self.has_reset = asyncio.Event()
         self.started.append(self)
 
     @classmethod
     async def start(cls, machine: object, boot: object, *, load: bool = False) -> MadeUpQemu:
+        await asyncio.sleep(0)
         return cls(load)
 
     async def kill(self) -> None:
@@ -42,6 +44,9 @@ class MadeUpQemu:
     async def crash(self) -> str | None:
         await self.ended.wait()
         return self.said
+
+    async def wait_for_reset(self) -> None:
+        await self.has_reset.wait()
 
     def end(self, said: str | None) -> None:
         """End by itself: with last words when it crashed."""
@@ -114,6 +119,29 @@ async def test_reset_and_power_button_are_sent_to_the_running_qemu_process(
     await machine.press_power_button()
     assert started[0].commands == ["system_reset", "system_powerdown"]
     assert machine.state == "On"
+
+
+async def test_emulated_machine_reboots_in_a_new_process_and_stays_on(
+    machine: MachinePower, started: list[MadeUpQemu]
+) -> None:
+    await machine.on(load=True)
+    for _reboot in range(2):
+        started[-1].has_reset.set()
+        for _step in range(10):
+            await asyncio.sleep(0)
+            assert machine.state == "On"
+    assert [qemu.alive for qemu in started] == [False, False, True]
+    assert (started[-1].load, machine.crashes) == (False, 0)
+
+
+async def test_reset_just_before_a_power_cut_leaves_the_machine_off(
+    machine: MachinePower, started: list[MadeUpQemu]
+) -> None:
+    await machine.on()
+    started[0].has_reset.set()
+    await machine.off()
+    await asyncio.sleep(0.01)
+    assert (machine.state, len(started)) == ("Off", 1)
 
 
 async def test_timed_power_off_ends_with_an_automatic_cold_boot(

@@ -13,7 +13,8 @@ REBOOT = "scenarios/test_node_reboot.py::test_node_reboot[pve1]"
 NAS = "scenarios/test_nas_outage.py::test_nas_stops[nas1]"
 MEMORY = "scenarios/test_memory_pressure.py::test_memory_share_of_a_node[pve1]"
 MAAS = "scenarios/test_maas_restart.py::test_maas_restart[maas]"
-DRILLS = (REBOOT, NAS, MEMORY, MAAS)
+DRILLS = (MEMORY, MAAS, NAS, REBOOT)
+"""The shortest drill comes first. The reboot comes last, because it outdates most baselines."""
 
 
 @dataclass(frozen=True, slots=True)

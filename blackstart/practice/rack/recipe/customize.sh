@@ -5,6 +5,9 @@ root=$1
 recipe=$(dirname "$0")
 units=$root/etc/systemd/system
 
+# Undo prepare.sh.
+rm "$root/usr/sbin/deb-systemd-helper" "$root/usr/sbin/systemd-hwdb"
+
 # The initramfs: busybox, our init, and the modules of disk and network card.
 work=$root/tmp/initramfs
 mkdir -p "$work/bin" "$work/modules"
@@ -26,7 +29,7 @@ rm -r "$work"
 # module's format by its content, so the names stay.
 chroot "$root" modprobe --show-depends --set-version "$release" --all \
     nfsv4 nfsd rpcsec_gss_krb5 sctp bridge br_netfilter veth overlay loop autofs4 ip_tables \
-    nf_tables nf_conntrack_netlink xfrm_user |
+    nft_compat nft_chain_nat nf_conntrack_netlink xfrm_user |
     awk '$1 == "insmod" && !seen[$2]++ { print $2 }' | while read -r file; do
     chroot "$root" busybox unxz -c "$file" >"$root/tmp/module"
     mv "$root/tmp/module" "$root$file"
