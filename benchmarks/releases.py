@@ -42,11 +42,15 @@ class Installation:
     def run(self, *arguments: str) -> list[tuple[float, str]]:
         """Return each line of a command's output with its time; exit if the command fails."""
         state = str(self.directory / "state")
+        # PYTHONPATH would replace the installed package, and other variables its bytecode.
+        inherited = {
+            key: value for key, value in os.environ.items() if not key.startswith("PYTHON")
+        }
         began = time.monotonic()
         with subprocess.Popen(
             ["timeout", str(TIMEOUT_S), self.executable, *arguments],
             cwd=self.directory,
-            env={**os.environ, "BLACKSTART_STATE": state, "XDG_STATE_HOME": state},
+            env={**inherited, "BLACKSTART_STATE": state, "XDG_STATE_HOME": state},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
