@@ -130,11 +130,14 @@ class SizeLimitedAdapter(HTTPAdapter):
     def __init__(
         self, fingerprint: str | None = None, identity: ssl.SSLContext | None = None
     ) -> None:
-        self._tls: dict[str, Any] = (
-            {"ssl_context": allow_private_cas(identity or urllib3.util.create_urllib3_context())}
-            if fingerprint is None
-            else {"ssl_context": identity, "assert_fingerprint": fingerprint}
-        )
+        self._tls: dict[str, Any]
+        if fingerprint is None:
+            context = allow_private_cas(identity or urllib3.util.create_urllib3_context())
+            self._tls = {"ssl_context": context}
+        else:
+            # Without a context, urllib3 would parse the system's CA store for every connection.
+            context = identity or urllib3.util.create_urllib3_context(cert_reqs=ssl.CERT_NONE)
+            self._tls = {"ssl_context": context, "assert_fingerprint": fingerprint}
         super().__init__(pool_maxsize=_CONNECTIONS)
 
     def init_poolmanager(self, *args: Any, **settings: Any) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ssl
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -49,6 +50,16 @@ def refusal(api: ProxmoxApi) -> DriverError:
         api.get("version")
     api.close()
     return caught.value
+
+
+def test_pinned_connection_does_not_parse_the_system_ca_store(
+    node: Server, certificate: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    loads = []
+    monkeypatch.setattr(ssl.SSLContext, "load_default_certs", lambda *call: loads.append(call))
+    api = pinned(node, fingerprint(certificate))
+    assert (api.get("version"), loads) == ({"version": "9.1.7"}, [])
+    api.close()
 
 
 def test_the_pinned_one_is_accepted_whoever_signed_it_and_for_whom(
