@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import Any
 from urllib.parse import quote
 
@@ -110,12 +110,21 @@ def mask(text: str) -> str:
 def _mask_secret_patterns(text: str) -> str:
     """Replace everything that matches a pattern of secrets.
 
-    The result is cached, because evidence repeats its texts. The patterns are compiled on first
-    use, because every pytest run imports this module.
+    The result is cached, because evidence repeats its texts.
     """
-    for shape, left in _SHAPES:
-        text = re.sub(shape, left.replace("{}", REDACTED) or REDACTED, text, flags=re.IGNORECASE)
+    for pattern, replacement in _secret_patterns():
+        if pattern.search(text):  # much faster than a substitution without a match
+            text = pattern.sub(replacement, text)
     return text
+
+
+@cache
+def _secret_patterns() -> tuple[tuple[re.Pattern[str], str], ...]:
+    """Compile the patterns on first use, because every pytest run imports this module."""
+    return tuple(
+        (re.compile(shape, re.IGNORECASE), left.replace("{}", REDACTED) or REDACTED)
+        for shape, left in _SHAPES
+    )
 
 
 @lru_cache(maxsize=2048)

@@ -14,6 +14,7 @@ import socket
 import stat
 import tempfile
 from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
 
 from blackstart.errors import UsageError
@@ -32,8 +33,11 @@ def machine_directory() -> Path:
     Raises ``UsageError`` for a relative path, which would depend on the current directory.
     """
     given = os.environ.get(VARIABLE)
-    if not given:
-        return DEFAULT
+    return _resolve_directory(given) if given else DEFAULT
+
+
+@lru_cache(maxsize=1)  # a drill checks for a halt every second
+def _resolve_directory(given: str) -> Path:
     if not Path(given).is_absolute():
         raise UsageError(f"{VARIABLE}={given} is not an absolute path; it must start with /")
     return Path(given).resolve()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from enum import IntEnum, StrEnum
+from functools import lru_cache
 from typing import NamedTuple
 
 from blackstart.model.hypervisors.guest_network import nic_address_config, nic_macs
@@ -50,12 +51,14 @@ class AddressEntry(NamedTuple):
     source: AddressEvidence
 
 
+@lru_cache(maxsize=4096)
 def parse_ip_address(text: str) -> Ip | None:
     """Parse an IP address, ignoring a prefix length, zone or brackets; ``None`` for a name."""
     address = address_or_none(text.partition("/")[0].strip("[]").partition("%")[0])
     return getattr(address, "ipv4_mapped", None) or address
 
 
+@lru_cache(maxsize=4096)
 def _normalise(alias: str) -> str:
     return str(parse_ip_address(alias) or alias.rstrip(".").lower())
 
