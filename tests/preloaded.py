@@ -27,10 +27,11 @@ import sys
 import tempfile
 import traceback
 import warnings
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cache
 from importlib import import_module
+from importlib.util import find_spec, module_from_spec
 from pathlib import Path
 from typing import Any, TextIO
 
@@ -159,7 +160,7 @@ def _modules(files: Iterable[Path]) -> Iterator[str]:
             yield ".".join(file.relative_to(ROOT).with_suffix("").parts)
 
 
-def _import(modules: Iterable[str]) -> None:
+def _import(modules: Iterable[str], load: Callable[[str], object] = import_module) -> None:
     """Import modules inside a pytest run, which rewrites the assertions of tests and plugins.
 
     A module that fails or warns is skipped. The fork that needs it then reports the error.
@@ -173,29 +174,42 @@ def _import(modules: Iterable[str]) -> None:
                 warnings.simplefilter("error")
                 for module in modules:
                     with suppress(Exception):
-                        import_module(module)
+                        load(module)
             return 0
 
     # Hypothesis's plugin would warn about strategies that are evaluated before a session starts.
     pytest.main(["--noconftest", "--capture=no", "-pno:hypothesispytest"], plugins=[Importer()])
 
 
-def _compile_in_background() -> None:
+def _compile_without_running(name: str) -> None:
+    """Make a module's loader cache its bytecode. Raises ``ImportError`` at the first import."""
+    spec = find_spec(name)
+    module = module_from_spec(spec)
+    module.__builtins__ = {}
+    spec.loader.exec_module(module)
+
+
+def _compile_in_background(tests: Sequence[str]) -> None:
     """Write the bytecode that a new clone lacks, on another processor."""
     if sys.dont_write_bytecode or os.fork() != 0:
         return
     try:
         compileall.compile_dir(ROOT / "blackstart", rx=re.compile("/starter/"), quiet=2)
+        # The server imports the tests from the first one on.
+        _import(reversed(tests), _compile_without_running)
     finally:
         os._exit(0)
 
 
-def _prepare_simulation() -> None:
-    """Compile the patterns with which simulated hosts parse commands."""
+def _fill_caches() -> None:
+    """Compile the patterns and parse the inventory that most commands need."""
     with suppress(Exception):  # the fork that needs them reports the error
         lines = import_module("blackstart.practice.simulation.command_patterns")
         lines.builtin_command_patterns()
         lines.example_patterns()
+        import_module("blackstart.runtime.redaction").mask("")
+        inventory = (ROOT / "inventory/rack.yaml").read_text()
+        import_module("blackstart.loader.document").read_yaml(inventory)
 
 
 def _ready_to_fork() -> None:
@@ -285,9 +299,9 @@ def main(home: Path, tests: Sequence[str]) -> None:
         os.write(1, b"ready\n")
         gc.disable()
         if tests:
-            _compile_in_background()
+            _compile_in_background(tests)
         _import(IMPORTED)
-        _prepare_simulation()
+        _fill_caches()
         speed_patches.skip_fsync()
         _ready_to_fork()
         serving = commands

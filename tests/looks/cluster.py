@@ -85,7 +85,7 @@ class Case:
         """The healthy site's files, changed."""
         inventory = site / "inventory.yaml"
         written = _other(_read(inventory), self.given.get("inventory", {}))
-        inventory.write_text(yaml.safe_dump(written))
+        inventory.write_text(yaml.dump(written, Dumper=yaml.CSafeDumper))
         answers = _read(site / "proxmox.yaml")
         healthy = site_loader.Api(
             site / "proxmox.yaml",
@@ -99,7 +99,8 @@ class Case:
                 changed[path] = change if replaced else _other(_asked(healthy, path), change)
         # The first path that fits is the answer.
         answers = changed | {key: it for key, it in answers.items() if key not in changed}
-        (site / "proxmox.yaml").write_text(yaml.safe_dump(answers, sort_keys=False))
+        text = yaml.dump(answers, Dumper=yaml.CSafeDumper, sort_keys=False)
+        (site / "proxmox.yaml").write_text(text)
         there = self.given.get("there", ())
         configurations = [it for path, it in answers.items() if "/config" in path]
         paths = {it.volid for config in configurations for it in _opened(config) if it.is_path}

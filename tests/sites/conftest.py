@@ -15,6 +15,7 @@ from blackstart.model.outages.operation import parse_act
 from blackstart.model.results.finding import FINDINGS, decide
 from blackstart.verify.verification.preconditions import PROBLEMS, precondition_findings
 from tests.support.checks.check_runner import CHECKS
+from tests.support.common.installed_plugins import NO_AUTOLOAD, InstalledPlugins
 from tests.support.sites import site_loader
 
 
@@ -41,7 +42,7 @@ def before_reboot(tmp_path, monkeypatch):
         path, findings = tmp_path / "site", tmp_path / "findings.json"
         shutil.copytree(site_loader.HERE / site, path, dirs_exist_ok=True)
         for name, changes in {"proxmox.yaml": api or {}, "inventory.yaml": inventory or {}}.items():
-            document = yaml.safe_load((path / name).read_text())
+            document = yaml.load((path / name).read_text(), yaml.CSafeLoader)
             # The changes come first, because the first pattern that matches a path answers it.
             (path / name).write_text(yaml.safe_dump(changes | document | changes, sort_keys=False))
         for file in path.glob("*.look"):
@@ -65,9 +66,9 @@ def before_reboot(tmp_path, monkeypatch):
         arguments.append(f"--preconditions-of={operation}")
         for file in (findings, problems):
             file.unlink(missing_ok=True)
-        pytest.main(
-            [*arguments, "-q", "--tb=no", "--assert=plain", "--together", "-pno:cacheprovider"]
-        )
+        arguments += ["-q", "--tb=no", "--assert=plain", "--together", "--capture=no", NO_AUTOLOAD]
+        arguments += ["-pno:cacheprovider", "-pno:logging", "-pno:unraisableexception"]
+        pytest.main(arguments, plugins=[InstalledPlugins()])
         checked = FINDINGS.validate_json(findings.read_bytes())
         unmet = PROBLEMS.validate_json(problems.read_bytes())
         found = (*checked, *precondition_findings(unmet, operation, declared, checked))

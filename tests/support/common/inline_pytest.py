@@ -13,6 +13,7 @@ from unittest.mock import patch
 import pytest
 
 from tests import preloaded
+from tests.support.common.installed_plugins import NO_AUTOLOAD, InstalledPlugins
 
 IMPORTED = tuple(map(import_module, preloaded.PRODUCT))
 """What a run imports first is forgotten after it, and numpy cannot be imported twice."""
@@ -32,7 +33,9 @@ def run(pytester: pytest.Pytester, *words: str) -> pytest.RunResult:
     with warnings.catch_warnings():
         warnings.simplefilter("default")  # a run has filters of its own
         with patch.object(pytester, "make_hook_recorder", lambda manager: UNRECORDED):
-            result = pytester.runpytest_inprocess("-pno:logging", *UNUSED, *words)
+            result = pytester.runpytest_inprocess(
+                NO_AUTOLOAD, "-pno:logging", *UNUSED, *words, plugins=[InstalledPlugins()]
+            )
     left = list(_changed(before))
     assert not left, f"changed for the next test in this process: {left}"
     return result

@@ -156,6 +156,7 @@ class Server:
 
 class _Https(ThreadingHTTPServer):
     daemon_threads = True
+    request_queue_size = 64  # a connection beyond it is delayed by a second
     script: Server
 
     def __init__(self, context: ssl.SSLContext, address: str, port: int) -> None:
@@ -179,6 +180,7 @@ class _Https(ThreadingHTTPServer):
 
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True  # it would delay each body by 40 ms
     server: _Https
 
     def _serve(self) -> None:
@@ -221,7 +223,7 @@ def serving(certificate: Path, address: str = "127.0.0.1", port: int = 0) -> Ite
     context.load_cert_chain(certificate)
     https = _Https(context, address, port)
     https.script = Server(https.server_address[1], context=context)
-    thread = threading.Thread(target=https.serve_forever, args=(0.05,))
+    thread = threading.Thread(target=https.serve_forever, args=(0.01,))
     thread.start()
     try:
         yield https.script

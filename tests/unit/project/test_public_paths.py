@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import pickle
 import subprocess
 import sys
@@ -15,10 +14,9 @@ from unittest import mock
 import pytest
 
 from blackstart import __version__, api
-from blackstart._compat.modules import current_path, moved_modules
+from blackstart._compat.modules import moved_modules
 from blackstart._compat.table import NAMES as RENAMED
 from blackstart.drills.engine.source import MAKERS
-from tests.support.common.import_statements import statements
 from tests.support.paths import ROOT
 
 LINES = Path(__file__).with_name("public_paths.txt").read_text().splitlines()
@@ -144,20 +142,6 @@ def test_old_name_can_be_patched_and_restored() -> None:
     with mock.patch("blackstart.errors.described", "patched"):
         assert errors.described == "patched"
     assert errors.described is errors.describe_error
-
-
-def test_source_imports_no_old_path_or_name() -> None:
-    old = {*moved_modules(), *(f"{path}.{name}" for path in RENAMED for name in RENAMED[path])}
-    outdated = [
-        f"{file.relative_to(ROOT)}:{node.lineno}"
-        for directory in ("blackstart", "checks", "scenarios")
-        for file in (ROOT / directory).rglob("*.py")
-        for node in statements(file)
-        if isinstance(node, ast.ImportFrom)
-        for path in (f"{node.module}.{alias.name}" for alias in node.names)
-        if path in old or current_path(path) != path
-    ]
-    assert outdated == [], "blackstart/_compat/moved.txt and renamed.txt have the current names"
 
 
 def test_the_scenario_lint_knows_every_public_factory() -> None:

@@ -44,7 +44,7 @@ pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
 def receiver(monkeypatch: pytest.MonkeyPatch) -> Iterator[Receiver]:
     monkeypatch.setattr(notify, "PAUSE_S", 0.01)
     with Receiver() as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield server
         server.shutdown()
 

@@ -3,6 +3,7 @@
 import json
 import os
 import pwd
+import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from blackstart.plugin.drill_options import is_ci_job
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.outlook import next_drill_time, read_outlook
 from blackstart.verify.automation.schedule import DrillSchedule, SchedulePause
+from tests import preloaded
 
 NOW = datetime.now(UTC)
 SCENARIO = """\
@@ -37,6 +39,7 @@ def test_own(drill):
 @pytest.fixture(autouse=True)
 def _site(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "executable", preloaded.executable())
     monkeypatch.setenv("BLACKSTART_STATE", str(tmp_path / "state"))
     consent = {"until": f"{NOW + timedelta(days=7):%F}"}
     may_break = {"reboot": consent, "cpu-load": consent | {"max_duration": "10m"}}
