@@ -103,7 +103,10 @@ def time_fault(
             continue
         if not (rebooted or name in lost or name in failed):
             has_crashed = views[-1].running[name].restarts > before[name].restarts
-            if outage.lower_s <= 0 or not (is_target or has_crashed):
+            if has_crashed and outage.lower_s <= 0:
+                outage = outage.model_copy(update={"upper_s": _latest_start_s(name, views)})
+            is_after_fault = outage.upper_s if has_crashed else outage.lower_s
+            if not is_after_fault or not (is_target or has_crashed):
                 continue
         seen_down_s = (view.ended_s for view in views if name in view.failing)
         down_s = _rounded(min(booted_s, outage.lower_s, *seen_down_s))
@@ -201,6 +204,18 @@ def _start_time(name: str, views: Sequence[_ServicesSnapshot]) -> float | None:
     latest_s = first_s + (views[0].ended_s - views[0].began_s)
     starts = (view.started_s(name) for view in views)
     return max(at for at in starts if at is not None and at <= latest_s)
+
+
+def _latest_start_s(name: str, views: Sequence[_ServicesSnapshot]) -> float:
+    """Return the latest possible start: a host may measure a service's age at the end of a read."""
+    restarts = views[-1].running[name].restarts
+    starts = (
+        view.ended_s - service.age_s
+        for view in views
+        if (service := view.running.get(name)) and service.restarts == restarts
+        if service.age_s is not None
+    )
+    return _rounded(min(starts, default=0.0))
 
 
 def _view(reading: TimedHostRead, zero: float) -> _ServicesSnapshot:

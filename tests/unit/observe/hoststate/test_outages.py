@@ -62,6 +62,8 @@ def test_service_downtime_has_a_lower_bound_timed_from_boot_and_an_upper_bound_f
         ({"started_s": 20}, True, {"nginx": (20, 20)}),
         ({"started_s": 20}, False, {}),
         ({"started_s": 20, "restarts": 1}, False, {"nginx": (20, 20)}),
+        ({"started_s": -1, "restarts": 1}, True, {"nginx": (0, READ_S - 1)}),
+        ({"started_s": -9, "restarts": 1}, True, {}),
     ],
 )
 def test_service_restart_is_an_outage_only_on_a_drill_target_or_after_a_crash(
