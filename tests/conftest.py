@@ -209,8 +209,9 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
 
 
 @pytest.fixture(autouse=True, scope="session")
-def _may_ping() -> Generator[None]:
-    """Choose the same probes for every user."""
+def _same_on_every_computer() -> Generator[None]:
+    """Choose the same probes for every user, and the same timeouts under any load."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("blackstart.observe.probes.icmp.may_ping", lambda: True)
+        patch.setattr("blackstart.drivers.host_speed.may_adapt_timeouts", lambda: False)
         yield

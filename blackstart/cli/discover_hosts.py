@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import cache, partial
 from ipaddress import ip_address
@@ -24,6 +25,7 @@ from blackstart.connect.access import (
 )
 from blackstart.drivers import known_addresses
 from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.host_speed import measure_hosts
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.local import LocalRunner
 from blackstart.drivers.names import DnsLookup
@@ -53,6 +55,7 @@ from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.collect.dns_queries import PAUSE_S
 from blackstart.observe.collect.host.survey import survey_host
+from blackstart.observe.collect.host.timeouts import is_timeout
 from blackstart.observe.collect.local_machine import describe_local_machine
 from blackstart.observe.discover.endpoints import (
     ApiEndpoint,
@@ -67,7 +70,7 @@ from blackstart.observe.discover.hosts import (
 )
 from blackstart.observe.discover.neighbours import resolvers_in_guests
 from blackstart.observe.discover.services import DNS_PORT, is_dns_name
-from blackstart.pace import paced
+from blackstart.pace import longer_timeouts, paced
 
 WORKERS = 64
 HOST_S = paced(40.0)
@@ -287,7 +290,7 @@ def _survey_hosts(
     pvesh: bool,
     warns_of_sudo: bool,
 ) -> tuple[dict[str, HostDiscoveryFacts | DriverError], Mapping[str, Guests]]:
-    """Read hosts and their guests. A host is read again if a sudo password is typed for it."""
+    """Read hosts and their guests. A host is read again if it was too slow, or needed sudo."""
     over_ssh = SshRunner(targets)
     local = local_sudo(items[min(here)].access) if here else None
     runner = LocalRunner(here, over_ssh, local)
@@ -296,8 +299,12 @@ def _survey_hosts(
         calls = {key: partial(survey_host, runner, key, timeout_s=HOST_S) for key in keys}
         return gather(calls, workers=WORKERS, timeout_s=ALL_S)
 
-    try:
+    with ExitStack() as stack:
+        stack.callback(over_ssh.close)
         answers = survey_in_parallel(items)
+        factors = measure_hosts(runner, [key for key in answers if _has_timeouts(answers[key])])
+        stack.enter_context(longer_timeouts(dict.fromkeys(items, 1) | factors))
+        answers |= survey_in_parallel(key for key in factors if factors[key] > 1)
         with_sudo = []
         for key in (key for key, it in answers.items() if isinstance(it, HostDiscoveryFacts)):
             target = targets[key]
@@ -323,8 +330,12 @@ def _survey_hosts(
             _read_proxmox_cluster(runner, answers) if pvesh else {},
         )
         return answers, {it: (domains.get(it, NOT_ASKED), cluster.get(it)) for it in answers}
-    finally:
-        over_ssh.close()
+
+
+def _has_timeouts(survey: HostDiscoveryFacts | DriverError) -> bool:
+    return isinstance(survey, HostDiscoveryFacts) and any(
+        isinstance(fact, Observed) and is_timeout(fact.error) for _, fact in survey
+    )
 
 
 def _format_note(item: HostToRead) -> str:

@@ -23,6 +23,7 @@ from blackstart.errors import BlackstartError, Unproven
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import count
+from blackstart.pace import normal_timeouts
 from blackstart.reports.drill.summary import write_summary
 from blackstart.runtime.directories import RACK_INVENTORY
 from blackstart.runtime.invocation import blackstart_command
@@ -114,6 +115,7 @@ def _revert_open_faults(
     lacks_api = any(inventory.nodes[it.node].api is None for it in inventory.guests.values())
     with (
         _ignoring_hangup(),
+        normal_timeouts(),
         connect(
             inventory,
             rack_secrets=location.secrets,

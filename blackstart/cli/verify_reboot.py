@@ -5,17 +5,19 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import wait
+from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
 
 from blackstart.cli.verify_hosts import NoHostResponds
-from blackstart.drivers.base import CommandRunner, SiteDrivers
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import in_background
-from blackstart.errors import Unproven, UsageError
+from blackstart.errors import DriverError, Unproven, UsageError
 from blackstart.model.outages.operation import REBOOT, parse_act
 from blackstart.model.results.finding import Finding
-from blackstart.model.site.inventory import Inventory, Node
+from blackstart.model.site.inventory import Node
 from blackstart.observe.clusters.merge import merge
+from blackstart.observe.hoststate.guests.stopped import SCRIPTED_START_S
 from blackstart.observe.hoststate.waiting import boot_budget_s
 from blackstart.runtime.directories import DRILLS
 from blackstart.ui.terminal import echo
@@ -30,6 +32,7 @@ from blackstart.verify.verification.maintenance import (
 )
 from blackstart.verify.verification.named_hosts import AdHocInventory
 from blackstart.verify.verification.outage import find_outages
+from blackstart.verify.verification.previous_boot import read_boot
 from blackstart.verify.verification.record import SiteRecord
 from blackstart.verify.verification.stored_states import StoredHostRecord
 
@@ -115,7 +118,7 @@ def await_reboot(site: VerifyTarget, after: str, drills: Path) -> tuple[str, tup
     if not nodes:
         raise UsageError(f"--after {after} compares states, but no node has an ssh login")
     with connect(inventory, here=named.here if named else ()) as connected:
-        await_node = partial(_await_node, connected.runner, inventory, memories, nodes)
+        await_node = partial(_await_node, connected, memories, nodes)
         results = [in_background(partial(await_node, node)) for node in nodes]
         while wait(results, EXPLAIN_S).not_done:
             _explain_wait(connected, memories, named)
@@ -123,13 +126,13 @@ def await_reboot(site: VerifyTarget, after: str, drills: Path) -> tuple[str, tup
 
 
 def _await_node(
-    runner: CommandRunner,
-    inventory: Inventory,
+    site: SiteDrivers,
     memories: Mapping[str, StoredHostRecord],
     rebooted: tuple[str, ...],
     node: str,
 ) -> Finding | None:
     """Wait for one of the ``rebooted`` nodes, then for its guests and the other hosts."""
+    runner, inventory = site.runner, site.inventory
     memory, budget_s = memories.get(node, StoredHostRecord()), boot_budget_s(inventory, node)
     if failure := wait_for_reboot(runner, node, memory, budget_s, partial(echo, err=True)):
         return failure
@@ -137,5 +140,20 @@ def _await_node(
     if len(rebooted) == 1:
         hosts.update(neighbours_read_before(node, memories))
     for name in sorted(hosts):
-        wait_for_login(runner, name, began + boot_budget_s(inventory, name))
+        may_return = partial(_may_return, site, node, name)
+        wait_for_login(runner, name, began + boot_budget_s(inventory, name), may_return)
     return None
+
+
+def _may_return(site: SiteDrivers, node: str, host: str) -> bool:
+    """Report the wait for a host, unless it is a guest that the node's boot has left stopped."""
+    from blackstart.drills.engine.steady_state import find_guests_left_stopped
+
+    if host in site.inventory.guests_of(node):
+        with suppress(DriverError):
+            booted_at = read_boot(site.runner, node).at.timestamp()
+            is_late = time.time() - booted_at >= SCRIPTED_START_S
+            if is_late and host in find_guests_left_stopped(site, (node,), booted_at):
+                return False
+    _report(f"waiting for a login to {host}")
+    return True

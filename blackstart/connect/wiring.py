@@ -25,6 +25,7 @@ from blackstart.drivers.base import (
     Tunnel,
 )
 from blackstart.drivers.dhcp.client import DhcpLeaseTester, DhcpOfferScanner
+from blackstart.drivers.host_speed import describe_slow_hosts, measure_hosts
 from blackstart.drivers.hypervisor import ClusterDrivers, DriverContext
 from blackstart.drivers.hypervisors import DRIVERS, connect_all
 from blackstart.drivers.ipmi.driver import IpmiConsoles, IpmiEndpoint, IpmiPower
@@ -43,8 +44,8 @@ from blackstart.drivers.switches.factory import create_switch
 from blackstart.drivers.time import SystemClock, every
 from blackstart.drivers.tls import TlsCertificateReader
 from blackstart.errors import DriverError
-from blackstart.model.outages.subjects import hosts_with_ssh_login
-from blackstart.model.site.census import UndeclaredByHost, with_census_additions, with_hypervisors
+from blackstart.model.outages.subjects import hosts_with_login, hosts_with_ssh_login
+from blackstart.model.site.census import with_census_additions, with_hypervisors
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.site.placement import with_placement
 from blackstart.model.values.ip_addresses import endpoint_parts
@@ -61,7 +62,7 @@ from blackstart.observe.collect.undeclared import UndeclaredFactsSource
 from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
 from blackstart.observe.hoststate.readers import guest_readers, host_readers
 from blackstart.observe.monitors.reader import MonitorReader
-from blackstart.pace import paced
+from blackstart.pace import longer_timeouts, paced
 from blackstart.secrets import resolve, resolve_path
 
 Purpose = Literal["checks", "drills"]
@@ -84,8 +85,9 @@ def connect(
 ) -> Iterator[SiteDrivers]:
     """Yield the site's drivers, and disconnect them at the end.
 
-    With a ``purpose``, the hosts are asked what they run beyond the inventory. Otherwise no
-    connection is opened yet, except on a terminal, to find logins that need a sudo password.
+    With a ``purpose``, the timeouts are adapted to the hosts' speed, and the hosts are asked what
+    they run beyond the inventory. Otherwise no connection is opened yet, except on a terminal, to
+    find logins that need a sudo password.
 
     ``rack_secrets`` is the directory for ``rack:`` references. For ``made_at``, see
     ``SiteDrivers``. The hosts in ``here`` are this machine, which is read without ssh. Raises
@@ -102,7 +104,15 @@ def connect(
         tunnels = tunnels_of(inventory, over_ssh)
         names, certificates = DnsLookup(tunnels=tunnels), TlsCertificateReader(tunnels=tunnels)
         wires = DriverContext(inventory, runner, clock, references, stack, reachability)
-        census, silent = _discover_undeclared(wires, purpose) if purpose else (None, {})
+        down = _find_down_endpoints(wires, purpose) if purpose else {}
+        with reachability.marked_down(down):
+            is_measured = purpose is not None and inventory.rack is None
+            factors = measure_hosts(runner, hosts_with_login(inventory) if is_measured else ())
+            if factors:
+                stack.enter_context(longer_timeouts(factors))
+            census = take_census(wires, containers=purpose == "drills") if purpose else None
+        # Checks spend each timeout only once. A drill tries those endpoints again.
+        silent = {name: partial(_raise, down[name]) for name in down if purpose == "checks"}
         whole = with_census_additions(inventory, census) if census else inventory
         if census and purpose == "drills":
             inventory = with_placement(with_hypervisors(inventory, census), census.moved)
@@ -180,25 +190,17 @@ def connect(
             offer_listener=offers,
             cluster_views=views,
             census=census,
+            slowness_notice=describe_slow_hosts(factors),
             locate_guests=cluster.locate_guests if cluster else None,
         )
 
 
-def _discover_undeclared(
-    wires: DriverContext, purpose: Purpose
-) -> tuple[UndeclaredByHost, Mapping[str, Callable[[], object]]]:
-    """Discover what the hosts run beyond the inventory. Also return, for checks, connection tests
-    that fail at once for the endpoints that are down, so that each timeout is spent only once. A
-    drill tries those endpoints again.
-    """
+def _find_down_endpoints(wires: DriverContext, purpose: Purpose) -> Mapping[str, DriverError]:
     greetings = _all_connection_tests(wires, connect_all(wires).cluster)
     down = find_silent_endpoints(greetings)
     if down and purpose == "drills":  # a host may just be busy
         down = find_silent_endpoints({name: greetings[name] for name in down})
-    with wires.reachability.marked_down(down):
-        census = take_census(wires, containers=purpose == "drills")
-    failing = {name: partial(_raise, error) for name, error in down.items()}
-    return census, failing if purpose == "checks" else {}
+    return down
 
 
 def _raise(error: DriverError) -> None:

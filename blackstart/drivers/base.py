@@ -547,6 +547,8 @@ class SiteDrivers:
     """What the hosts run that the inventory omits; ``None`` if that was not looked up."""
     locate_guests: Callable[[], Mapping[str, str]] | None = None
     """Returns each declared guest's present node, if guests can move. Raises ``DriverError``."""
+    slowness_notice: str = ""
+    """A line that names the hosts whose timeouts are longer than normal, if there are any."""
 
     @property
     def kind(self) -> SiteKind:

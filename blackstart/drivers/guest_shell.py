@@ -24,7 +24,7 @@ from blackstart.model.hypervisors.guest_ids import (
 from blackstart.model.hypervisors.guest_tools import GuestId
 from blackstart.model.hypervisors.incus_guests import INCUS_CLI, MAY_ASK, split_id
 from blackstart.model.site.inventory import Inventory
-from blackstart.pace import paced_seconds
+from blackstart.pace import paced_seconds, timeout_factor
 
 HOST_S = paced_seconds(15)
 """The time allowed for ``pct`` or ``qm`` itself, on top of the command's timeout."""
@@ -100,10 +100,11 @@ class GuestCommandRunner:
         runner.
         """
         data = stdin.encode() if stdin else data
-        line = self.line(command, timeout_s=timeout_s, has_input=data is not None)
+        in_guest_s = timeout_s * timeout_factor(self.node)
+        line = self.line(command, timeout_s=in_guest_s, has_input=data is not None)
         encoded = None if data is None else b64encode(data).decode()
         result = self.runner.run(self.node, line, timeout_s=timeout_s + HOST_S, stdin=encoded)
-        late = f"{host}: the command timed out after {timeout_s:.0f} s"
+        late = f"{host}: the command timed out after {in_guest_s:.0f} s"
         stdout, stderr = result.stdout, result.stderr
         if self.kind in ("qemu", "libvirt") and result.ok:
             stdout, stderr = _parse_agent_output(host, result.stdout, late)

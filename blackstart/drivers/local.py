@@ -14,6 +14,7 @@ from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.drivers.sudo import PASSWORDS, Privilege, SudoSession
 from blackstart.drivers.timeouts import TIMEOUT_EXITS, with_remote_timeout
 from blackstart.errors import TimedOut
+from blackstart.pace import timeout_factor
 
 GRACE_S = 4.0
 """Extra time for timeout(1) to end the command itself, with KILL if necessary."""
@@ -37,6 +38,7 @@ class LocalRunner:
         """Run a command with the same timeout behaviour and errors as over ssh."""
         if host not in self.here:
             return self.others.run(host, command, timeout_s=timeout_s, stdin=stdin)
+        timeout_s *= timeout_factor(host)
         if self.sudo is None:
             return self._run_as_user(host, command, timeout_s, stdin)
         return self.sudo.run(partial(self._run_as_user, host), host, command, timeout_s, stdin)

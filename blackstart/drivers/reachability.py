@@ -5,11 +5,11 @@ An endpoint that hangs then costs its timeout only once, not in every snapshot o
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 from blackstart.errors import DriverError
+from blackstart.pace import scaled_monotonic
 
 LEAST_S = 0.1
 
@@ -34,7 +34,7 @@ class UnreachableEndpoints:
             self._down, self._until = {}, None
 
     def set_deadline(self, until: float) -> None:
-        """Set the time (of ``time.monotonic``) by which all requests must end."""
+        """Set the time (of ``scaled_monotonic``) by which all requests must end."""
         self._until = until
 
     def raise_if_down(self, name: str) -> None:
@@ -50,4 +50,4 @@ class UnreachableEndpoints:
         """Return ``seconds``, or the time left until the deadline if that is shorter."""
         if self._until is None:
             return seconds
-        return max(min(seconds, self._until - time.monotonic()), LEAST_S)
+        return max(min(seconds, self._until - scaled_monotonic()), LEAST_S)

@@ -23,7 +23,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.errors import Rejected, TimedOut
 from blackstart.model.results.cause import Cause, timeout_cause
 from blackstart.model.values.observed import Observed
-from blackstart.pace import paced_seconds
+from blackstart.pace import paced_seconds, timeout_factor
 from blackstart.runtime.redaction import mask_output
 
 KILL_AFTER_S = 1
@@ -49,6 +49,8 @@ this user may not read it. Both print a line that marks the section as failed.
 _DENIED = re.compile(r"(\S*sh|cat|cut|grep|sed|stat): .*: Permission denied")
 """Matches a permission error after which a script continues as if the file were empty."""
 _TIMED_OUT = (124, 137)  # timeout(1): ended by TERM, by KILL
+_TIMEOUT = re.compile(rf"\b(timeout (?:-k {KILL_AFTER_S}|-s KILL)) (\d+) ")
+"""Matches the two forms of timeout(1) that scripts must use, so that slow hosts get more time."""
 _PART = re.compile(r"^#: (\w+)\n", re.MULTILINE)
 _COMMENT = re.compile(r"^ *#.*\n", re.MULTILINE)
 _PLACEHOLDER = re.compile(r"@([A-Z][A-Z_]*)@")
@@ -255,10 +257,18 @@ def _timeout_prefix(seconds: int) -> str:
     return f"timeout -k {KILL_AFTER_S} {seconds}"
 
 
-def _scale_timeout(section: ScriptSection, factor: int) -> ScriptSection:
-    seconds = section.seconds * factor
-    old, new = (f"{_timeout_prefix(it)} " for it in (section.seconds, seconds))
-    return replace(section, seconds=seconds, line=section.line.replace(old, new, 1))
+def scale_timeouts(sections: Sequence[ScriptSection], factor: int) -> Sequence[ScriptSection]:
+    """Multiply the timeout of each section, and those of the commands inside it."""
+    if factor == 1:
+        return sections
+    return [
+        replace(
+            section,
+            seconds=section.seconds * factor,
+            line=_TIMEOUT.sub(lambda match: f"{match[1]} {int(match[2]) * factor} ", section.line),
+        )
+        for section in sections
+    ]
 
 
 def build_script(sections: Iterable[ScriptSection], token: str) -> str:
@@ -287,8 +297,9 @@ def run(  # noqa: PLR0913
     at all. ``patience`` multiplies ``timeout_s`` and the timeout of each section.
     """
     token = secrets.token_hex(8)
-    sections = [_scale_timeout(item, patience) for item in sections]
+    sections = scale_timeouts(sections, patience)
     bound_s = min(timeout_s * patience, max_duration_s(sections) + LOGIN_S)
+    sections = scale_timeouts(sections, timeout_factor(host))  # the runner scales its own timeout
     command = shlex.join(["exec", "sh", "-s", "--", *arguments])
     try:
         result = runner.run(host, command, stdin=build_script(sections, token), timeout_s=bound_s)

@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.model.values.observed import Observed, unknown_fact
+from blackstart.pace import timeout_factor
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -39,7 +40,9 @@ def gather(
     Each key maps to its call's return value, or to the ``DriverError`` that it raised. Any other
     exception is a bug and is re-raised. A call that did not finish in time, or never started, maps
     to ``Abandoned``. Its thread cannot be stopped, so each call needs a timeout of its own.
+    ``timeout_s`` is multiplied by the slowest host's ``timeout_factor``.
     """
+    timeout_s *= timeout_factor()
     answers = _run_until_deadline(calls, workers, timeout_s)
     late = Abandoned(f"no answer within {timeout_s:.0f} s")
     return {key: answers.get(key, late) for key in calls}

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from copy import copy
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import cached_property, partial
 from typing import TypeVar
 from urllib.parse import quote
 
+from blackstart.drills.engine.early_losses import EarlyLossFinder
 from blackstart.drills.engine.failover import FailoverObserver
 from blackstart.drills.engine.fault_windows import TimedFault, clock_offset
 from blackstart.drills.engine.last_reads import RECENT_S, PreviousDrillReads, RecoveredHost
@@ -67,6 +69,8 @@ class DrillHostStates:
     _records: dict[str, HostStatesAroundFault] = field(default_factory=dict)
     _offsets: dict[str, float | None] = field(default_factory=dict)
     _fault: TimedFault | None = None
+    _announced: dict[str, set[str]] = field(default_factory=dict)
+    _early_losses: EarlyLossFinder | None = None
 
     @cached_property
     def timer(self) -> ServiceTimer:
@@ -186,7 +190,21 @@ class DrillHostStates:
         answered since its start.
         """
         waits = self._begin_waits({})
-        self.timer.read_early({name: wait for name, wait in waits.items() if name in targets})
+        results = self.timer.read_early({name: waits[name] for name in waits if name in targets})
+        if self._early_losses is not None:
+            for result in results:
+                self._early_losses.announce(result)
+
+    def watch_for_losses(self, deadline: float) -> EarlyLossFinder:
+        """Begin to report certain losses, on the hosts that can be read beside the probes."""
+        # A reader does not repeat a refused request, and a server that is starting may refuse one.
+        quick = {
+            name: replace(wait, reader=copy(wait.reader))
+            for name, wait in self._begin_waits({}).items()
+            if self.timer.may_read(name)
+        }
+        self._early_losses = EarlyLossFinder(self.site, quick, deadline)
+        return self._early_losses
 
     def wait_until_back(
         self, deadlines: Mapping[str, float], report: Callable[[str], None]
@@ -194,8 +212,6 @@ class DrillHostStates:
         """Read each host until it has recovered, or until waiting cannot help any more."""
         clock = self.site.clock
         waits = self._begin_waits(deadlines)
-        for name, wait in waits.items():
-            wait.announce = partial(self._announce, name)
         while due_at := {
             k: it.step.at for k, it in waits.items() if isinstance(it.step, PollAgain)
         }:
@@ -204,7 +220,8 @@ class DrillHostStates:
             self._read({name: waits[name] for name, at in due_at.items() if at <= wake_at})
             if text := "; ".join(filter(None, (wait.describe() for wait in waits.values()))):
                 report(text)
-        self.has_waited = any(sample.problems for wait in waits.values() for sample in wait.samples)
+        samples = (sample for wait in waits.values() for sample in wait.samples)
+        self.has_waited = any(sample.problems.keys() - sample.unconfirmed for sample in samples)
         for name, wait in waits.items():
             if isinstance(result := wait.outcome, RecoveryAssessment):
                 logs = read_logs(wait.reader.runner, name, result.owners, result.before)
@@ -239,6 +256,8 @@ class DrillHostStates:
                 partial(compare, name, record.before),
                 RecoveryWaitPolicy(deadlines.get(name, 0.0), inventory.hold, inventory.settle),
                 clock.monotonic,
+                announce=partial(self._announce, name),
+                announced=self._announced.setdefault(name, set()),
             )
             for name, record in self._records.items()
             if record.before is not None
@@ -246,7 +265,8 @@ class DrillHostStates:
 
     def read_once(self) -> None:
         """Read each host without waiting for its recovery, after a drill that ended early."""
-        self._read(self._begin_waits({}))
+        waits = self._begin_waits({})
+        self._read({name: replace(wait, announce=None) for name, wait in waits.items()})
 
     def judge_damage(self) -> Iterator[Judgement]:
         """Report the file systems that the last read found damaged."""

@@ -71,7 +71,7 @@ from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.monitors.compare import OutageTimes
-from blackstart.pace import paced
+from blackstart.pace import normal_timeouts, paced
 from blackstart.runtime.invocation import blackstart_command
 
 NOTE = "scenario.note"
@@ -138,6 +138,7 @@ class DrillExecutor:
         """Arm the dead-man timer, inject the faults, and confirm that they took effect."""
         fault, plan = self._fault, self._plan
         named = {"fault": plan.fault, "target": plan.target}
+        self._fault_context.enter_context(normal_timeouts())
         self._failover.start()
         self._memory.start()
         self._pods.start()
@@ -667,6 +668,7 @@ class DrillExecutor:
                 MessageThrottle(clock, self._log.note),
                 lambda: self._states.read_during_hold(self._targets),
                 self._began_at,
+                self._states.watch_for_losses(clock.monotonic() + left).find_lost,
             )
             ended = wait.run(max(left, 0.0), reverted_at=clock.monotonic())
             self._log.write("recover.end", missing=ended.missing, lost=dict(ended.lost))

@@ -11,6 +11,7 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.service_outages import HostOutages
 from blackstart.model.outages.subjects import AT_ONCE, subject
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.observe.hoststate.outages import TimedHostRead, has_open_outage, time_fault
 from blackstart.observe.hoststate.read import READ_S
@@ -29,11 +30,10 @@ class ServiceTimer:
     read_s: dict[str, float] = field(default_factory=dict)
     readings: dict[str, list[TimedHostRead]] = field(default_factory=lambda: defaultdict(list))
 
-    def read_early(self, waits: Mapping[str, HostRecoveryWaiter]) -> None:
+    def read_early(self, waits: Mapping[str, HostRecoveryWaiter]) -> list[RecoveryAssessment]:
         """Read the hosts whose services may still be down. These reads decide no verdict."""
         reads = {host: wait.read for host, wait in waits.items() if self._is_due(host)}
-        if not reads:
-            return
+        results = []
         for host, read in gather(reads, workers=AT_ONCE, timeout_s=READ_S).items():
             if isinstance(read, DriverError):  # repeated attempts to log in could earn a ban
                 self.site.runner.forget(host)
@@ -42,9 +42,15 @@ class ServiceTimer:
                 self.read_s[host] = read.at - read.began
                 result = waits[host].assess(read.state)
                 self.readings[host].append(TimedHostRead(read.began, read.at, result))
+                results.append(result)
+        return results
+
+    def may_read(self, host: str) -> bool:
+        """Return whether a host can be read while the probes run."""
+        return not self.site.twin and self.read_s[host] <= QUICK_READ_S
 
     def _is_due(self, host: str) -> bool:
-        if self.site.twin or self.read_s[host] > QUICK_READ_S:
+        if not self.may_read(host):
             return False
         if not self.readings[host]:
             return True

@@ -9,7 +9,7 @@ keeps waiting for guests under high availability, which start later.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 
@@ -17,12 +17,14 @@ from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKin
 from blackstart.drivers.base import ProbeSession, SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
-from blackstart.model.outages.subjects import guest_hosting_subject
+from blackstart.model.outages.subjects import guest_hosting_subject, host_of_subject
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.pace import paced
 
 POLL_S = 1.0
 TERMINAL_POLL_S = 5.0
+SERVICE_START_S = 15.0
+"""How long a service may be silent on a responding host before the host is read for the cause."""
 NEARLY_S = 1.5
 """Poll faster once every subject is within this many seconds of completing its hold time."""
 FIRST_REQUEST_S = paced(120.0)
@@ -50,7 +52,8 @@ class RecoveryWaiter:
     ``deadlines`` maps a subject to the monotonic time at which the wait gives up on it.
     ``progress`` is called when the status changes, and ``remind`` when it does not.
     ``during_hold`` is called at each poll once all awaited subjects respond. The hold time
-    begins no earlier than ``fault_began_at``.
+    begins no earlier than ``fault_began_at``. ``find_lost`` gets the services that are silent
+    although their host is back, and returns those that cannot return.
     """
 
     site: SiteDrivers
@@ -62,6 +65,8 @@ class RecoveryWaiter:
     remind: Callable[[str], None] = lambda _: None
     during_hold: Callable[[], None] = lambda: None
     fault_began_at: float = -math.inf
+    find_lost: Callable[[Collection[str]], Collection[str]] = lambda _: ()
+    _lost_services: Collection[str] = ()
     _lost: Mapping[str, str] = field(default_factory=dict)
     _last_status: str = ""
     _refreshed_at: float | None = None
@@ -77,6 +82,8 @@ class RecoveryWaiter:
         deadline = clock.monotonic() + bound_s
         while True:
             self._refresh_lost_guests()
+            if clock.monotonic() - reverted_at >= SERVICE_START_S:
+                self._lost_services = self.find_lost(self._silent_services())
             unprobed = self._unprobed_since(reverted_at)
             now, missing = clock.monotonic(), self._unrecovered_subjects()
             if not any(map(self._may_still_return, missing)):
@@ -109,7 +116,25 @@ class RecoveryWaiter:
         failed = self.probes.flush()
         return tuple(sorted({*missing, *failed, *self._unrecovered_subjects()}))
 
+    def _silent_services(self) -> list[str]:
+        subjects = self.probes.subjects()
+        hosts = {
+            name.partition("/")[2]
+            for name in subjects
+            if name.startswith(("node/", "guest/"))
+            and self._has_been_healthy_for(name, SERVICE_START_S)
+        }
+        return [
+            name
+            for name in subjects
+            if name.startswith(("service/", "dns/"))
+            and self.probes.held(name) is None
+            and host_of_subject(self.site.inventory, name) in hosts
+        ]
+
     def _may_still_return(self, subject: str) -> bool:
+        if subject in self._lost_services:
+            return False
         if guest_hosting_subject(self.site.inventory, subject) in self._lost:
             return False
         deadline = self.deadlines.get(subject)

@@ -23,7 +23,7 @@ from blackstart.model.hosts.mount_probe import (
 from blackstart.model.outages.subjects import AT_ONCE, subject
 from blackstart.model.site.inventory import Inventory, NfsMount
 from blackstart.model.values.durations import format_duration
-from blackstart.pace import paced_seconds
+from blackstart.pace import paced_seconds, timeout_factor
 
 PROBE_S = paced_seconds(3)
 """The seconds without a response after which a mount counts as hung during a fault."""
@@ -44,11 +44,10 @@ def probe_mount(
 ) -> MountProbeResult:
     """Test whether a mount responds on its client, within seconds. Raises ``DriverError``."""
     timeout_s = timeout_s or PROBE_S
-    command = mount_probe_command(mount.path, timeout_s)
+    probe_s = timeout_s * timeout_factor(mount.host)
+    command = mount_probe_command(mount.path, probe_s)
     result = site.runner.run(mount.host, command, timeout_s=timeout_s + LOOK_TIMEOUT_S)
-    answer = parse_mount_probe(
-        mount.path, timeout_s, result.exit_code, result.stdout, result.stderr
-    )
+    answer = parse_mount_probe(mount.path, probe_s, result.exit_code, result.stdout, result.stderr)
     if answer is None:
         raise Rejected(f"the mounts on {mount.host} could not be tested: {result.stderr.strip()}")
     return answer

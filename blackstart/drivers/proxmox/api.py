@@ -38,7 +38,7 @@ from blackstart.drivers.https import (
 from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.timeouts import call_with_timeout, combine_errors, first_success
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
-from blackstart.pace import paced
+from blackstart.pace import paced, timeout_factor
 
 CONNECT_S = paced(2.0)
 # A node waits up to 10 s for a guest's agent and then reports that itself.
@@ -115,7 +115,8 @@ class _Endpoint:
             backend, session = self._idle.get_nowait()
         except queue.Empty:
             backend, session = self._new_session()
-        backend.auth.timeout = (min(CONNECT_S, timeout_s), min(READ_S, timeout_s))
+        factor = timeout_factor(self.node)
+        backend.auth.timeout = (min(CONNECT_S * factor, timeout_s), min(READ_S * factor, timeout_s))
         root = ProxmoxResource(
             base_url=backend.get_base_url(), session=session, serializer=backend.get_serializer()
         )
@@ -227,12 +228,12 @@ class ProxmoxApi:
         # requests limits each read, not their sum, so a total timeout is needed too.
         return call_with_timeout(
             lambda: self._try_endpoints(method, path, fields),
-            timeout_s=CALL_S + READ_S,
+            timeout_s=(CALL_S + READ_S) * timeout_factor(),
             what=f"api {method} {path}",
         )
 
     def _try_endpoints(self, method: str, path: str, fields: Mapping[str, Any]) -> Any:
-        deadline = time.monotonic() + CALL_S
+        deadline = time.monotonic() + CALL_S * timeout_factor()
         failures: list[DriverError] = []
         for endpoint in self._endpoints_for(path):
             left = deadline - time.monotonic()
@@ -333,9 +334,12 @@ def to_driver_error(endpoint: _Endpoint, path: str, error: Exception) -> DriverE
             kind = Rejected
             words = f"{node}: the server redirects; the API token is not sent to redirect targets"
         case requests.exceptions.ConnectTimeout():
-            words = f"{node}: no connection within {CONNECT_S:.0f} s"
+            words = f"{node}: no connection within {CONNECT_S * timeout_factor(node):.0f} s"
         case requests.exceptions.Timeout() | requests.ConnectionError(args=(ReadTimeoutError(),)):
-            kind, words = TimedOut, f"{node}: no answer within {READ_S:.0f} s"
+            kind, words = (
+                TimedOut,
+                f"{node}: no answer within {READ_S * timeout_factor(node):.0f} s",
+            )
         case requests.RequestException():
             words = f"{node}: {root_cause(error)}"
         case _:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
@@ -19,7 +18,7 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.model.hypervisors.proxmox_facts import StorageState, Volume
 from blackstart.model.hypervisors.restore_points import ArchivedConfig
 from blackstart.model.values.observed import Observed, propagate_unknown, unknown_fact
-from blackstart.pace import paced
+from blackstart.pace import paced, scaled_monotonic
 
 WORKERS = 8
 DEADLINE_S = paced(20.0)
@@ -34,7 +33,7 @@ class ProxmoxBackups:
 
     def __call__(self) -> Mapping[str, Observed[tuple[Volume, ...]]]:
         """List the volumes on every active backup storage, within 20 s in total."""
-        until = time.monotonic() + DEADLINE_S
+        until = scaled_monotonic() + DEADLINE_S
         asked = self._questions.cluster_requests()
         cluster = self._run_requests({name: asked[name] for name in ("online", "storages")}, until)
         online: Observed[dict[str, bool]] = cluster["online"]
@@ -65,7 +64,7 @@ class ProxmoxBackups:
                 for key, (_, ask) in questions.items()
             },
             workers=workers_for(self._api, WORKERS),
-            timeout_s=max(until - time.monotonic(), 0.01),
+            timeout_s=max(until - scaled_monotonic(), 0.01),
         )
         return {
             key: unknown_fact(sources[key], answer) if isinstance(answer, DriverError) else answer

@@ -26,7 +26,7 @@ from blackstart.drivers.proxmox.api import READ_S, ProxmoxClient, node_in_path
 from blackstart.drivers.timeouts import combine_errors, gather
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.results.cause import Cause, needs_root_cause
-from blackstart.pace import paced
+from blackstart.pace import paced, timeout_factor
 
 ROOT = "root@pam"
 WORKERS = 128
@@ -166,9 +166,8 @@ class _Batcher:
     ) -> list[CommandResult | DriverError]:
         """Run commands in one round trip, each within ``timeout_s`` seconds."""
         host = self._host
-        script = shlex.join(
-            ["perl", "-e", _perl_program(), str(math.ceil(timeout_s)), str(PARALLEL)]
-        )
+        each_s = math.ceil(timeout_s * timeout_factor(host))
+        script = shlex.join(["perl", "-e", _perl_program(), str(each_s), str(PARALLEL)])
         lines = ("\t".join(quote(word) for word in command) + "\n" for command in commands)
         whole_s = START_S + timeout_s + paced(len(commands) / 2)
         failure: DriverError
@@ -183,7 +182,7 @@ class _Batcher:
         for line in output.split("\n")[:-1]:
             match line.split("\t"):
                 case [index, "timeout", _, _]:
-                    results[index] = TimedOut(f"{host}: no answer within {timeout_s:.0f} s")
+                    results[index] = TimedOut(f"{host}: no answer within {each_s} s")
                 case [index, status, stdout, stderr] if status.isdecimal():
                     results[index] = CommandResult(int(status), unquote(stdout), unquote(stderr))
         return [results.get(str(index), failure) for index in range(len(commands))]

@@ -7,7 +7,6 @@ round run in parallel, within the remaining time.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
@@ -43,7 +42,7 @@ from blackstart.model.hypervisors.proxmox_facts import (
 from blackstart.model.hypervisors.proxmox_privileges import PRIVILEGES
 from blackstart.model.values.ip_addresses import address_or_none
 from blackstart.model.values.observed import Observed, unknown_fact
-from blackstart.pace import paced
+from blackstart.pace import paced, scaled_monotonic
 
 WORKERS = 8
 DEADLINE_S = paced(42.0)
@@ -72,7 +71,7 @@ class ProxmoxSnapshotReader:
 
     def __call__(self) -> ProxmoxFacts:
         """Read all facts within ``deadline_s`` seconds; an unreadable fact has an error."""
-        until = time.monotonic() + self._reachability.cap_timeout(self._deadline_s)
+        until = scaled_monotonic() + self._reachability.cap_timeout(self._deadline_s)
         ask = partial(self._run_round, until=until, breaker=CircuitBreaker())
         taken_at = self._clock.wall()
         cluster = ask(self._questions.cluster_requests())
@@ -131,7 +130,7 @@ class ProxmoxSnapshotReader:
         found = gather(
             {key: asking[key] for key in interleave_by_node(paths)},
             workers=workers_for(self._api, WORKERS),
-            timeout_s=max(until - time.monotonic(), 0.01),
+            timeout_s=max(until - scaled_monotonic(), 0.01),
         )
         return {
             key: unknown_fact(sources[key], answer) if isinstance(answer, DriverError) else answer

@@ -19,7 +19,7 @@ from blackstart.drivers.ssh.connection import LoginRefused, SshTarget, connect_v
 from blackstart.drivers.ssh.exchange import close_channel
 from blackstart.drivers.ssh.tunnel import as_socket
 from blackstart.errors import DriverError, TimedOut, Unreachable
-from blackstart.pace import paced
+from blackstart.pace import paced, timeout_factor
 
 SESSIONS_PER_HOST = 8  # sshd's default for MaxSessions is 10
 # This applies to an established connection. A new one may use the whole timeout: while a machine
@@ -66,7 +66,8 @@ class SharedSshConnection:
             left = self.seconds_left(deadline)
             try:
                 channel = self._open_session(
-                    connection, left if fresh else min(left, OPEN_CHANNEL_S)
+                    connection,
+                    left if fresh else min(left, OPEN_CHANNEL_S * timeout_factor(self.host)),
                 )
             except (Unreachable, TimedOut):
                 self.close_in_background(connection)
@@ -122,7 +123,7 @@ class SharedSshConnection:
     def _open_session(self, connection: Connection, timeout_s: float) -> Channel:
         again = Retrying(
             retry=retry_if_exception_type(ChannelException),  # refused, so nothing has run
-            stop=stop_after_delay(min(timeout_s, FREED_WITHIN_S)),
+            stop=stop_after_delay(min(timeout_s, FREED_WITHIN_S * timeout_factor(self.host))),
             wait=wait_fixed(0.1),
             reraise=True,
         )

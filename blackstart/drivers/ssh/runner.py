@@ -33,6 +33,7 @@ from blackstart.drivers.timeouts import (
 )
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.model.site.without_ssh import WITHOUT_SSH, ssh_none_cause
+from blackstart.pace import timeout_factor
 
 LOCAL_GRACE_S = 1.0
 
@@ -78,6 +79,7 @@ class SshRunner:
         If the host itself is at fault, the error's ``because`` names it as the cause.
         """
         link = self._link_for(host)
+        timeout_s *= timeout_factor(host)
         if link.target.sudo is None:
             return self._run_as_user(link, command, timeout_s, stdin)
         return link.target.sudo.run(

@@ -26,7 +26,7 @@ print_owner() {
     fi
     echo "container $engine $container"
     label='{{index .Config.Labels "com.docker.compose'
-    timeout 5 "$engine" inspect "$container" -f "name {{.Name}} $label.project\"}}/$label.service\"}}"'
+    timeout -k 1 5 "$engine" inspect "$container" -f "name {{.Name}} $label.project\"}}/$label.service\"}}"'
 aliases {{.Config.Hostname}}{{range .NetworkSettings.Networks}}{{range .Aliases}} {{.}}{{end}}{{end}}
 published{{range $port, $all := .NetworkSettings.Ports}}{{range $all}} {{$port}}={{.HostPort}}{{end}}{{end}}' \
         2>/dev/null || :

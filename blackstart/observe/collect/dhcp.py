@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import base64
 import shlex
-import time
 import zlib
 from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
@@ -30,6 +29,7 @@ from blackstart.errors import DriverError, Malformed, Rejected
 from blackstart.model.network.dhcp_facts import DhcpFacts
 from blackstart.model.values.observed import Observed, unknown_fact, unknown_record
 from blackstart.observe.collect.host.subject import derive_fact
+from blackstart.pace import scaled_monotonic
 
 # --- Fetching a DHCP server's configuration with every file that it includes
 
@@ -55,7 +55,7 @@ def parse_with_includes(
 
     ``root`` is the DHCP server's root directory, if it runs in a container. Raises ``DriverError``.
     """
-    end = time.monotonic() + timeout_s
+    end = scaled_monotonic() + timeout_s
     known: dict[str, tuple[File, ...]] = {}
     for _ in range(ROUNDS):
         files = DhcpConfigFiles(known)
@@ -67,7 +67,7 @@ def parse_with_includes(
         else:
             if not files.wanted:
                 return found
-        left_s = max(1.0, end - time.monotonic())
+        left_s = max(1.0, end - scaled_monotonic())
         known |= _fetch_files(runner, host, files.wanted, root, left_s)
     raise Rejected(
         f"the DHCP server's configuration includes are nested more than {ROUNDS} levels deep"

@@ -9,7 +9,6 @@ from __future__ import annotations
 import posixpath
 import re
 import shlex
-import time
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address
@@ -28,6 +27,7 @@ from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpLease
 from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Observed, unknown_fact, unknown_record
 from blackstart.observe.collect.dhcp import collect_isc_dhcpd, parse_with_includes
+from blackstart.pace import scaled_monotonic
 
 READ_S = 5
 ISC, KEA, PIHOLE, DNSMASQ = "dhcpd", "kea-dhcp4", "pihole-FTL", "dnsmasq"
@@ -78,11 +78,11 @@ def collect_dhcp_servers(
     servers count except those of host-internal bridges. Returns ``None`` if no known server assigns
     addresses.
     """
-    end = time.monotonic() + timeout_s
+    end = scaled_monotonic() + timeout_s
 
     def read_servers(*, serves_internal_bridge: bool) -> Iterator[DhcpFacts]:
         for server in (it for it in running if it.serves_internal_bridge == serves_internal_bridge):
-            left_s = end - time.monotonic()
+            left_s = end - scaled_monotonic()
             if left_s <= 0:
                 yield unknown_record(
                     DhcpFacts,

@@ -9,7 +9,6 @@ processors, and would delay each other on slow hosts.
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Any
@@ -19,7 +18,7 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable
 from blackstart.model.outages.subjects import host_batch_count
 from blackstart.model.results.cause import Cause
-from blackstart.pace import paced
+from blackstart.pace import paced, scaled_monotonic
 from blackstart.runtime.invocation import blackstart_command
 
 FACTS, HOSTS, READINESS = ALL = ("facts", "hosts", "readiness")
@@ -61,7 +60,7 @@ def take_snapshots(site: SiteDrivers, only: Collection[str] = ALL) -> Mapping[st
     }
     at_once = min(site.inventory.probing.looks_at_once, len(looks))
     times = host_batch_count(site.inventory)
-    end = time.monotonic() + WHOLE_S * times
+    end = scaled_monotonic() + WHOLE_S * times
     away = find_silent_endpoints(site.greetings)
     if not away and at_once < len(looks):
         return gather(looks, workers=at_once, timeout_s=LOOK_S * times * len(looks) / at_once)
@@ -72,7 +71,7 @@ def take_snapshots(site: SiteDrivers, only: Collection[str] = ALL) -> Mapping[st
         return gather(
             {name: partial(turns.take_snapshot, look) for name, look in looks.items()},
             workers=at_once,
-            timeout_s=end - time.monotonic() + GRACE_S,
+            timeout_s=end - scaled_monotonic() + GRACE_S,
         )
 
 

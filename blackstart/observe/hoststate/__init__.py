@@ -10,4 +10,5 @@ The host before a fault is the specification. docs/reference/comparison.md lists
 - ``compare`` is the pure comparison, and ``assessment`` turns it into findings: ``causes`` groups
   the losses, ``tolerances`` applies the inventory's ``tolerate:``, and ``logs`` finds the reasons.
 - ``diagnosis`` joins each loss of a boot with the other evidence, and derives its repair.
+- ``consequences`` finds the declared services that are not worth waiting for after a loss.
 """

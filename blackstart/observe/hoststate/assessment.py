@@ -171,6 +171,11 @@ class RecoveryAssessment:
                 if status is PendingReason.MISSING and self.changes.rebooted
                 if (seconds := idle_s(problem, self.before, self.after))
             },
+            frozenset(
+                loss.problem.key
+                for loss in self.losses
+                if all(problem.is_unconfirmed for problem in (loss.problem, *loss.consequences))
+            ),
         )
 
     def results(self, still_starting: Verdict = Verdict.FAIL) -> list[ItemResult]:

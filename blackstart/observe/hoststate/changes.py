@@ -44,6 +44,7 @@ class StateRegression(Record):
         final: Whether waiting cannot bring it back.
         looping: Whether it is in a restart loop, which may still end.
         is_recovering: Whether it is catching up, so that a timeout does not prove a loss.
+        is_unconfirmed: Whether it may have worked all along, which only a later read can show.
         due_s: Within how many seconds its present or next attempt will have ended, if known.
         ended_s: How many seconds ago it stopped, if the host has recorded that.
         began_at: The Unix time at which the kernel recorded it.
@@ -68,6 +69,7 @@ class StateRegression(Record):
     final: bool = Field(default=False, exclude=True)
     looping: bool = Field(default=False, exclude=True)
     is_recovering: bool = Field(default=False, exclude=True)
+    is_unconfirmed: bool = Field(default=False, exclude=True)
     due_s: float = Field(default=0.0, exclude=True)
     ended_s: float | None = Field(default=None, exclude=True)
     began_at: float | None = Field(default=None, exclude=True)

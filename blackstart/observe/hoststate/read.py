@@ -38,7 +38,7 @@ from blackstart.observe.hoststate.subjects.firewall import blocked_ports
 from blackstart.observe.hoststate.subjects.previous_boot import EDITED, killed_section
 from blackstart.observe.hoststate.subjects.units import section_without_idle_units
 from blackstart.observe.hoststate.subjects.workloads import needs_probe
-from blackstart.pace import paced
+from blackstart.pace import paced, timeout_factor
 from blackstart.secrets import resolve_path
 
 MAX_BYTES = 4 << 20
@@ -73,16 +73,16 @@ def build_script(wanted: Sequence[ScriptSection]) -> str:
     )
 
 
-def _run(runner: CommandRunner, host: str, wanted: Sequence[ScriptSection]) -> str:
+def _run(runner: CommandRunner, host: str, wanted: Sequence[ScriptSection]) -> HostScriptOutput:
     timeout_s = sections.max_duration_s(wanted) + sections.LOGIN_S
+    wanted = sections.scale_timeouts(wanted, timeout_factor(host))
     try:
-        return runner.run(
-            host, "exec sh -s", stdin=build_script(wanted), timeout_s=timeout_s
-        ).stdout
+        result = runner.run(host, "exec sh -s", stdin=build_script(wanted), timeout_s=timeout_s)
     except TimedOut as error:
         if not error.stdout:
             raise
-        return error.stdout
+        return _split(wanted, error.stdout)
+    return _split(wanted, result.stdout)
 
 
 def _split(wanted: Sequence[ScriptSection], text: str) -> HostScriptOutput:
@@ -246,7 +246,7 @@ class StateReader:
         if self.is_brief:
             adapted["units"] = section_without_idle_units(earlier.units.value if earlier else None)
         wanted = [adapted.get(section.name, section) for section in wanted]
-        output = _split(wanted, _run(self.runner, self.host, wanted))
+        output = _run(self.runner, self.host, wanted)
         state = HostState(
             **_parse(subjects, output),
             custom={name: _parse_subject(it, output) for name, it in custom.items()},
@@ -254,6 +254,11 @@ class StateReader:
             containers_read_at=_leading_time(output, "containers"),
         )
         return state, needs_probe(output)
+
+    @property
+    def _request_s(self) -> float:
+        """Return the timeout of one request, from which the agent derives those of its jobs."""
+        return REQUEST_S * max(self.slowness, timeout_factor(self.host))
 
     def _request(
         self,
@@ -272,7 +277,7 @@ class StateReader:
         containers = (state.containers.value or {}).items()
         return {
             **self.options.model_dump(include={"requests", "exclude_ports", "exclude_paths"}),
-            "timeout_s": REQUEST_S * self.slowness,
+            "timeout_s": self._request_s,
             "containers": {it.name: key for key, it in containers if it.status == "running"},
             "addresses": [it.partition("/")[0] for it in state.addresses.value or ()],
             "uplinks": state.uplink_addresses,
@@ -325,8 +330,7 @@ class StateReader:
             it.id: known[it.id] for it in questions if it.id in known and _timed_out(known[it.id])
         }
         questions = [it for it in questions if it.id not in lost]
-        timeout_s = REQUEST_S * self.slowness
-        return lost | self.outside.send(questions, held, timeout_s, _answered(earlier))
+        return lost | self.outside.send(questions, held, self._request_s, _answered(earlier))
 
 
 def _leading_time(output: HostScriptOutput, section: str) -> int:

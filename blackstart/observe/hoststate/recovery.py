@@ -85,6 +85,7 @@ class RecoverySample:
         due_s: Within how many seconds an item's present or next attempt will have ended.
         has_retried: Whether the read repeated the requests that had been refused.
         idle_s: For how many seconds nothing on the host will bring a missing item back.
+        unconfirmed: The problems that may turn out to be none, and then need no hold time.
     """
 
     began: float
@@ -94,6 +95,7 @@ class RecoverySample:
     due_s: Mapping[str, float] = field(default_factory=dict)
     has_retried: bool = False
     idle_s: Mapping[str, float] = field(default_factory=dict)
+    unconfirmed: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,7 +197,7 @@ def _ends_of_holds(
         key: later.began
         for earlier, later in pairwise(samples)
         for key, status in earlier.problems.items()
-        if status is not PendingReason.UNREAD
+        if status is not PendingReason.UNREAD and key not in earlier.unconfirmed
     }
     starts |= {key: _start_of(key, samples) for key in last.ages}
     return {key: at + policy.hold_s for key, at in starts.items() if key not in last.problems}

@@ -48,6 +48,15 @@ def idle_s(problem: StateRegression, before: HostState, after: HostState) -> flo
     return min(_seconds_until_actions(before, after))
 
 
+def host_idle_s(before: HostState, after: HostState) -> float:
+    """Return for how many seconds no job or manager on the host will start a stopped service."""
+    units = before.units.value.units if before.units.value else {}
+    has_maas = any(unit.is_up and "maas" in name for name, unit in units.items())
+    if before.clusters.known or has_maas or _has_container_manager(before):
+        return 0.0
+    return min(_seconds_until_actions(before, after))
+
+
 def _needs_an_action(problem: StateRegression, before: HostState, after: HostState) -> bool:
     """Return whether only a unit, a script or a job could restore an item, and no daemon."""
     if before.clusters.known:  # a cluster manager starts its resources when it sees fit

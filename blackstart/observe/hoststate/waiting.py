@@ -67,6 +67,7 @@ class HostRecoveryWaiter:
         readings: The reads that succeeded, from which ``outages`` computes recovery times.
         outcome: The assessment of the latest read, or its error.
         announce: Receives the text and the fix of each loss that is certain before the wait ends.
+        announced: The keys of the losses that it has received.
     """
 
     reader: StateReader
@@ -81,7 +82,7 @@ class HostRecoveryWaiter:
         default_factory=lambda: DriverError("not read yet")
     )
     announce: Callable[[str, str], None] | None = None
-    _announced: set[str] = field(default_factory=set)
+    announced: set[str] = field(default_factory=set)
 
     def run(
         self, sleep: Callable[[float], None], report: Callable[[str], None]
@@ -128,11 +129,12 @@ class HostRecoveryWaiter:
         if isinstance(self.outcome, RecoveryAssessment):
             self.readings.append(TimedHostRead(sample.began, sample.at, self.outcome))
             if isinstance(self.step, PollAgain):
-                self._announce_certain_losses(self.outcome)
+                self.announce_losses(self.outcome, certain_losses(self.samples, self.policy))
 
-    def _announce_certain_losses(self, result: RecoveryAssessment) -> None:
-        new = certain_losses(self.samples, self.policy) - self._announced
-        self._announced |= new
+    def announce_losses(self, result: RecoveryAssessment, keys: set[str]) -> None:
+        """Announce the losses with these keys, each only once."""
+        new = keys - self.announced
+        self.announced |= new
         if self.announce is None or not new:
             return
         losses = tuple(loss for loss in result.losses if loss.problem.key in new)

@@ -162,13 +162,17 @@ def wait_for_reboot(
         time.sleep(POLL_S)
 
 
-def wait_for_login(runner: CommandRunner, host: str, deadline: float) -> None:
+def wait_for_login(
+    runner: CommandRunner, host: str, deadline: float, may_return: Callable[[], bool]
+) -> None:
     """Wait until a guest or neighbour accepts a login; the run reports one that does not."""
     while time.monotonic() < deadline:
         with suppress(DriverError):
             read_boot(runner, host)
             return
         runner.forget(host)
+        if not may_return():
+            return
         time.sleep(POLL_S)
 
 

@@ -69,6 +69,8 @@ class HostObservation(Record):
     moves: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     """What has moved away from this host, by the same neighbours."""
     dns_losses: tuple[DnsLoss, ...] = ()
+    lost_subjects: tuple[str, ...] = ()
+    """The declared services that are down until one of this host's losses is repaired."""
 
 
 class HostObservations(Record):

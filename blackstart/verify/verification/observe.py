@@ -127,7 +127,8 @@ def observe_site(
     seen = without_repeated_losses({host: neighbourhood.complete(host, seen) for host in seen})
     errors = {host: str(error) for host, error in failures.items()}
     unread = _unread_findings(neighbourhood, failures, reachable)
-    services = _ask_services(site, errors, _startup_left_s(request, seen))
+    lost = {name for observed in seen.values() for name in observed.lost_subjects}
+    services = _ask_services(site, errors, _startup_left_s(request, seen), lost, report)
     expected = [finding for finding in request.expected if finding.target not in errors]
     items = read_items(site, request.drills, expected)
     for finding in expected:
@@ -209,9 +210,13 @@ def _startup_left_s(
 
 
 def _ask_services(
-    site: SiteDrivers, unreachable: Collection[str], startup_left_s: Mapping[str, float]
+    site: SiteDrivers,
+    unreachable: Collection[str],
+    startup_left_s: Mapping[str, float],
+    lost: Collection[str],
+    report: Callable[[str], None],
 ) -> tuple[Finding, ...]:
-    """Ask the services; those of a host that has just rebooted get time to answer."""
+    """Ask the services; those of a host that has just rebooted get time, unless ``lost``."""
     inventory, began = site.inventory, site.clock.monotonic()
     names = services_to_ask(inventory)
     answers: dict[str, ProbeResult | Exception] = {}
@@ -228,8 +233,10 @@ def _ask_services(
         waiting = [
             it
             for it in waiting
-            if isinstance(answer := answers[it], ProbeResult) and not answer.ok
+            if isinstance(answer := answers[it], ProbeResult) and not answer.ok and it not in lost
             if (host := (service := inventory.services[names[it]]).host) and host in startup_left_s
             if site.clock.monotonic() - began < min(service.budget, startup_left_s[host])
         ]
+        if waiting:
+            report(f"waiting for {', '.join(waiting)} to respond")
     return tuple(service_findings(inventory, answers, unreachable))

@@ -10,7 +10,7 @@ age=$((${uptime%.*} - ${ticks:-0} / 100))
 echo "$boot"
 echo "$age"
 id -u
-timeout 5 systemctl is-system-running 2>/dev/null
+timeout -k 1 5 systemctl is-system-running 2>/dev/null
 :
 
 #: shutdown

@@ -20,6 +20,7 @@ from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.compare import without_variation
 from blackstart.observe.hoststate.comparison import rules_for
+from blackstart.observe.hoststate.consequences import lost_subjects
 from blackstart.observe.hoststate.diagnosis import read_causes
 from blackstart.observe.hoststate.dns_losses import DnsLoss, dns_losses
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, HostState
@@ -126,6 +127,7 @@ class _ComparisonResults:
     beside: dict[str, ComparisonCoverage] = field(default_factory=dict)
     moves: dict[str, tuple[str, ...]] = field(default_factory=dict)
     dns_losses: list[DnsLoss] = field(default_factory=list)
+    lost_subjects: list[str] = field(default_factory=list)
 
     def add(self, findings: Iterable[Finding]) -> None:
         """Add findings; an item that several reboots have lost is reported once."""
@@ -197,6 +199,7 @@ class HostObserver:
             beside=judged.beside,
             moves=judged.moves,
             dns_losses=tuple(judged.dns_losses),
+            lost_subjects=tuple(judged.lost_subjects),
         )
 
     def _read_state(self, latest: HostStateSnapshot | None) -> HostState:
@@ -236,6 +239,7 @@ class HostObserver:
             self._summarise(result, comparer, judged)
         judged.accepted += accepted
         judged.dns_losses += dns_losses(result)
+        judged.lost_subjects += lost_subjects(self.inventory, result)
         if judged.boot is not None and good.beside is None:
             judged.boot = judged.boot.with_accepted(problem.key for problem in accepted)
         if kept := losses.state_to_keep(good, result, now):

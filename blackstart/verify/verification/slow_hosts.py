@@ -9,7 +9,7 @@ from blackstart.model.results.cause import Cause
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.text import join_first
-from blackstart.pace import MOST, SLOWNESS, VARIABLE
+from blackstart.pace import VARIABLE, suggested_slowness
 
 _NO_ANSWER = re.compile(r"no answer within \d+ s")
 """Matches a timeout in the message of a check that has not passed its cause on."""
@@ -31,7 +31,7 @@ def with_timeout_cause(findings: Sequence[Finding], command: str) -> list[Findin
         "timeouts",
         f"{join_first(targets, _MAX_NAMES)} could not be read in time; a host or this computer "
         "may be overloaded",
-        f"{VARIABLE}={min(4 * SLOWNESS, MOST):g} {command}",
+        f"{suggested_slowness()} {command}",
         timed_out=True,
     )
     return [

@@ -62,7 +62,7 @@ fetch() {
             ${ca:+--cacert "$ca"} ${unverified:+-k} ${2:+-d "$2"} ${3:+--connect-to "::$3"} --url "$1")
         status=$?
     else
-        reply=$(timeout @SECONDS@ wget --no-config -q -t 1 -O - --save-headers --content-on-error \
+        reply=$(timeout -k 1 @SECONDS@ wget --no-config -q -t 1 -O - --save-headers --content-on-error \
             --no-proxy --no-hsts ${ca:+--ca-certificate "$ca"} ${unverified:+--no-check-certificate} \
             ${2:+--post-data "$2"} ${cert:+--certificate "$cert" --private-key "$key"} -- "$1" 2>/dev/null)
         status=$?

@@ -36,8 +36,8 @@ ip -o address show | while read -r _ _ _ line _; do echo "address ${line%/*}"; d
 {
     # shellcheck disable=SC2086 # one argument for each process
     journalctl -b -q -o cat -n 10000 SYSLOG_IDENTIFIER=Keepalived_vrrp $processes
-    [ -z "$engine" ] || timeout 5 "$engine" logs --tail 10000 \
-        --since "$(timeout 5 "$engine" inspect -f '{{json .State.StartedAt}}' "$container" | tr -d '"')" \
+    [ -z "$engine" ] || timeout -k 1 5 "$engine" logs --tail 10000 \
+        --since "$(timeout -k 1 5 "$engine" inspect -f '{{json .State.StartedAt}}' "$container" | tr -d '"')" \
         "$container" 2>&1
 } 2>/dev/null | sed -nE '/ [Ee]ntering |VRRP_Script\(|for tracked process|effective priority/s/^/log /p' |
     tail -n 1000

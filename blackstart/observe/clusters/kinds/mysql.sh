@@ -67,7 +67,7 @@ query() {
     set -- sh -c 'exec "$(command -v mariadb || command -v mysql)" "$@"' sh "$login" \
         --connect-timeout=5 --protocol=socket -u "$user" -S "$socket" -BEe "$statements"
     [ -z "$engine" ] || set -- "$engine" exec "$container" "$@"
-    timeout 8 "$@" 2>&1 || echo 'ERROR'
+    timeout -k 1 8 "$@" 2>&1 || echo 'ERROR'
 }
 has_native=''
 for pid in $(servers mariadbd mysqld); do

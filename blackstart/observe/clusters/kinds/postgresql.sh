@@ -46,13 +46,13 @@ query() {
     set -- -XAtqw -F ' ' -h "$socket" -p "$port" -U "$user" -d postgres \
         -v ON_ERROR_STOP=1 @COMMANDS@
     if [ -n "$engine" ]; then
-        timeout 8 "$engine" exec -u "$uid" "$container" psql "$@"
+        timeout -k 1 8 "$engine" exec -u "$uid" "$container" psql "$@"
         return
     fi
     client=$(readlink "/proc/$pid/exe"); client=${client%/*}/psql
     [ -x "$client" ] || client=psql
     # Entering the mount namespace reaches a socket in a private /tmp.
-    timeout 8 nsenter -t "$pid" -m -S "$uid" -G "$gid" "$client" "$@"
+    timeout -k 1 8 nsenter -t "$pid" -m -S "$uid" -G "$gid" "$client" "$@"
 }
 running=''
 for pid in $(servers postgres postmaster); do

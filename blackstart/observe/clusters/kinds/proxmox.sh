@@ -7,7 +7,7 @@ read -r line _ </proc/uptime; echo "uptime $line"
 date '+now %s'
 sed 's/^/config /' /etc/corosync/corosync.conf; echo
 device=$(sed -n 's/^[[:space:]]*host:[[:space:]]*//p' /etc/corosync/corosync.conf)
-case $device in *[a-z]*) timeout 5 getent ahosts "$device" | sed 's/^/device /' ;; esac
+case $device in *[a-z]*) timeout -k 1 5 getent ahosts "$device" | sed 's/^/device /' ;; esac
 [ -O / ] || echo 'login unprivileged'
 grep -qsx corosync /proc/[0-9]*/comm || exit 0
 echo 'daemon running'

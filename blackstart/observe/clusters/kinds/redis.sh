@@ -26,7 +26,7 @@
 query() {
     set -- bash -c @CLIENT@ bash "$address" "$port" "$@"
     [ -z "$engine" ] || set -- nsenter -t "$pid" -n "$@"
-    [ "$address" = 127.0.0.1 ] || set -- timeout 4 "$@"
+    [ "$address" = 127.0.0.1 ] || set -- timeout -k 1 4 "$@"
     password=$password "$@"
 }
 # `setting FILE NAMES` prints the arguments of the last directive with one of these names.
@@ -86,7 +86,7 @@ describe_data() {
 describe_settings() {
     {
         cat "$config"; echo
-        [ -z "$engine" ] || timeout 5 "$engine" inspect "$container" -f '{{range .Args}} {{.}}{{end}}' |
+        [ -z "$engine" ] || timeout -k 1 5 "$engine" inspect "$container" -f '{{range .Args}} {{.}}{{end}}' |
             awk '{ gsub(/[ \t]--/, "\n") } 1'
     } | tr -d "\"'" | awk -v config="$config" '{ $1 = tolower($1); value[$1] = $2 }
         config == "/dev/null" && /\.conf$/ { value["include"] = $NF }

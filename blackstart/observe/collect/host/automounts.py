@@ -13,7 +13,7 @@ from blackstart.model.snapshots.facts import Mount, Observed
 from blackstart.observe.collect.host.mounts import READ_S
 from blackstart.observe.collect.host.state import collect_mounts
 from blackstart.observe.collect.host.subject import Lines
-from blackstart.pace import paced_seconds
+from blackstart.pace import paced_seconds, timeout_factor
 
 MOUNT_S = paced_seconds(2 * READ_S)
 AUTOMOUNTS = shell_section(
@@ -39,6 +39,7 @@ def collect_after_automount(
 
     Raises ``DriverError``.
     """
-    command = "".join(f"({mount_probe_command(path, MOUNT_S)}) & " for path in paths) + "wait"
+    mount_s = MOUNT_S * timeout_factor(host)
+    command = "".join(f"({mount_probe_command(path, mount_s)}) & " for path in paths) + "wait"
     runner.run(host, command, timeout_s=MOUNT_S + LOGIN_S)
     return collect_mounts(runner, host, timeout_s=MOUNT_S + LOGIN_S)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
@@ -49,7 +48,7 @@ from blackstart.observe.collect.host.upgrades import UPGRADES
 from blackstart.observe.collect.host.ups import UPS
 from blackstart.observe.collect.host.volatile_files import VOLATILE_FILES
 from blackstart.observe.collect.host.wireguard import WIREGUARD
-from blackstart.pace import paced
+from blackstart.pace import paced, scaled_monotonic
 
 SUBJECTS = (
     *(MACHINE, KERNEL, NETWORK, IFUPDOWN, NETWORKS, STORAGE, MOUNTS, NAMES, UNITS, DOCKER, PODMAN),
@@ -97,7 +96,7 @@ class HostBootFactsCollector:
         whole_s = self.reachability.cap_timeout(
             self.deadline_s * (1 + host_batch_count(self.inventory))
         )
-        until = time.monotonic() + whole_s
+        until = scaled_monotonic() + whole_s
         look = partial(collect_boot_facts, timeout_s=bound_s, until=until, sections=self.sections)
         answers = gather(
             {
@@ -128,8 +127,8 @@ def collect_boot_facts(
     """Run the boot script on one host, with a timeout of ``timeout_s``, and parse its facts.
 
     If the host does not answer, every fact is an error. Sections that did not finish are retried
-    until the monotonic time ``until``, as long as each retry finishes at least one. The section
-    that was interrupted is retried last, because it may hang forever.
+    until ``scaled_monotonic`` reaches ``until``, as long as each retry finishes at least one. The
+    section that was interrupted is retried last, because it may hang forever.
     """
     answers: dict[str, SectionOutput] = {}
     left = sections
@@ -138,7 +137,7 @@ def collect_boot_facts(
             found = run(runner, host, left, timeout_s=timeout_s)
             answers |= found
             late = [item for item in left if not found[item.name].has_finished]
-            timeout_s = min(timeout_s, until - time.monotonic())
+            timeout_s = min(timeout_s, until - scaled_monotonic())
             if len(late) == len(left) or timeout_s <= 0:
                 break
             left = tuple(sorted(late, key=lambda item: found[item.name].error == CUT_OFF))

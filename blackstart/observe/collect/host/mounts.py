@@ -275,8 +275,7 @@ MOUNTS = FactTopic(
             "content",
             READ_S + 3,
             for_each_mount_script("content"),
-            source="/proc/self/mounts, listing each mount with a timeout of "
-            f"{paced_seconds(READ_S)} s",
+            source="/proc/self/mounts, listing each mount with a timeout",
         ),
     ),
     {FSTAB: "table", CRYPTTAB: "all"},

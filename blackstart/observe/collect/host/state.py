@@ -32,7 +32,6 @@ from blackstart.model.snapshots.facts import (
 from blackstart.model.values.ip_addresses import canonical_address, family
 from blackstart.observe.collect.host.mounts import READ_S, for_each_mount_script
 from blackstart.observe.collect.host.subject import FactParser, Lines
-from blackstart.pace import paced_seconds
 
 MOST_OOM_LINES = 50
 # The first line of every boot: without it the journal is not complete for this boot.
@@ -58,7 +57,7 @@ MOUNTS = shell_section(
     "mounts",
     READ_S + 3,
     for_each_mount_script("answers", OPEN=wait_for_open_command("$1")),
-    source=f"/proc/self/mounts, reading each mount with a timeout of {paced_seconds(READ_S)} s",
+    source="/proc/self/mounts, reading each mount with a timeout",
 )
 STATE = (
     builtin_section(

@@ -13,13 +13,13 @@ from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, ScriptSection, Sec
 from blackstart.errors import DriverError
 from blackstart.model.results.cause import Cause
 from blackstart.model.values.observed import Observed
-from blackstart.pace import VARIABLE
+from blackstart.pace import suggested_slowness, timeout_factor
 
 T = TypeVar("T")
 _TIMEOUT = re.compile(r"no answer within \d+ s")
 FIX = (
-    "run the command again when the host is less busy, or double every timeout with the "
-    f"environment variable {VARIABLE}=2"
+    "run the command again when the host is less busy, or raise every timeout with the "
+    f"environment variable {suggested_slowness()}"
 )
 
 
@@ -42,7 +42,7 @@ def run_with_retry(
             answers |= run(runner, host, late, timeout_s=timeout_s)
     for section in late:
         if answers[section.name].is_late:
-            limit_s = min(section.seconds or timeout_s, timeout_s)
+            limit_s = min(section.seconds or timeout_s, timeout_s) * timeout_factor(host)
             error = f"no answer within {limit_s:.0f} s"
             answers[section.name] = replace(answers[section.name], error=error, timed_out=True)
     return answers

@@ -176,6 +176,8 @@ def _report(pair: ServiceBeforeAfter, signs: Sequence[BehaviourDifference]) -> N
     undecided = max(signs, key=lambda sign: sign.due_s, default=None)
     if undecided is not None and undecided.due_s:
         text, fields = f"{name} {undecided.text}", _fields(pair, undecided)
+        # An error that may still repeat is a symptom. A write that is yet to be seen is none.
+        fields["is_unconfirmed"] = all(sign.has_ended for sign in signs if sign.due_s)
         comparison.add_pending(PART, text, due_s=undecided.due_s, is_recovering=True, **fields)
         return
     is_copy = comparison.rules.isolated or comparison.rules.older

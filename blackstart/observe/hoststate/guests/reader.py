@@ -26,7 +26,7 @@ from blackstart.observe.hoststate.guests.screenshots import (
 from blackstart.observe.hoststate.logs import clean, read_logs
 from blackstart.observe.hoststate.model import UNAVAILABLE, HostState
 from blackstart.observe.hoststate.read import GUESTS_S, RUNNING, StateReader
-from blackstart.pace import paced
+from blackstart.pace import paced, timeout_factor
 
 AT_ONCE = 6
 """The most guests of one hypervisor that are read at a time; its connection has eight sessions."""
@@ -114,7 +114,9 @@ class HypervisorReader:
 
     def _probe(self, node: str, **request: Any) -> dict[str, Any] | str:
         agent = self._agents.setdefault(node, remote.RemoteAgentRunner(PROBE))
-        return agent.run(self.runner, node, {"timeout_s": QUERY_S, **request})
+        return agent.run(
+            self.runner, node, {"timeout_s": QUERY_S * timeout_factor(node), **request}
+        )
 
     def _follow(
         self, earlier: Mapping[str, GuestState], guests: Mapping[str, GuestState], since: int

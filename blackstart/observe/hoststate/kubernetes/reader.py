@@ -24,7 +24,7 @@ from blackstart.observe.hoststate.model import (
     ServiceRequest,
 )
 from blackstart.observe.hoststate.remote import RemoteAgentRunner
-from blackstart.pace import paced
+from blackstart.pace import paced, timeout_factor
 
 PROBE = "blackstart.observe.hoststate.kubernetes.probe"
 API_S = paced(20.0)
@@ -63,7 +63,9 @@ class KubernetesReader:
         earlier: list[ServiceRequest] | None,
     ) -> KubernetesReadResult:
         """Read the cluster. ``earlier`` are the baseline's questions, if this read has one."""
-        report = self._probe.run(runner, host, {"timeout_s": API_S, "risks": earlier is None})
+        report = self._probe.run(
+            runner, host, {"timeout_s": API_S * timeout_factor(host), "risks": earlier is None}
+        )
         if not report:
             return KubernetesReadResult()
         if isinstance(report, dict) and "cluster" in report:

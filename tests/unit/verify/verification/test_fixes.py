@@ -56,7 +56,7 @@ def test_verify_groups_ssh_timeouts_of_one_host_and_suggests_longer_timeouts(hom
     ]
     done = home.run("verify")
     assert (done.exit_code, "overloaded: 5 checks unproven" in done.output) == (3, True)
-    assert "fix: BLACKSTART_SLOWNESS=4 blackstart verify" in done.output
+    assert "fix: BLACKSTART_SLOWNESS=16 blackstart verify" in done.output
 
 
 def test_verify_prints_the_long_fix_of_a_critical_failure_in_full_despite_many_warnings(home):

@@ -8,6 +8,7 @@ import pytest
 
 from blackstart.observe.hoststate.agent.behaviour_roles import count_writes
 from blackstart.observe.hoststate.behaviour.history import with_history
+from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy, WaitFinished, next_step
 from tests.support.states.after_fault import AGE, ON_SHARE, after_fault
 from tests.support.states.behaviour_states import APP, NOW, host, outcome, service
 
@@ -48,6 +49,23 @@ IDLE = writes(201, 830, 600)
 )
 def test_steady_writer_is_lost_if_it_stays_idle_after_an_error_about_the_fault(was, now, expected):
     assert outcome(after_fault(was, now, ON_SHARE)) == expected
+
+
+@pytest.mark.parametrize(
+    ("first", "is_finished"),
+    [
+        pytest.param(writes(240, 990, 600) | PAUSED, True, id="its writes were only undated"),
+        pytest.param(IDLE | PAUSED, False, id="it was seen to be idle"),
+    ],
+)
+def test_writer_needs_a_hold_time_only_if_it_had_stopped(first, is_finished):
+    samples = [
+        after_fault(STEADY, now, ON_SHARE).sample(at, at + 1, has_retried=False)
+        for at, now in ((0, first), (4, writes(250, 995, 990) | PAUSED))
+    ]
+    assert samples[0].problems
+    step = next_step(samples, RecoveryWaitPolicy(deadline=300, hold_s=30, settle_s=30))
+    assert isinstance(step, WaitFinished) is is_finished
 
 
 def test_loss_quotes_the_error():
