@@ -596,11 +596,38 @@ def suite_time(result: dict[str, Any]) -> Iterator[str]:
         yield goal("at most 0.85 times the baseline", ratio <= 0.85, f"{ratio:.2f}")
 
 
+def after_reboot(result: dict[str, Any]) -> Iterator[str]:
+    """Format the time from a reboot to its verdict, and the verdicts on a busy computer."""
+    yield "A Debian 12 home server in a container is rebooted, and `verify --after reboot` runs"
+    yield "once it has started, with the default hold time. Each figure is one run. The benchmark"
+    yield "needs a suite of test hosts that is not part of this repository."
+    if current := result.get("current"):
+        yield f"\n| version | {' | '.join(current['cases'])} |"
+        yield "|---|---|---|---|"
+        for part, title in (("current", "now"), ("baseline", "previous release, all at once")):
+            if part in result:
+                rows = result[part]["cases"].values()
+                cells = (f"{row['after']} in {row['after_s']:.0f} s" for row in rows)
+                yield f"| {title} | {' | '.join(cells)} |"
+        healthy, *broken = current["cases"].values()
+        ratio = max(row["after_s"] for row in broken) / healthy["after_s"]
+        is_right = healthy["after"] == "GO" and all(row["after"] == "NO-GO" for row in broken)
+        why = f"{ratio:.2f} times" if is_right else "a verdict is wrong"
+        yield goal("a NO-GO within 1.2 times the time of a GO", is_right and ratio <= 1.2, why)
+    if busy := result.get("busy"):
+        rows = busy["cases"].values()
+        passed = sum(row["before"] == row["after"] == "GO" for row in rows)
+        yield f"\nBeside {busy['processes']} busy processes, {passed} of {len(rows)} simultaneous"
+        yield "healthy reboots got GO from both `--before` and `--after`."
+        yield goal("GO for each healthy reboot under load", passed == len(rows), f"only {passed}")
+
+
 COMMANDS: Sections = {
     "first_drill": ("From a clone to the report", first_drill),
     "overhead": ("Overhead of a drill", overhead),
     "verify": ("Verification of a site", verify),
     "releases": ("One host, compared with an earlier release", releases),
+    "after_reboot": ("From a reboot to its verdict", after_reboot),
     "stored_drills": ("Years of stored drills", stored_drills),
     "twin": ("Booting a twin", twin_summary),
     "races": ("Finding boot races", races),
