@@ -51,7 +51,6 @@ class AddressEntry(NamedTuple):
     source: AddressEvidence
 
 
-@lru_cache(maxsize=4096)
 def parse_ip_address(text: str) -> Ip | None:
     """Parse an IP address, ignoring a prefix length, zone or brackets; ``None`` for a name."""
     address = address_or_none(text.partition("/")[0].strip("[]").partition("%")[0])

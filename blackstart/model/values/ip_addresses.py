@@ -7,6 +7,7 @@ it.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 Ip = IPv4Address | IPv6Address
@@ -53,6 +54,7 @@ def parse_proc_net_address(text: str) -> Ip:
     return mapped or address
 
 
+@lru_cache(maxsize=4096)
 def address_or_none(text: str) -> Ip | None:
     """Parse an IP address; return ``None`` for any other text, such as a host name."""
     try:
