@@ -48,6 +48,7 @@ LONG = frozenset(
         *("cli/test_verify", "cli/test_verify_isolation", "predict/forecast/test_predict"),
         *("plugin/test_plugin", "predict/power/test_outlook", "reports/test_browser"),
         *("reports/test_report", "project/test_stored", "project/test_wheel"),
+        *("checks/test_every_check_can_fail", "drills/invariants/test_missing_evidence"),
     )
 )
 """Slow files of unit tests. They start early, so that no worker finishes long after the others."""
