@@ -86,7 +86,7 @@ def run(monkeypatch, tmp_path):
         for owner, name, value in (
             *((module, "time", twin) for module in (boot, console, trial)),
             (boot, "SshRunner", lambda _: twin),
-            (trial, "Machine", twin.power_on),
+            (trial, "TwinVm", twin.power_on),
             (trial, "describe", lambda *_: twin_host.host()),
             (trial, "boot_order", lambda _: [0]),
             (trial.stored, "save_order", lambda *_: None),
