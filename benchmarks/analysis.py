@@ -18,7 +18,7 @@ import results
 
 from blackstart.cli.main import GC_THRESHOLD
 from blackstart.model.hosts.boot import FstabLine
-from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import GuestFacts, ProxmoxClusterFacts, SiteFacts
@@ -149,7 +149,7 @@ def inputs(guests: int) -> BootGraphInputs:
             name: HostNameResolution(table=seen({}), resolvers=seen(resolvers))
             for name in site.nodes
         },
-        stores=seen((StorageDefinition(name="local", kind="dir", path="/var/lib/vz"),)),
+        stores=seen((ProxmoxStorageConfig(name="local", kind="dir", path="/var/lib/vz"),)),
         high_availability=seen(HaManagerState(managed=(), maintenance=(), disarmed=False)),
     )
 

@@ -18,7 +18,7 @@ from host_state import run, seconds
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
 from blackstart.observe.hoststate.guests import reader as guest_reader
-from blackstart.observe.hoststate.readers import HostReader, host_readers
+from blackstart.observe.hoststate.readers import HostAndGuestStateReader, host_readers
 
 ROUNDS = 5
 SIZES = (3, 30)
@@ -37,7 +37,7 @@ incus image delete guest-bench
 """
 
 
-def measure(reader: HostReader, size: int) -> dict[str, list[float]]:
+def measure(reader: HostAndGuestStateReader, size: int) -> dict[str, list[float]]:
     """Time the parallel and the serial read in alternation."""
     baseline = reader.read_baseline()
     if len(baseline.guest_states) != size:

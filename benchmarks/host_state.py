@@ -20,7 +20,7 @@ import results
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.observe.hoststate.readers import reader_for
 
 ROUNDS = 7
@@ -74,7 +74,7 @@ def seconds(function: Callable[[], object]) -> float:
     return time.perf_counter() - began
 
 
-def measure(reader: StateReader) -> dict[str, Any]:
+def measure(reader: HostStateReader) -> dict[str, Any]:
     """Time the reader and the plain script in alternation."""
     baseline = reader.read_baseline()
     script = plain_script(baseline)
@@ -91,7 +91,7 @@ def measure(reader: StateReader) -> dict[str, Any]:
     }
 
 
-def run(reader: StateReader, script: str) -> None:
+def run(reader: HostStateReader, script: str) -> None:
     """Run a shell script on the reader's host."""
     reader.runner.run(reader.host, "sh -s", stdin=script, timeout_s=900)
 

@@ -31,7 +31,7 @@ SIZES, ROUNDS, REPLICAS = (50, 500), 9, 2
 KINDS = "nodes,pods,services,deployments,statefulsets,daemonsets,ingresses"
 
 
-class CountingApi(api.ApiServerConnection):
+class CountingApi(api.KubernetesApiConnection):
     """A client that counts its requests."""
 
     requests = 0
@@ -84,7 +84,7 @@ def add_applications(plane: ControlPlane, numbers: range) -> None:
 def read_and_compare(plane: ControlPlane, pods: int) -> int:
     """Read the cluster as a baseline does, compare it with itself, and return the requests."""
     with closing(CountingApi(api.Kubeconfig(str(plane.directory / "admin.yaml")), 60)) as client:
-        report = main._ClusterReader(client, api.DISTRIBUTIONS[0], is_server=True).read(
+        report = main._KubernetesClusterReader(client, api.DISTRIBUTIONS[0], is_server=True).read(
             with_risks=True
         )
     state = HostState(**describe_node(report, HostState(), None).parts)

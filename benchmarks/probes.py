@@ -30,7 +30,7 @@ import results
 from own_core import OwnCore
 
 from blackstart.drivers.time import SystemClock
-from blackstart.observe.probes.icmp import EchoSocket, IcmpProbe
+from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe
 from blackstart.observe.probes.runner import ProbeRunner
 
 SIZES = (100, 500, 1000, 2000)
@@ -78,7 +78,7 @@ def late_ms(asked: Asked) -> float:
 
 def blackstart(count: int, own: bool = False) -> tuple[Asked, float, int]:
     """The runner of the drills. Returns what it asked, its processor seconds, and the missed."""
-    sockets = EchoSocket()
+    sockets = IcmpEchoSocket()
     core = OwnCore(SECONDS, under_way=lambda: bool(sockets._waiting)) if own else None
     asyncio.set_event_loop_policy(core)
     probes = [IcmpProbe(f"icmp {at}", at, at, TIMEOUT_S, sockets) for at in targets(count)]

@@ -24,23 +24,23 @@ from typing import Any
 import results
 from twin import TIMEOUT_S, delayed
 
-from blackstart.copies.twin.blocks import BlockCache
+from blackstart.copies.twin.blocks import DiskBlockCache
 from blackstart.copies.twin.emulator import X86, QemuBuild
 from blackstart.copies.twin.guests import images, proxmox, sibling
-from blackstart.copies.twin.guests.answers import LiveVmAddress, LiveVmResponses
-from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.guests.answers import LiveVmAddress, LiveVmProbeResults
+from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.copies.twin.machine import TwinVm
 from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.practice.rack.phases import PhaseProgress
+from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.twin_demo import host as demo
 from blackstart.practice.rack.twin_demo.tour import prepare
 from tests import programs
 
 MAC, ADDRESS = "52:54:00:00:00:10", IPv4Interface("10.0.2.15/24")
-ANSWERS = LiveVmResponses((LiveVmAddress(MAC, ADDRESS, (22,), str(ADDRESS.network[2])),))
-HYPERVISOR = HostProfile(X86, 0, 0, 1, (), (), ())
+ANSWERS = LiveVmProbeResults((LiveVmAddress(MAC, ADDRESS, (22,), str(ADDRESS.network[2])),))
+HYPERVISOR = HostHardwareProfile(X86, 0, 0, 1, (), (), ())
 
 
 class LocalMachine(TwinVm):
@@ -62,7 +62,10 @@ def boot(kind: type[TwinVm], emulator: QemuBuild, server: SshTarget, image: Path
         began = time.monotonic() if kind is LocalMachine else began
         plan = guest.plan(sibling.as_host(vm, ANSWERS, HYPERVISOR), emulator, demo.MEMORY_MIB, 1)
         reader = RemoteDiskReader(partial(runner.stream, "node", timeout_s=60), guest.paths)
-        with closing(BlockCache(reader, guest.files, 4 << 30)) as cache, kind(plan, cache) as twin:
+        with (
+            closing(DiskBlockCache(reader, guest.files, 4 << 30)) as cache,
+            kind(plan, cache) as twin,
+        ):
             while time.monotonic() - began < TIMEOUT_S:
                 with suppress(OSError):
                     twin.network.connect(str(ADDRESS.ip), 22, 1).close()
@@ -79,7 +82,7 @@ def main() -> None:
     programs.to_path()
     from tests.support.servers.sshd import running  # noqa: PLC0415 - looks for sshd when imported
 
-    base, emulator = prepare(PhaseProgress())
+    base, emulator = prepare(PhaseProgressDisplay())
     runs: dict[str, list[float]] = defaultdict(list)
     with (
         TemporaryDirectory(dir="/var/tmp") as scratch,

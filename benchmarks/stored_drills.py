@@ -27,7 +27,7 @@ from one_host import one_host
 from verify import Usage, measure
 
 from blackstart.drills.safety import journal
-from blackstart.drills.safety.chain import DrillChainLink
+from blackstart.drills.safety.chain import DrillHashChainLink
 from blackstart.reports.drill.summary import write_summary
 
 COUNTS = (50, 500)
@@ -42,7 +42,7 @@ EXIT_CODES = {"drill": 0, "verify": 1}
 def store_copies(drill: Path, drills: Path, count: int) -> None:
     """Store copies of a drill for the days before it, with valid journals that form a chain."""
     begin, *entries = journal.read(drill / journal.FILE_NAME).entries
-    link, clock = DrillChainLink(1), SimpleNamespace()
+    link, clock = DrillHashChainLink(1), SimpleNamespace()
     for days in range(count, 0, -1):
         function, _, target = begin.data["scenario"].partition("[")
         name = f"{function}_{days % SCENARIOS}".removesuffix("_0")
@@ -52,14 +52,14 @@ def store_copies(drill: Path, drills: Path, count: int) -> None:
         scenario, file = f"{name}[{target}", begin.data["test"].partition("::")[0]
         own = {"scenario": scenario, "test": f"{file}::{scenario}", "chain": link.document()}
         with patch("os.fsync"):
-            writer = journal.Journal(copy, clock)
+            writer = journal.DrillJournal(copy, clock)
             for entry in (begin, *entries):
                 clock.wall = partial(float, entry.wall - days * DAY_S)
                 clock.monotonic = partial(float, entry.at)
                 last = writer.write(entry.step, **entry.data | (own if entry is begin else {}))
             writer.close()
             write_summary(copy)
-        link = DrillChainLink(link.number + 1, copy.name, last.hash)
+        link = DrillHashChainLink(link.number + 1, copy.name, last.hash)
 
 
 def run(prefix: list[str], site: Path, command: str) -> Usage:

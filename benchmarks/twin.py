@@ -31,8 +31,8 @@ from tempfile import TemporaryDirectory
 import results
 
 from blackstart.copies.twin import hardware
-from blackstart.copies.twin.blocks import BlockCache, Key
-from blackstart.copies.twin.boot import TwinBoot, TwinBootExpectations, twin_target
+from blackstart.copies.twin.blocks import DiskBlockCache, Key
+from blackstart.copies.twin.boot import TwinBootExpectations, TwinBootWatcher, twin_target
 from blackstart.copies.twin.comparison import MachineBaseline
 from blackstart.copies.twin.host import describe
 from blackstart.copies.twin.machine import TwinVm, TwinVmSpec
@@ -40,8 +40,8 @@ from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.read import StateReader
-from blackstart.practice.rack.phases import PhaseProgress
+from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.twin_demo import host as demo
 from blackstart.practice.rack.twin_demo.tour import prepare
 from blackstart.runtime.invocation import module_command
@@ -103,11 +103,11 @@ def boot(  # noqa: PLR0913
     began, cpu = time.monotonic(), time.process_time()
     with closing(SshRunner({"disk": server})) as runner:
         reader = RemoteDiskReader(partial(runner.stream, "disk", timeout_s=60), [str(disk)])
-        with closing(BlockCache(reader, disks, 4 << 30)) as cache:
+        with closing(DiskBlockCache(reader, disks, 4 << 30)) as cache:
             threading.Thread(target=cache.prefetch, args=(prefetch,), daemon=True).start()
             LocalMachine.disk = disk
             with (LocalMachine if local else TwinVm)(plan, cache) as machine:
-                TwinBoot(machine, expected, lambda _: None, lambda _: None).wait_for_login()
+                TwinBootWatcher(machine, expected, lambda _: None, lambda _: None).wait_for_login()
                 with closing(SshRunner({"twin": twin_target(machine, expected)})) as twin:
                     done = twin.run("twin", "systemctl is-system-running --wait", timeout_s=300)
                 assert done.stdout == "running\n", done
@@ -190,14 +190,17 @@ def main() -> None:
     programs.to_path()
     from tests.support.servers.sshd import running  # noqa: PLC0415 - looks for sshd when imported
 
-    image, emulator = prepare(PhaseProgress())
+    image, emulator = prepare(PhaseProgressDisplay())
     runs: dict[str, list[dict[str, float]]] = defaultdict(list)
     with (
         demo.running_demo_host(image, emulator) as live,
         TemporaryDirectory(dir="/var/tmp") as scratch,
     ):
         live.wait_until_booted()
-        host, state = describe(live.runner, demo.NAME), StateReader(live.runner, demo.NAME).read()
+        host, state = (
+            describe(live.runner, demo.NAME),
+            HostStateReader(live.runner, demo.NAME).read(),
+        )
         nodes = {demo.NAME: {"address": host.login.server}}
         inventory = Inventory.model_validate({"site": "demo", "domain": "lan", "nodes": nodes})
         commands = [whole_command(live, scratch) for _ in range(rounds)]

@@ -26,7 +26,7 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from blackstart.model.results.cause import Cause, timeout_cause
+from blackstart.model.results.cause import FindingRootCause, timeout_cause
 from blackstart.runtime.redaction import mask, redact
 
 
@@ -39,7 +39,7 @@ class BlackstartError(Exception):
     """
 
     exit_code = 1
-    because: Cause | None = None
+    because: FindingRootCause | None = None
 
     def __str__(self) -> str:
         return redact(super().__str__())
@@ -47,7 +47,7 @@ class BlackstartError(Exception):
     def __repr__(self) -> str:
         return redact(super().__repr__())
 
-    def cause_for(self, source: str) -> Cause | None:  # noqa: ARG002
+    def cause_for(self, source: str) -> FindingRootCause | None:  # noqa: ARG002
         """Return the root cause of a fact from ``source`` that this error left unknown."""
         return self.because
 
@@ -101,7 +101,9 @@ class Unproven(BlackstartError):
 
     exit_code = 3
 
-    def __init__(self, message: str, *, because: Cause | None = None, fix: str = "") -> None:
+    def __init__(
+        self, message: str, *, because: FindingRootCause | None = None, fix: str = ""
+    ) -> None:
         self.because = because
         self.problem, self.fix = redact(message), redact(fix)
         super().__init__(f"{message}; {fix}" if fix else message)
@@ -126,7 +128,7 @@ class Found(BlackstartError):
         fix: str,
         touches: tuple[str, ...] = (),
         harms: tuple[str, ...] | None = None,
-        because: Cause | None = None,
+        because: FindingRootCause | None = None,
         items: tuple[str, ...] = (),
     ) -> None:
         self.items = items
@@ -165,7 +167,7 @@ class TimedOut(DriverError):
         self.stderr = stderr
         super().__init__(message)
 
-    def cause_for(self, source: str) -> Cause:
+    def cause_for(self, source: str) -> FindingRootCause:
         """Return the known root cause, or else the timeout itself."""
         return replace(self.because or timeout_cause(source, self.host), timed_out=True)
 

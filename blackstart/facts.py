@@ -5,7 +5,7 @@ from blackstart.model.hosts.boot import (
     AddressBoundService,
     CrypttabLine,
     DeviceWithDriver,
-    DockerApiClient,
+    DockerApiContainer,
     FstabLine,
     HostBootFacts,
     KernelReleases,
@@ -15,25 +15,25 @@ from blackstart.model.hosts.boot import (
 from blackstart.model.hosts.boot_commands import BootCommand
 from blackstart.model.hosts.boot_files import BootFile
 from blackstart.model.hosts.docker import DockerContainer
-from blackstart.model.hosts.manual_changes import IscsiSession, ManualProcess
+from blackstart.model.hosts.manual_changes import IscsiSession, ManuallyStartedProcess
 from blackstart.model.hosts.network import BridgePortVlans, InterfaceConfig, Nic
 from blackstart.model.hosts.podman import PodmanContainer
-from blackstart.model.hosts.power import HostPowerConfig, UpsAppliance, UpsSoftware
-from blackstart.model.hosts.services import MissingServiceDependency, RejectedUnit
+from blackstart.model.hosts.power import ApplianceUpsConfig, HostPowerConfig, UpsSoftwareConfig
+from blackstart.model.hosts.services import InvalidSystemdUnit, MissingServiceDependency
 from blackstart.model.hosts.storage import EncryptedDataset, MountedFilesystem, MultiDiskPool
-from blackstart.model.hosts.units import LoadedUnit
-from blackstart.model.hypervisors.domain_needs import DomainRequirement
+from blackstart.model.hosts.units import LoadedSystemdUnit
+from blackstart.model.hypervisors.domain_needs import LibvirtDomainRequirement
 from blackstart.model.hypervisors.incus_guests import IncusFacts, IncusInstance
 from blackstart.model.hypervisors.proxmox_facts import (
     ClusterVotes,
     HypervisorFacts,
     ProxmoxFacts,
     ProxmoxGuest,
-    StorageDefinition,
-    Volume,
+    ProxmoxStorageConfig,
+    ProxmoxVolume,
 )
 from blackstart.model.network.dhcp_facts import DhcpFacts
-from blackstart.model.network.maas_facts import MaasFacts, RackController
+from blackstart.model.network.maas_facts import MaasFacts, MaasRackController
 from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind
 from blackstart.model.site.inventory import Backup, Inventory
 from blackstart.model.snapshots.cluster import Cluster
@@ -49,12 +49,12 @@ from blackstart.model.snapshots.facts import (
 from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.model.snapshots.readiness import (
     BmcFacts,
-    DomainLogEvent,
-    DomainLogEvents,
-    DomainNic,
     HypervisorAndBmcFacts,
     LibvirtDomain,
+    LibvirtDomainNic,
     LibvirtFacts,
+    LibvirtLogEvent,
+    LibvirtLogEvents,
     LibvirtResource,
     PveConfigBackup,
 )
@@ -63,14 +63,15 @@ from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import HostState
 from blackstart.predict.power.forecast import PowerForecast
 from blackstart.predict.upgrades.pending import (
+    KernelModuleInUse,
     PackageChange,
     PendingUpgrade,
     UpgradePlan,
-    UsedModule,
 )
 
 __all__ = [
     "AddressBoundService",
+    "ApplianceUpsConfig",
     "Backup",
     "BmcFacts",
     "BootCommand",
@@ -86,12 +87,8 @@ __all__ = [
     "CrypttabLine",
     "DeviceWithDriver",
     "DhcpFacts",
-    "DockerApiClient",
+    "DockerApiContainer",
     "DockerContainer",
-    "DomainLogEvent",
-    "DomainLogEvents",
-    "DomainNic",
-    "DomainRequirement",
     "EncryptedDataset",
     "FileLine",
     "FileLocation",
@@ -106,18 +103,25 @@ __all__ = [
     "IncusFacts",
     "IncusInstance",
     "InterfaceConfig",
+    "InvalidSystemdUnit",
     "Inventory",
     "IscsiSession",
     "K3sFacts",
     "K3sNode",
     "K3sServer",
+    "KernelModuleInUse",
     "KernelReleases",
     "LibvirtDomain",
+    "LibvirtDomainNic",
+    "LibvirtDomainRequirement",
     "LibvirtFacts",
+    "LibvirtLogEvent",
+    "LibvirtLogEvents",
     "LibvirtResource",
-    "LoadedUnit",
+    "LoadedSystemdUnit",
     "MaasFacts",
-    "ManualProcess",
+    "MaasRackController",
+    "ManuallyStartedProcess",
     "MissingServiceDependency",
     "ModprobeChanges",
     "Mount",
@@ -132,15 +136,11 @@ __all__ = [
     "ProxmoxClusterFacts",
     "ProxmoxFacts",
     "ProxmoxGuest",
+    "ProxmoxStorageConfig",
+    "ProxmoxVolume",
     "PveConfigBackup",
-    "RackController",
-    "RejectedUnit",
     "SelinuxProgram",
     "SiteFacts",
-    "StorageDefinition",
     "UpgradePlan",
-    "UpsAppliance",
-    "UpsSoftware",
-    "UsedModule",
-    "Volume",
+    "UpsSoftwareConfig",
 ]

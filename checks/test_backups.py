@@ -10,16 +10,16 @@ import re
 
 import pytest
 
-from blackstart.checking import Cause, Unproven, expect, value_of
+from blackstart.checking import FindingRootCause, Unproven, expect, value_of
 from blackstart.facts import (
     Backup,
     HypervisorAndBmcFacts,
     Inventory,
     ProxmoxFacts,
     ProxmoxGuest,
+    ProxmoxStorageConfig,
+    ProxmoxVolume,
     PveConfigBackup,
-    StorageDefinition,
-    Volume,
 )
 from blackstart.helpers.guests import (
     backup_damage,
@@ -44,13 +44,13 @@ LOST_CONFIGURATION = "hypervisor-down"
 MAX_CLOCK_SKEW_S = 120.0
 MAX_VERIFIED_AGE_S = 35 * 86_400.0
 """The maximum age of a verified backup. By default, verify jobs repeat after 30 days."""
-UNDECLARED = Cause(
+UNDECLARED = FindingRootCause(
     "backups",
     "the inventory declares no backup of /etc/pve",
     "add `backups: {etc_pve: {host: HOST, path: /DIRECTORY}}` to say where the copies are kept, "
     "such as on a NAS",
 )
-NO_JOB = Cause(
+NO_JOB = FindingRootCause(
     "backup jobs",
     "no backup job is enabled",
     "add a job for all guests: pvesh create /cluster/backup --all 1 --schedule 02:30 --storage "
@@ -446,7 +446,7 @@ def test_backup_key_is_kept_elsewhere(
     )
 
 
-def _no_backup_job_cause(proxmox: ProxmoxFacts) -> Cause | None:
+def _no_backup_job_cause(proxmox: ProxmoxFacts) -> FindingRootCause | None:
     """Return the shared root cause of missing backups if no backup job is enabled."""
     jobs = proxmox.backup_jobs.value
     return NO_JOB if jobs is not None and not any(job.enabled for job in jobs) else None
@@ -481,7 +481,7 @@ def _format_days(seconds: float) -> str:
     return f"{seconds / 86400:.1f} days"
 
 
-def _backup_server_storages(proxmox: ProxmoxFacts) -> list[StorageDefinition]:
+def _backup_server_storages(proxmox: ProxmoxFacts) -> list[ProxmoxStorageConfig]:
     return [
         store for store in value_of(proxmox.storages) if store.kind == "pbs" and not store.disabled
     ]
@@ -506,7 +506,7 @@ def _require_pools_visible(proxmox: ProxmoxFacts, row: ProxmoxGuest) -> None:
         )
 
 
-def _vzdump_command(proxmox: ProxmoxFacts, row: ProxmoxGuest, found: list[Volume]) -> str:
+def _vzdump_command(proxmox: ProxmoxFacts, row: ProxmoxGuest, found: list[ProxmoxVolume]) -> str:
     """Return the command that backs up the guest to the storage of its backup job.
 
     The fallbacks are the storage of its last backup, that of any other job, and any backup storage.

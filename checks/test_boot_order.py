@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.checking import Cause, expect
+from blackstart.checking import FindingRootCause, expect
 from blackstart.facts import BootGraph, BootGraphPartKind, Inventory
 from blackstart.helpers.boot import (
     BootDependencyCycle,
@@ -75,10 +75,12 @@ def _reboots_triggering_cycle(cycle: BootDependencyCycle, graph: BootGraph) -> s
     return {f"reboot:{host}" for host in hosts} if len(hosts) == 1 else set()
 
 
-def _cycle_cause(cycle: BootDependencyCycle) -> Cause:
+def _cycle_cause(cycle: BootDependencyCycle) -> FindingRootCause:
     """Build the root cause that all machines and guests in a dependency cycle share."""
     first = min(cycle.parts)
-    return Cause(first, f"{first} has a circular dependency: {' > '.join(cycle.parts)}", cycle.fix)
+    return FindingRootCause(
+        first, f"{first} has a circular dependency: {' > '.join(cycle.parts)}", cycle.fix
+    )
 
 
 def _is_boot_part(part: str) -> bool:

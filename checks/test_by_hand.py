@@ -26,7 +26,7 @@ from blackstart.facts import (
     FstabLine,
     HostBootFacts,
     IscsiSession,
-    ManualProcess,
+    ManuallyStartedProcess,
     MountedFilesystem,
 )
 from blackstart.helpers.boot import CUSTOM_UNIT_DIRECTORIES, TRUENAS_MIDDLEWARE_UNIT
@@ -315,7 +315,7 @@ def test_routing_is_written(host: str, host_boot_facts: BootFactsByHost) -> None
     )
 
 
-def _server_unit_fix(server: ManualProcess) -> str:
+def _server_unit_fix(server: ManuallyStartedProcess) -> str:
     """Return commands that draft a unit from a running process, open it, and enable it.
 
     The host itself fills in the command line, which may contain a password.

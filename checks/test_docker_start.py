@@ -34,7 +34,7 @@ from blackstart.facts import (
     DockerContainer,
     HostBootFacts,
     Inventory,
-    LoadedUnit,
+    LoadedSystemdUnit,
     MountedFilesystem,
     Nic,
 )
@@ -86,7 +86,7 @@ class LateMount(NamedTuple):
 
     mount: MountedFilesystem
     names: list[str]
-    starter: LoadedUnit | None = None
+    starter: LoadedSystemdUnit | None = None
 
     @property
     def who(self) -> str:
@@ -120,7 +120,7 @@ def _container_names_by_path(
 def _find_late_mounts(facts: HostBootFacts) -> list[LateMount]:
     """Return the mounts that containers need but that Docker or their unit does not wait for."""
     docker = docker_facts(facts)
-    by_unit: dict[LoadedUnit, list[DockerContainer]] = {}
+    by_unit: dict[LoadedSystemdUnit, list[DockerContainer]] = {}
     for item in running_permanent_containers(docker):
         for unit in (
             units_starting_container(item, facts)

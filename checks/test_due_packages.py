@@ -17,7 +17,7 @@ import pytest
 
 from blackstart.checking import (
     BootFactsByHost,
-    Cause,
+    FindingRootCause,
     Unproven,
     boot_facts,
     expect,
@@ -27,10 +27,10 @@ from blackstart.checking import (
 from blackstart.facts import (
     HostBootFacts,
     Inventory,
+    KernelModuleInUse,
     PackageChange,
     PendingUpgrade,
     UpgradePlan,
-    UsedModule,
 )
 from blackstart.helpers.boot import next_kernel
 from blackstart.helpers.docker import (
@@ -107,7 +107,8 @@ def _require_upgrade_plan(pending_upgrades: HostDues, host: str) -> tuple[Upgrad
     if plan.error:
         problem = f"{plan.manager} cannot plan the upgrade of {host}"
         raise Unproven(
-            problem, because=Cause(f"packages of {host}", problem, _broken_plan_fix(plan))
+            problem,
+            because=FindingRootCause(f"packages of {host}", problem, _broken_plan_fix(plan)),
         )
     return plan, source
 
@@ -432,7 +433,7 @@ def _missing_headers_package(plan: UpgradePlan, release: str) -> str:
 
 
 def _missing_package_for_module(
-    module: UsedModule, plan: UpgradePlan, now: str, release: str
+    module: KernelModuleInUse, plan: UpgradePlan, now: str, release: str
 ) -> str | None:
     """Return the package that the new kernel still needs in order to have this module.
 

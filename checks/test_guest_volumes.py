@@ -22,7 +22,7 @@ from blackstart.facts import (
     HostBootFacts,
     HypervisorAndBmcFacts,
     Inventory,
-    LoadedUnit,
+    LoadedSystemdUnit,
     ProxmoxFacts,
     ProxmoxGuest,
 )
@@ -50,7 +50,7 @@ pytestmark = pytest.mark.check
 
 EFI = "efidisk0"
 EMPTIED = tuple(f"{root}/" for root in VOLATILE_DIRECTORIES)
-GUESTS = LoadedUnit(
+GUESTS = LoadedSystemdUnit(
     name="pve-guests.service",
     load="not-found",
     active="inactive",

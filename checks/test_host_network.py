@@ -23,7 +23,7 @@ from blackstart.checking import (
     has_independent_resolver,
     value_of,
 )
-from blackstart.facts import HostBootFacts, InterfaceConfig, Inventory, LoadedUnit, Nic
+from blackstart.facts import HostBootFacts, InterfaceConfig, Inventory, LoadedSystemdUnit, Nic
 from blackstart.helpers.boot import (
     CUSTOM_UNIT_DIRECTORIES,
     IFUPDOWN_UNIT,
@@ -268,7 +268,7 @@ def _unconfigured_nic_fix(card: Nic, facts: HostBootFacts) -> str:
     )
 
 
-def _unit_configures_nic(unit: LoadedUnit, card: Nic) -> bool:
+def _unit_configures_nic(unit: LoadedSystemdUnit, card: Nic) -> bool:
     """Return whether this unit starts at boot or from udev and assigns the NIC's address."""
     template, _, instance = unit.name.removesuffix(".service").partition("@")
     if instance not in (card.name, *card.other_names) or NO_ADDRESS.match(unit.name):

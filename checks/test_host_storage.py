@@ -26,7 +26,7 @@ from blackstart.facts import (
     EncryptedDataset,
     HostBootFacts,
     Inventory,
-    LoadedUnit,
+    LoadedSystemdUnit,
     MultiDiskPool,
 )
 from blackstart.helpers.boot import (
@@ -373,7 +373,7 @@ def _imports_all_pools(act: BootCommand) -> bool:
 
 
 def _unit_clearing_zpool_cache(
-    imports: list[BootCommand], acts: Sequence[BootCommand], units: Sequence[LoadedUnit]
+    imports: list[BootCommand], acts: Sequence[BootCommand], units: Sequence[LoadedSystemdUnit]
 ) -> str:
     """Return a unit that empties zpool.cache before the import reads it, without a backup."""
     earlier = units_ordered_before(units, ZFS_IMPORT_UNITS[0])

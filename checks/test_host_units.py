@@ -25,7 +25,7 @@ from blackstart.checking import (
     expect,
     value_of,
 )
-from blackstart.facts import HostBootFacts, Inventory, LoadedUnit
+from blackstart.facts import HostBootFacts, Inventory, LoadedSystemdUnit
 from blackstart.helpers.boot import (
     COMPETING_UNITS_BY_PORT,
     CUSTOM_UNIT_DIRECTORIES,
@@ -105,7 +105,7 @@ QUADLETS = "/containers/systemd/"
 SCRIPTS = "/etc/init.d/"
 
 
-def _lacks_install_section(unit: LoadedUnit) -> bool:
+def _lacks_install_section(unit: LoadedSystemdUnit) -> bool:
     """Return whether a unit is of a kind that cannot be enabled, having no [Install] section.
 
     That applies to Podman quadlets and to custom static units, which start only if another unit
@@ -160,13 +160,13 @@ def test_no_unit_has_failed(host: str, host_boot_facts: BootFactsByHost) -> None
     )
 
 
-def _is_trigger_active_at_boot(trigger: str, units: Mapping[str, LoadedUnit]) -> bool:
+def _is_trigger_active_at_boot(trigger: str, units: Mapping[str, LoadedSystemdUnit]) -> bool:
     """Return whether this socket, timer or path unit is active after a reboot."""
     unit = units.get(trigger)
     return unit is None or unit.enabled not in ("disabled", "masked") or bool(unit.wanted_by)
 
 
-def _is_wanted_at_boot(unit: LoadedUnit, units: Mapping[str, LoadedUnit]) -> bool:
+def _is_wanted_at_boot(unit: LoadedSystemdUnit, units: Mapping[str, LoadedSystemdUnit]) -> bool:
     """Return whether a unit that starts at boot wants this one.
 
     Units from packages are assumed to start at boot.
@@ -178,7 +178,7 @@ def _is_wanted_at_boot(unit: LoadedUnit, units: Mapping[str, LoadedUnit]) -> boo
 
 
 def _is_enabled_only_for_unreached_targets(
-    unit: LoadedUnit, units: Mapping[str, LoadedUnit]
+    unit: LoadedSystemdUnit, units: Mapping[str, LoadedSystemdUnit]
 ) -> bool:
     """Return whether the unit is enabled only for targets that this host's boot does not reach.
 
@@ -190,7 +190,9 @@ def _is_enabled_only_for_unreached_targets(
     return bool(unit.wanted_by) and not {*unit.wanted_by} - never and not asked_for
 
 
-def _is_started_by_other_program(unit: LoadedUnit, units: Mapping[str, LoadedUnit]) -> bool:
+def _is_started_by_other_program(
+    unit: LoadedSystemdUnit, units: Mapping[str, LoadedSystemdUnit]
+) -> bool:
     """Return whether another program starts the unit when needed, even if it is not enabled."""
     cluster = units.get(PACEMAKER)
     return (
@@ -202,7 +204,7 @@ def _is_started_by_other_program(unit: LoadedUnit, units: Mapping[str, LoadedUni
 
 
 def _starts_at_boot(
-    unit: LoadedUnit, runtime_only: tuple[str, ...], units: Mapping[str, LoadedUnit]
+    unit: LoadedSystemdUnit, runtime_only: tuple[str, ...], units: Mapping[str, LoadedSystemdUnit]
 ) -> bool:
     """Return whether the unit starts at boot: it is enabled, wanted by a unit, or triggered."""
     creators = [creator for made, creator in MAKERS.items() if unit.name.startswith(made)]
@@ -230,7 +232,9 @@ def _starts_at_boot(
     return _is_wanted_at_boot(unit, units) or (asked_for and unit.name not in NOT_ON_DEMAND)
 
 
-def _enable_unit_fixes(wrong: list[LoadedUnit], late: list[LoadedUnit]) -> Iterator[str]:
+def _enable_unit_fixes(
+    wrong: list[LoadedSystemdUnit], late: list[LoadedSystemdUnit]
+) -> Iterator[str]:
     """Yield the fixes that make these units start at boot.
 
     ``late`` are units that are enabled only for a target that the boot does not reach.

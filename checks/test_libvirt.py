@@ -16,22 +16,22 @@ import pytest
 from blackstart.checking import Unproven, boot_facts, expect, value_of
 from blackstart.facts import (
     BridgePortVlans,
-    DomainLogEvent,
-    DomainLogEvents,
-    DomainNic,
-    DomainRequirement,
     HostBootFacts,
     HypervisorAndBmcFacts,
     Inventory,
     LibvirtDomain,
+    LibvirtDomainNic,
+    LibvirtDomainRequirement,
     LibvirtFacts,
+    LibvirtLogEvent,
+    LibvirtLogEvents,
     LibvirtResource,
     SiteFacts,
 )
 from blackstart.helpers.findings import join_fixes
 from blackstart.helpers.guests import (
     LIBVIRT_HOOKS_DIRECTORY,
-    LibvirtNextBoot,
+    LibvirtBootPredictor,
     files_run_by_hooks,
     find_declared_guest,
     guest_id_and_tool,
@@ -111,7 +111,7 @@ def _virsh_edit_commands(inventory: Inventory, host: str, domains: list[LibvirtD
 
 def _domain_resources(
     facts: LibvirtFacts, inventory: Inventory, host: str
-) -> list[tuple[LibvirtDomain, DomainRequirement]]:
+) -> list[tuple[LibvirtDomain, LibvirtDomainRequirement]]:
     """Return ``(domain, resource)`` for every resource needed by a domain that should run."""
     wanted = {it.uuid: it for it in _domains_expected_to_run(facts, inventory, host)}
     return [(wanted[it.domain], it) for it in value_of(facts.needs) if it.domain in wanted]
@@ -344,7 +344,7 @@ def _expect_resources_at_boot(
     certain: bool,
 ) -> None:
     asked, boot = _libvirt_facts(hypervisor_and_bmc_facts, host), boot_facts(host_boot_facts, host)
-    next_boot = LibvirtNextBoot(boot, asked, libvirt_connection_of(inventory, host))
+    next_boot = LibvirtBootPredictor(boot, asked, libvirt_connection_of(inventory, host))
     wrong, unverified = [], []
     for domain, need in _domain_resources(asked, inventory, host):
         try:
@@ -523,7 +523,7 @@ def test_guests_get_their_vlans_again(
 
 
 def _vlan_xml_fix(
-    virsh: str, domain: LibvirtDomain, card: DomainNic, passes: BridgePortVlans
+    virsh: str, domain: LibvirtDomain, card: LibvirtDomainNic, passes: BridgePortVlans
 ) -> str:
     """Return instructions for adding a port's current VLANs to the domain's XML."""
     where = f"{virsh} edit {safe_domain_name_or_uuid(domain.name, domain.uuid)}"
@@ -585,7 +585,7 @@ def test_guests_that_ran_run_again(
     )
 
 
-def _unexpected_stop_reason(end: DomainLogEvent | None, ends: DomainLogEvents) -> str | None:
+def _unexpected_stop_reason(end: LibvirtLogEvent | None, ends: LibvirtLogEvents) -> str | None:
     """Describe why a libvirt guest is off, if it stopped with its host or has crashed since.
 
     Returns "" if nothing is wrong: it was stopped on purpose or migrated, or its log has no start

@@ -9,7 +9,7 @@ from shlex import quote
 import pytest
 
 from blackstart.checking import Unproven, expect, maas_facts, value_of
-from blackstart.facts import Inventory, MaasFacts, RackController, SiteFacts
+from blackstart.facts import Inventory, MaasFacts, MaasRackController, SiteFacts
 from blackstart.helpers.network import is_generated_by_maas, is_in_maas_zone, maas_dns_answers
 
 pytestmark = pytest.mark.check
@@ -49,7 +49,7 @@ def test_maas_shows_everything(maas: MaasFacts) -> None:
     )
 
 
-def _is_rackd_disconnected(rack: RackController) -> bool:
+def _is_rackd_disconnected(rack: MaasRackController) -> bool:
     """Return whether ``rackd`` has lost its region controller, allowing a minute after a start."""
     rackd = rack.services.get("rackd")
     return rackd is not None and rackd.status == "dead" and rackd.unheard and not rack.just_started

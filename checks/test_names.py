@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.checking import Cause, Unproven, expect, value_of
+from blackstart.checking import FindingRootCause, Unproven, expect, value_of
 from blackstart.facts import Inventory, Observed, SiteFacts
 from blackstart.helpers.findings import first_cause_if_all_known
 
@@ -27,7 +27,7 @@ def test_name_server_gives_every_declared_name(
         raise Unproven("the inventory declares no DNS name to query (dns.names)")
     wrong: list[str] = []
     sources: list[str] = []
-    unreadable: dict[str, Cause | None] = {}
+    unreadable: dict[str, FindingRootCause | None] = {}
     for name, declared in names.items():
         seen = facts.dns_answers.get(f"{name_server}/{name}")
         right = {str(address) for address in declared.addresses}

@@ -9,12 +9,12 @@ from datetime import UTC, datetime
 
 import pytest
 
-from blackstart.checking import Cause, Unproven, expect, value_of
+from blackstart.checking import FindingRootCause, Unproven, expect, value_of
 from blackstart.facts import BmcFacts, HypervisorAndBmcFacts, Inventory
 
 pytestmark = pytest.mark.check
 
-NO_RESTORE_POLICY = Cause(
+NO_RESTORE_POLICY = FindingRootCause(
     "power",
     "no BMC reports whether the machines switch on when the power returns",
     "check each machine's firmware setting, and record it under nodes.NAME: `power_returns: "

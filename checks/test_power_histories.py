@@ -10,11 +10,11 @@ from collections.abc import Sequence
 
 import pytest
 
-from blackstart.checking import Cause, Unproven, expect
+from blackstart.checking import FindingRootCause, Unproven, expect
 from blackstart.facts import Inventory, PowerForecast
 from blackstart.helpers.findings import blackstart_command
 from blackstart.helpers.power import (
-    ForecastGap,
+    PowerForecastGap,
     PowerProblem,
     describe_gaps_by_reason,
     describe_unsupported_ups_monitor,
@@ -98,7 +98,7 @@ def test_nas_stops_after_its_clients(power_forecast: PowerForecast) -> None:
 
 
 def _expect_no_power_problems(
-    forecast: PowerForecast, problems: Sequence[PowerProblem], gaps: Sequence[ForecastGap]
+    forecast: PowerForecast, problems: Sequence[PowerProblem], gaps: Sequence[PowerForecastGap]
 ) -> None:
     """Fail the check for any of these problems, or raise ``Unproven`` if there are unknowns."""
     remedies = [remedy for problem in problems for remedy in problem.remedies]
@@ -112,7 +112,7 @@ def _expect_no_power_problems(
         fix="; ".join(dict.fromkeys(it.fix for it in remedies)),
     )
     if gaps:
-        cause = Cause(
+        cause = FindingRootCause(
             "power failure",
             "the outcome of a power failure depends on values that are unknown",
             f"{blackstart_command('power')} lists these values and how to supply them",

@@ -10,7 +10,7 @@ import shlex
 import pytest
 
 from blackstart.checking import BootFactsByHost, boot_facts, expect, value_of
-from blackstart.facts import LoadedUnit, SelinuxProgram
+from blackstart.facts import LoadedSystemdUnit, SelinuxProgram
 
 pytestmark = pytest.mark.check
 
@@ -21,7 +21,7 @@ NOT_FOR_SYSTEMD = (
 """SELinux types of unlabelled files and of files created in a home or /tmp. mv(1) keeps them."""
 
 
-def _was_started_under_enforcing(program: SelinuxProgram, unit: LoadedUnit) -> bool:
+def _was_started_under_enforcing(program: SelinuxProgram, unit: LoadedSystemdUnit) -> bool:
     """Return whether systemd has already started this program under enforcing SELinux.
 
     If so, a local policy evidently allows it, despite its label.

@@ -14,9 +14,9 @@ from blackstart.checking import BootFactsByHost, HostBootView, Unproven
 from blackstart.facts import (
     FileLocation,
     HostBootFacts,
-    LoadedUnit,
+    InvalidSystemdUnit,
+    LoadedSystemdUnit,
     MissingServiceDependency,
-    RejectedUnit,
 )
 from blackstart.helpers.boot import CUSTOM_UNIT_DIRECTORIES, config_files_changed_since_start
 from blackstart.helpers.findings import (
@@ -65,7 +65,7 @@ FIXES = {
 """The command and the instruction for each kind of need."""
 
 
-def _is_finished_job(unit: LoadedUnit) -> bool:
+def _is_finished_job(unit: LoadedSystemdUnit) -> bool:
     """Return whether the unit has exited and will not be started at the next boot."""
     return unit.sub == "exited" and (not unit.wanted_by or unit.enabled == "masked")
 
@@ -140,7 +140,7 @@ def test_services_have_what_they_need(host: str, host_boot_facts: BootFactsByHos
         )
 
 
-def _describe_rejected_unit(item: RejectedUnit) -> str:
+def _describe_rejected_unit(item: InvalidSystemdUnit) -> str:
     if item.reason == "target":
         return f"{item.unit}, because the default target is {item.culprit}"
     state = {
@@ -154,7 +154,7 @@ def _describe_rejected_unit(item: RejectedUnit) -> str:
     return f"{item.unit} requires {item.culprit}, which {state}"
 
 
-def _rejected_unit_fix(item: RejectedUnit, facts: HostBootFacts) -> str:
+def _rejected_unit_fix(item: InvalidSystemdUnit, facts: HostBootFacts) -> str:
     if item.reason == "target":
         return f"systemctl set-default {item.unit}"
     if item.reason == "masked":

@@ -27,8 +27,8 @@ from blackstart.facts import (
     Mount,
     ProxmoxFacts,
     ProxmoxGuest,
+    ProxmoxStorageConfig,
     SiteFacts,
-    StorageDefinition,
 )
 from blackstart.helpers.clusters import service_by_critical_guest
 from blackstart.helpers.findings import storage_not_active_cause
@@ -382,7 +382,7 @@ def _move_to_local_storage_fix(row: ProxmoxGuest, item: GuestVolume) -> str:
     return f"with the container shut down: pct move-volume {row.vmid} {item.key} LOCAL-STORE"
 
 
-def _storages_of_node(proxmox: ProxmoxFacts, node: str) -> list[StorageDefinition]:
+def _storages_of_node(proxmox: ProxmoxFacts, node: str) -> list[ProxmoxStorageConfig]:
     """Return the storages that are enabled for this node. Raises ``Unproven`` if unavailable."""
     return [
         store
@@ -392,7 +392,7 @@ def _storages_of_node(proxmox: ProxmoxFacts, node: str) -> list[StorageDefinitio
 
 
 def _is_cluster_ceph(
-    store: StorageDefinition, proxmox: ProxmoxFacts, facts: SiteFacts, inventory: Inventory
+    store: ProxmoxStorageConfig, proxmox: ProxmoxFacts, facts: SiteFacts, inventory: Inventory
 ) -> bool:
     """Return whether all Ceph monitors of this storage are nodes of the cluster itself."""
     owners, members = (

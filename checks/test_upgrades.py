@@ -10,7 +10,7 @@ import re
 import pytest
 
 from blackstart.checking import BootFactsByHost, Unproven, boot_facts, expect, value_of
-from blackstart.facts import DockerApiClient, Inventory
+from blackstart.facts import DockerApiContainer, Inventory
 from blackstart.helpers.docker import (
     declared_compose_projects,
     docker_facts,
@@ -32,7 +32,7 @@ RELEASED = "2025-11-12"
 OLD_CLIENT = re.compile(r"(^|/)(traefik|containrrr/watchtower|portainer/[\w-]+)([:@]|$)")
 
 
-def _is_client_api_rejected(client: DockerApiClient, version: str) -> bool:
+def _is_client_api_rejected(client: DockerApiContainer, version: str) -> bool:
     """Return whether this Docker version rejects the API version that the client is fixed to."""
     if "portainer/" in client.image and is_version_at_least(version, LOWERED_API):
         return False

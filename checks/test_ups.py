@@ -8,8 +8,21 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.checking import BootFactsByHost, Cause, Unproven, boot_facts, expect, value_of
-from blackstart.facts import HostBootFacts, HostPowerConfig, Inventory, UpsAppliance, UpsSoftware
+from blackstart.checking import (
+    BootFactsByHost,
+    FindingRootCause,
+    Unproven,
+    boot_facts,
+    expect,
+    value_of,
+)
+from blackstart.facts import (
+    ApplianceUpsConfig,
+    HostBootFacts,
+    HostPowerConfig,
+    Inventory,
+    UpsSoftwareConfig,
+)
 from blackstart.helpers.findings import blackstart_command, needs_root_cause
 from blackstart.helpers.power import (
     CYBERPOWER_DELAY_STEP_S,
@@ -55,7 +68,7 @@ def _ups_software_facts(host: str, host_boot_facts: BootFactsByHost) -> HostPowe
     return value_of(facts.ups_and_wake_on_lan)
 
 
-def _running_ups_monitor(host: str, host_boot_facts: BootFactsByHost) -> UpsSoftware:
+def _running_ups_monitor(host: str, host_boot_facts: BootFactsByHost) -> UpsSoftwareConfig:
     """Return the UPS monitor that is running on a host. Skips the check if there is none."""
     monitor = _ups_software_facts(host, host_boot_facts).monitor
     if monitor is None:
@@ -108,13 +121,13 @@ def _is_woken_by_another_host(host: str, site: SiteUpsUnits) -> bool:
     return any(host in _wake_on_lan_targets(it, site).values() for it in site.hosts if it != host)
 
 
-def _reboots_after_ups_shutdown(facts: HostBootFacts, monitor: UpsSoftware) -> bool:
+def _reboots_after_ups_shutdown(facts: HostBootFacts, monitor: UpsSoftwareConfig) -> bool:
     """Return whether the shutdown hook reboots the host after the UPS monitor has shut it down."""
     wait_s = shutdown_hook_power_cut_wait_s(monitor) or 0
     return 0 < wait_s < monitor.hook_timeout_s and not shutdown_hook_obstacle(facts, monitor)
 
 
-def _expect_usable_minsupplies(host: str, software: UpsSoftware) -> None:
+def _expect_usable_minsupplies(host: str, software: UpsSoftwareConfig) -> None:
     """Fail the check if MINSUPPLIES keeps upsmon from starting or from shutting the host down."""
     needed, file = software.min_supplies, software.monitor_file
     expect(
@@ -128,7 +141,9 @@ def _expect_usable_minsupplies(host: str, software: UpsSoftware) -> None:
     )
 
 
-def _expect_appliance_cuts_outlets(host: str, appliance: UpsAppliance, site: SiteUpsUnits) -> None:
+def _expect_appliance_cuts_outlets(
+    host: str, appliance: ApplianceUpsConfig, site: SiteUpsUnits
+) -> None:
     """Fail the check if an appliance does not tell the UPS to cut its outlets at shutdown.
 
     Synology DSM wakes from standby when mains power returns, so only its clients need the cut.
@@ -452,7 +467,9 @@ def test_host_returns_when_the_mains_return_early(
         f"it is unknown whether the UPS {label} cycles its outlets after mains power has returned"
     )
     remedy = f"test that, and declare power.supplies.{label}.cycles_on_mains"
-    raise Unproven(f"{unknown}; {remedy}", because=Cause(f"UPS {label}", unknown, remedy))
+    raise Unproven(
+        f"{unknown}; {remedy}", because=FindingRootCause(f"UPS {label}", unknown, remedy)
+    )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))

@@ -9,7 +9,7 @@ from blackstart._compat.deprecation import warn_renamed
 from blackstart._compat.table import FIELDS, KEYWORDS, Renames
 
 
-class OldAttribute(property):
+class DeprecatedAttributeAlias(property):
     """A property that forwards an old name to the current attribute."""
 
     def __init__(self, owner: str, old: str, new: str) -> None:
@@ -42,7 +42,7 @@ def current_keyword(function: Callable[..., object], keyword: str) -> str:
 
 def _add_old_fields(cls: Any, renames: Renames) -> None:
     for old, new in renames.items():
-        setattr(cls, old, OldAttribute(cls.__name__, old, new))
+        setattr(cls, old, DeprecatedAttributeAlias(cls.__name__, old, new))
     cls.__init__ = _accepting_old_keywords(cls.__init__, cls.__name__, renames)
     if copy := getattr(cls, "model_copy", None):  # pydantic would ignore an old name silently
 

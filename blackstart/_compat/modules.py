@@ -37,7 +37,7 @@ def current_path(path: str) -> str:
     return _MOVED.get(path) or path
 
 
-class _AliasLoader(SourceFileLoader):
+class _ModuleAliasLoader(SourceFileLoader):
     """Loads the module ``name`` under one of its old paths."""
 
     def get_code(self, _old_path: str) -> CodeType | None:
@@ -54,7 +54,7 @@ class _AliasLoader(SourceFileLoader):
                 sys.modules.setdefault(old_path + path.removeprefix(self.name), submodule)
 
 
-class _AliasFinder:
+class _ModuleAliasFinder:
     """Finds blackstart's modules, by their old paths and by their current ones.
 
     pytest rewrites the assertions of every module in a package that has a plugin, on each run if it
@@ -76,11 +76,11 @@ class _AliasFinder:
         if (spec := find_spec(path)) is None:
             return None
         is_package = spec.submodule_search_locations is not None
-        loader = _AliasLoader(path, spec.origin or "")
+        loader = _ModuleAliasLoader(path, spec.origin or "")
         return ModuleSpec(name, loader, origin=spec.origin, is_package=is_package)
 
 
-_FINDER = _AliasFinder()
+_FINDER = _ModuleAliasFinder()
 
 
 def install() -> None:

@@ -21,7 +21,7 @@ _PARENTS = {
 _PREPARED = "__has_old_names__"
 
 
-class _PackageWithOldNames(ModuleType):
+class _DeprecatedAliasPackage(ModuleType):
     """A package that has a module with old names somewhere below it."""
 
     def __getattr__(self, name: str) -> object:
@@ -41,8 +41,8 @@ class _PackageWithOldNames(ModuleType):
 
 def _prepare(module: ModuleType) -> None:
     path, members = module.__name__, vars(module)
-    if path in _PARENTS and not isinstance(module, _PackageWithOldNames):
-        module.__class__ = _PackageWithOldNames
+    if path in _PARENTS and not isinstance(module, _DeprecatedAliasPackage):
+        module.__class__ = _DeprecatedAliasPackage
         # Its __init__ may have imported submodules already, and hidden them behind functions.
         for name in list(members):
             child = sys.modules.get(f"{path}.{name}")

@@ -7,7 +7,7 @@ from typing import Any, NoReturn, TypeVar
 
 import pytest
 
-from blackstart._compat.members import OldAttribute
+from blackstart._compat.members import DeprecatedAttributeAlias
 from blackstart.checking.accepted_failures import raise_unless_accepted
 from blackstart.errors import Found
 from blackstart.errors import Unproven as Unproven
@@ -23,7 +23,7 @@ from blackstart.model.network.address_map import address_map
 from blackstart.model.network.address_rows import address_book
 from blackstart.model.network.lease_time import lease_to_outlast_s
 from blackstart.model.network.maas_facts import MaasFacts
-from blackstart.model.results.cause import Cause as Cause
+from blackstart.model.results.cause import FindingRootCause as FindingRootCause
 from blackstart.model.results.cause import first_cause_if_all_known
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import GuestFacts, Observed, SiteFacts
@@ -45,7 +45,7 @@ def expect(  # noqa: PLR0913 - a keyword each
     fix: str,
     touches: tuple[str, ...] = (),
     harms: tuple[str, ...] | None = None,
-    because: Cause | None = None,
+    because: FindingRootCause | None = None,
     items: Iterable[str] = (),
 ) -> None:
     """Fail the check with this problem, evidence and fix, unless ``holds`` is true.
@@ -121,7 +121,7 @@ class HostBootView:
         self._last_source = ""
 
     def __getattr__(self, name: str) -> Any:
-        is_old_name = isinstance(getattr(HostBootFacts, name, None), OldAttribute)
+        is_old_name = isinstance(getattr(HostBootFacts, name, None), DeprecatedAttributeAlias)
         if name not in HostBootFacts.model_fields and not is_old_name:
             raise AttributeError(f"a host has no fact {name!r}")
         fact = getattr(self.facts, name)

@@ -20,18 +20,18 @@ T = TypeVar("T")
 
 
 @dataclass
-class _AcceptanceScope:
+class _AcceptedFindingScope:
     accepted: Collection[str | None]
     deferred: list[Found] = field(default_factory=list)
 
 
-_scope: ContextVar[_AcceptanceScope] = ContextVar("scope")
+_scope: ContextVar[_AcceptedFindingScope] = ContextVar("scope")
 
 
 @contextmanager
 def deferring_accepted(accepted: Collection[str | None]) -> Iterator[None]:
     """Run a check, and raise its failure about ``accepted`` items only if it has no other."""
-    scope = _AcceptanceScope(accepted)
+    scope = _AcceptedFindingScope(accepted)
     token = _scope.set(scope)
     try:
         yield
@@ -46,7 +46,7 @@ def deferring_accepted(accepted: Collection[str | None]) -> Iterator[None]:
 
 def raise_unless_accepted(failure: Found) -> None:
     """Raise a failure now, or defer it if all of its items are accepted."""
-    scope = _scope.get(_AcceptanceScope(()))
+    scope = _scope.get(_AcceptedFindingScope(()))
     if not failure.items or any(item not in scope.accepted for item in failure.items):
         raise failure
     scope.deferred.append(failure)
@@ -54,5 +54,5 @@ def raise_unless_accepted(failure: Found) -> None:
 
 def omit_accepted_unless_all(items: Iterable[T], name: Callable[[T], str]) -> list[T]:
     """Omit accepted items while others remain, so that a fix does not touch them."""
-    every, accepted = list(items), _scope.get(_AcceptanceScope(())).accepted
+    every, accepted = list(items), _scope.get(_AcceptedFindingScope(())).accepted
     return [it for it in every if name(it) not in accepted] or every

@@ -26,7 +26,7 @@ from blackstart.model.hosts.units import (
     TRUENAS_MIDDLEWARE_UNIT,
     TRUENAS_ZFS_UNITS,
     ZFS_MOUNT_UNIT,
-    LoadedUnit,
+    LoadedSystemdUnit,
     expand_unit_specifiers,
     units_ordered_before,
 )
@@ -158,7 +158,9 @@ def is_started_by_unit_or_script(item: DockerContainer, facts: HostBootFacts) ->
     return _is_started_by_script(item, value_of(facts.boot_commands), value_of(facts.units))
 
 
-def units_starting_container(item: DockerContainer, facts: HostBootFacts) -> list[LoadedUnit]:
+def units_starting_container(
+    item: DockerContainer, facts: HostBootFacts
+) -> list[LoadedSystemdUnit]:
     """Return the enabled custom units that start this container, directly or through a script."""
     units = value_of(facts.units)
     starters = {starter.file: starter for starter in value_of(facts.container_starters)}
@@ -183,7 +185,7 @@ def units_starting_container(item: DockerContainer, facts: HostBootFacts) -> lis
 
 
 def _is_started_by_script(
-    item: DockerContainer, acts: Sequence[BootCommand], units: Sequence[LoadedUnit]
+    item: DockerContainer, acts: Sequence[BootCommand], units: Sequence[LoadedSystemdUnit]
 ) -> bool:
     """Return whether a boot script starts the container by name or through its Compose project."""
     begun = [act for act in acts if {*act.words} & {"run", "up", *STARTS}]
@@ -226,7 +228,7 @@ def declared_compose_projects(inventory: Inventory, host: str) -> tuple[str, ...
     return tuple(name for name, item in inventory.compose.items() if item.guest == host)
 
 
-def docker_unit(facts: HostBootFacts) -> LoadedUnit:
+def docker_unit(facts: HostBootFacts) -> LoadedSystemdUnit:
     """Return Docker's systemd unit. Raises ``Unproven`` if its ``After=`` could not be read."""
     for unit in value_of(facts.units):
         if unit.name in ENGINES and unit.after:
@@ -256,7 +258,7 @@ def custom_steps_before_docker(facts: HostBootFacts) -> str:
     return ", ".join([*(line.where for line in value_of(facts.docker_pre_start_commands)), *own])
 
 
-def custom_steps_before_unit(unit: LoadedUnit, facts: HostBootFacts) -> str:
+def custom_steps_before_unit(unit: LoadedSystemdUnit, facts: HostBootFacts) -> str:
     """Name the script or units that could make ``unit`` wait for a mount; empty if none."""
     if any(
         it.file == unit.file and it.tests_mounts for it in value_of(facts.container_starters)
@@ -279,7 +281,7 @@ def custom_steps_before_unit(unit: LoadedUnit, facts: HostBootFacts) -> str:
 
 
 def mounts_not_awaited_by_docker(
-    facts: HostBootFacts, paths: dict[str, list[str]], starter: LoadedUnit | None = None
+    facts: HostBootFacts, paths: dict[str, list[str]], starter: LoadedSystemdUnit | None = None
 ) -> Iterator[tuple[MountedFilesystem, list[str]]]:
     """Yield the mounts that containers use but that may not be ready when Docker starts.
 
@@ -298,7 +300,7 @@ def mounts_not_awaited_by_docker(
 
 
 def _is_mounted_before_docker(
-    item: MountedFilesystem, facts: HostBootFacts, starter: LoadedUnit | None
+    item: MountedFilesystem, facts: HostBootFacts, starter: LoadedSystemdUnit | None
 ) -> bool:
     """Return whether this mount is ready when Docker starts at boot.
 

@@ -28,7 +28,7 @@ from blackstart.model.hosts.units import (
     TRUENAS_MIDDLEWARE_UNIT,
     units_ordered_before,
 )
-from blackstart.model.hypervisors.domain_needs import DomainRequirement
+from blackstart.model.hypervisors.domain_needs import LibvirtDomainRequirement
 from blackstart.model.hypervisors.libvirt_guests import LibvirtConnection
 from blackstart.model.snapshots.readiness import LibvirtFacts
 
@@ -67,14 +67,14 @@ def files_run_by_hooks(files: Iterable[str], domains: LibvirtFacts) -> list[str]
 
 
 @dataclass(frozen=True, slots=True)
-class LibvirtNextBoot:
+class LibvirtBootPredictor:
     """A model of one libvirt host's next boot, used to predict which resources will be missing."""
 
     boot: HostBootFacts
     domains: LibvirtFacts
     connection: LibvirtConnection
 
-    def trouble(self, need: DomainRequirement) -> BootResourceProblem | None:
+    def trouble(self, need: LibvirtDomainRequirement) -> BootResourceProblem | None:
         """Return why a resource that exists now may be missing at the next boot, or ``None``.
 
         Raises ``Unproven`` if the facts are not enough to tell.
@@ -99,7 +99,7 @@ class LibvirtNextBoot:
         # A socket is created by its server, which what_runs_is_enabled checks.
         return self._path_trouble(need) if need.real and need.kind != "socket" else None
 
-    def _volatile_trouble(self, need: DomainRequirement) -> BootResourceProblem:
+    def _volatile_trouble(self, need: LibvirtDomainRequirement) -> BootResourceProblem:
         if need.kind == "secret":
             fix = "define the secret with ephemeral='no', and set its value again"
             return BootResourceProblem("is kept only in memory", fix)
@@ -120,7 +120,7 @@ class LibvirtNextBoot:
         return add_drop_in_command(self._libvirt_unit(), "order", "[Unit]", *lines)
 
     def _creation_trouble(
-        self, need: DomainRequirement, files: tuple[str, ...], otherwise: BootResourceProblem
+        self, need: LibvirtDomainRequirement, files: tuple[str, ...], otherwise: BootResourceProblem
     ) -> BootResourceProblem | None:
         """Return why a resource may not exist yet when libvirt starts, or ``None`` if it will.
 
@@ -170,7 +170,7 @@ class LibvirtNextBoot:
         why = f"is created by {maker}, which libvirt does not wait for"
         return BootResourceProblem(why, self._ordering_fix(f"After={maker}"), certain=False)
 
-    def _interface_trouble(self, need: DomainRequirement) -> BootResourceProblem | None:
+    def _interface_trouble(self, need: LibvirtDomainRequirement) -> BootResourceProblem | None:
         if need.network:
             return self._network_trouble(need.network)
         cards = value_of(self.boot.nics)
@@ -225,7 +225,7 @@ class LibvirtNextBoot:
             fix = f"define the libvirt network {name} and enable its autostart"
         return BootResourceProblem(f"belongs to the network {name}, which has no autostart", fix)
 
-    def _address_trouble(self, need: DomainRequirement) -> BootResourceProblem | None:
+    def _address_trouble(self, need: LibvirtDomainRequirement) -> BootResourceProblem | None:
         card = next((it for it in value_of(self.boot.nics) if need.name in it.addresses), None)
         if (6 if ":" in need.name else 4) in value_of(self.boot.nonlocal_bind_ip_versions) or (
             card is not None and is_interface_up_before_unit(card, self.boot, self._libvirt_unit())
@@ -234,7 +234,7 @@ class LibvirtNextBoot:
         fix = self._ordering_fix("Wants=network-online.target", "After=network-online.target")
         return BootResourceProblem("may not be up yet when libvirt starts", fix, certain=False)
 
-    def _path_trouble(self, need: DomainRequirement) -> BootResourceProblem | None:
+    def _path_trouble(self, need: LibvirtDomainRequirement) -> BootResourceProblem | None:
         mounted = value_of(self.boot.mounted)
         for path in dict.fromkeys((need.real, need.name)):
             if re.match(r"/(sys|proc|dev(?!/shm/)|run/(libvirt|current-system))/", path):
@@ -252,7 +252,7 @@ class LibvirtNextBoot:
         return None
 
     def _mount_trouble(
-        self, need: DomainRequirement, mount: MountedFilesystem
+        self, need: LibvirtDomainRequirement, mount: MountedFilesystem
     ) -> BootResourceProblem | None:
         """Return why this mount may be missing when libvirt starts, or ``None``.
 
@@ -279,7 +279,7 @@ class LibvirtNextBoot:
         return self._creation_trouble(need, (script,) if script else (), by_hand)
 
     def _mount_order_trouble(
-        self, need: DomainRequirement, mount: MountedFilesystem, name: str
+        self, need: LibvirtDomainRequirement, mount: MountedFilesystem, name: str
     ) -> BootResourceProblem | None:
         units, daemon = value_of(self.boot.units), self._libvirt_unit()
         if name in units_ordered_before(units, daemon) or any(

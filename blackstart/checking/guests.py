@@ -16,13 +16,13 @@ from blackstart.model.hypervisors.proxmox_facts import (
     HypervisorFacts,
     ProxmoxFacts,
     ProxmoxGuest,
-    StorageDefinition,
-    StorageState,
-    Volume,
+    ProxmoxStorageConfig,
+    ProxmoxStorageState,
+    ProxmoxVolume,
 )
 from blackstart.model.hypervisors.proxmox_privileges import grant
 from blackstart.model.hypervisors.restore_points import restorable_backups
-from blackstart.model.results.cause import Cause, storage_not_active_cause
+from blackstart.model.results.cause import FindingRootCause, storage_not_active_cause
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed
 
@@ -64,7 +64,7 @@ def require_visible_to_token(proxmox: ProxmoxFacts, path: str) -> None:
 
 def storage_definitions(
     proxmox: ProxmoxFacts, names: Iterable[str | None]
-) -> dict[str, StorageDefinition]:
+) -> dict[str, ProxmoxStorageConfig]:
     """Return all storage definitions by name.
 
     Raises ``Unproven`` if one of ``names`` is missing and may be hidden from the API token.
@@ -99,7 +99,7 @@ def node_facts(proxmox: ProxmoxFacts, node: str) -> HypervisorFacts:
     return proxmox.hypervisors[node]
 
 
-def _node_outage_cause(proxmox: ProxmoxFacts, node: str) -> Cause | None:
+def _node_outage_cause(proxmox: ProxmoxFacts, node: str) -> FindingRootCause | None:
     """Return the reason why a node could not be inspected, if there is one."""
     there = proxmox.hypervisors.get(node)
     return there.storages.because if there is not None else None
@@ -130,7 +130,7 @@ def storage_problem(proxmox: ProxmoxFacts, row: ProxmoxGuest, item: GuestVolume)
 
 
 def require_storage_state_known(
-    states: Observed[tuple[StorageState, ...]], name: str | None = None
+    states: Observed[tuple[ProxmoxStorageState, ...]], name: str | None = None
 ) -> None:
     """Raise ``Unproven`` if it is unknown whether the named storage (default: any) is active."""
     silent = [it.name for it in value_of(states) if it.active is None and name in (None, it.name)]
@@ -140,7 +140,7 @@ def require_storage_state_known(
         )
 
 
-def inactive_storage_cause(proxmox: ProxmoxFacts, row: ProxmoxGuest) -> Cause | None:
+def inactive_storage_cause(proxmox: ProxmoxFacts, row: ProxmoxGuest) -> FindingRootCause | None:
     """Return the root cause if one inactive storage is all that blocks the guest's volumes."""
     definitions, states = (
         value_of(proxmox.storages),
@@ -230,7 +230,7 @@ def guest_backups(
     *,
     only: set[str] | None = None,
     since: float | None = None,
-) -> tuple[list[Volume], tuple[str, ...]]:
+) -> tuple[list[ProxmoxVolume], tuple[str, ...]]:
     """Return the guest's backups, newest first, and the sources that were read.
 
     ``only`` limits the search to these storages.
@@ -281,7 +281,7 @@ def guest_backups(
     return found, sources or (proxmox.storages.source,)
 
 
-def _backup_time(volume: Volume) -> float:
+def _backup_time(volume: ProxmoxVolume) -> float:
     return volume.made_at or 0.0
 
 

@@ -13,7 +13,7 @@ from blackstart.checking.fixes import DAEMON_RELOAD_COMMAND, with_shell_comment
 from blackstart.linux.systemd import quote_units
 from blackstart.model.hosts import fstab
 from blackstart.model.hosts.boot import FstabLine, HostBootFacts
-from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES, LoadedUnit, mount_unit
+from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES, LoadedSystemdUnit, mount_unit
 
 MOUNT_UNIT_SUFFIXES = (".mount", ".automount")
 _EVERY_BOOT = (
@@ -81,7 +81,9 @@ def _fstab_orderings(name: str, line: FstabLine) -> Iterator[tuple[str, str]]:
             yield other, name
 
 
-def _units_in_boot_transaction(units: Iterable[LoadedUnit], mounts: Iterable[str]) -> set[str]:
+def _units_in_boot_transaction(
+    units: Iterable[LoadedSystemdUnit], mounts: Iterable[str]
+) -> set[str]:
     """Return the units in the boot transaction, which are the only ones whose order matters."""
     found = {*mounts, *(f"{name}.target" for name in _EVERY_BOOT)}
     left = [unit for unit in units if unit.load == "loaded"]

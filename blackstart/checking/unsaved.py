@@ -8,24 +8,26 @@ from shlex import quote
 from blackstart.checking.fixes import edit_file_command, with_shell_comment
 from blackstart.checking.packages import save_iptables_rules_fix
 from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.hosts.unsaved import UnsavedPeer, UnsavedRule
+from blackstart.model.hosts.unsaved import UnsavedFirewallRule, UnsavedWireGuardPeer
 
 _DROP_INS = "/etc/systemd/system/nftables.service.d"
 
 
-def describe_firewall_rule(rule: UnsavedRule) -> str:
+def describe_firewall_rule(rule: UnsavedFirewallRule) -> str:
     """Return a rule with its chain."""
     return f"the rule `{rule.text}` of {rule.chain}"
 
 
-def save_firewall_rules_fixes(rules: Sequence[UnsavedRule], facts: HostBootFacts) -> list[str]:
+def save_firewall_rules_fixes(
+    rules: Sequence[UnsavedFirewallRule], facts: HostBootFacts
+) -> list[str]:
     """Return the steps that restore the rules at boot, in their present order."""
     inserted = [it for it in reversed(rules) if it.position == "first"]
     ordered = (*inserted, *(it for it in rules if it not in inserted))
     return list(dict.fromkeys(_save_rule_fix(it, facts) for it in ordered))
 
 
-def _save_rule_fix(rule: UnsavedRule, facts: HostBootFacts) -> str:
+def _save_rule_fix(rule: UnsavedFirewallRule, facts: HostBootFacts) -> str:
     program, table, chain = rule.chain.split(" ", 2)
     has_nftables = any(
         it.name == "nftables.service" and it.wanted_by for it in facts.units.value or ()
@@ -51,7 +53,7 @@ def _save_rule_fix(rule: UnsavedRule, facts: HostBootFacts) -> str:
     return fix
 
 
-def describe_unsaved_wireguard_peer(peer: UnsavedPeer) -> str:
+def describe_unsaved_wireguard_peer(peer: UnsavedWireGuardPeer) -> str:
     """Return what a boot loses of a peer."""
     name, addresses = f"WireGuard peer {peer.key}...", ", ".join(peer.addresses)
     if peer.is_listed:
@@ -59,7 +61,7 @@ def describe_unsaved_wireguard_peer(peer: UnsavedPeer) -> str:
     return f"{name} ({addresses}) of {peer.interface}"
 
 
-def save_wireguard_peer_fix(peer: UnsavedPeer) -> str:
+def save_wireguard_peer_fix(peer: UnsavedWireGuardPeer) -> str:
     """Return how to save a peer. ``wg-quick save`` would drop the file's comments."""
     if peer.is_listed:
         note = f"add {', '.join(peer.addresses)} to the allowed addresses of {peer.key}..."

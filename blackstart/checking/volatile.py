@@ -18,7 +18,7 @@ from blackstart.model.hosts.boot import HostBootFacts, VolatilePathUse
 from blackstart.model.hosts.docker import DockerContainer
 from blackstart.model.hosts.units import (
     CUSTOM_UNIT_DIRECTORIES,
-    LoadedUnit,
+    LoadedSystemdUnit,
     expand_unit_specifiers,
     has_started_around_target_time,
     units_ordered_before,
@@ -63,7 +63,7 @@ def _program_directory(path: str) -> str:
     return f"{root}/{path.removeprefix(root).split('/')[1]}"
 
 
-def _is_named_after(unit: LoadedUnit, path: str) -> bool:
+def _is_named_after(unit: LoadedSystemdUnit, path: str) -> bool:
     """Return whether a path is named after the unit, as ``/run/tailscale`` is after tailscaled."""
     name, word = (
         unit.name.rpartition(".")[0],
@@ -73,7 +73,9 @@ def _is_named_after(unit: LoadedUnit, path: str) -> bool:
     return word.removesuffix("d") in {it.removesuffix("d") for it in names}
 
 
-def _effective_unit_settings(unit: LoadedUnit, facts: HostBootFacts) -> list[VolatilePathUse]:
+def _effective_unit_settings(
+    unit: LoadedSystemdUnit, facts: HostBootFacts
+) -> list[VolatilePathUse]:
     """Return the unit's effective settings after drop-ins, with its instance name expanded."""
     names = (unit.name, re.sub("@.*[.]", "@.", unit.name))
     every = value_of(facts.volatile_path_uses)
@@ -120,7 +122,7 @@ def _may_write_path(uses: Iterable[VolatilePathUse], path: str) -> bool:
     )
 
 
-def _services_started_at_boot(facts: HostBootFacts) -> list[LoadedUnit]:
+def _services_started_at_boot(facts: HostBootFacts) -> list[LoadedSystemdUnit]:
     """Return the services and sockets that start at boot."""
     return [
         unit
@@ -130,14 +132,14 @@ def _services_started_at_boot(facts: HostBootFacts) -> list[LoadedUnit]:
     ]
 
 
-def _came_up_at_boot(unit: LoadedUnit, facts: HostBootFacts) -> bool:
+def _came_up_at_boot(unit: LoadedSystemdUnit, facts: HostBootFacts) -> bool:
     target = next((it for it in value_of(facts.units) if it.name == "multi-user.target"), None)
     return target is not None and (
         0 < unit.since_s <= target.since_s or has_started_around_target_time(unit, target)
     )
 
 
-def is_created_at_boot(path: str, unit: LoadedUnit, facts: HostBootFacts) -> bool:
+def is_created_at_boot(path: str, unit: LoadedSystemdUnit, facts: HostBootFacts) -> bool:
     """Return whether anything creates the path at boot, not counting the unit's own commands."""
     if (
         path in VOLATILE_DIRECTORIES
@@ -227,7 +229,9 @@ def _setting_writes_path(use: VolatilePathUse, path: str) -> bool:
     return use.key == "PIDFile"
 
 
-def paths_missing_at_boot(unit: LoadedUnit, facts: HostBootFacts) -> dict[str, VolatilePathUse]:
+def paths_missing_at_boot(
+    unit: LoadedSystemdUnit, facts: HostBootFacts
+) -> dict[str, VolatilePathUse]:
     """Map each path that a unit needs, but nothing creates at boot, to the setting that needs it.
 
     The result is empty for a unit that has run since the last boot, which proves that its paths
@@ -317,7 +321,7 @@ def container_inputs_from_tmpfs(
             )
 
 
-def _likely_writer_units(path: str, facts: HostBootFacts) -> list[LoadedUnit]:
+def _likely_writer_units(path: str, facts: HostBootFacts) -> list[LoadedSystemdUnit]:
     """Return the units that probably write this path.
 
     These are units that mention it, else units named after it, else secret management agents.

@@ -7,10 +7,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from blackstart.checking import value_of
 from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES, LoadedUnit
+from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES, LoadedSystemdUnit
 from blackstart.model.hosts.unsaved import VolatileDirectory
 from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.model import ServiceDirectory
+from blackstart.observe.hoststate.model import ServiceDirectoryState
 from blackstart.observe.hoststate.subjects.directories import LEAST_FILES
 
 REWRITTEN_S = 600.0
@@ -24,8 +24,8 @@ _WRITES_BACK = re.compile(r"log2ram|folder2ram|zram-config|^asd\.")
 
 
 def directories_lost_at_boot(
-    directories: Iterable[ServiceDirectory], facts: HostBootFacts
-) -> Iterator[ServiceDirectory]:
+    directories: Iterable[ServiceDirectoryState], facts: HostBootFacts
+) -> Iterator[ServiceDirectoryState]:
     """Yield the directories whose files a boot deletes, and their service's start did not write."""
     units = {it.name: it for it in value_of(facts.units)}
     is_synced = any(_WRITES_BACK.search(name) and it.wanted_by for name, it in units.items())
@@ -55,9 +55,9 @@ def directories_lost_at_boot(
 
 
 def _is_regenerated(
-    directory: ServiceDirectory,
+    directory: ServiceDirectoryState,
     written: Sequence[VolatileDirectory],
-    units: Mapping[str, LoadedUnit],
+    units: Mapping[str, LoadedSystemdUnit],
 ) -> bool:
     first_s, last_s = min(it.first_s for it in written), max(it.last_s for it in written)
     unit, target = units.get(directory.owner), units.get("multi-user.target")

@@ -20,11 +20,11 @@ from blackstart.cli.discover_hosts import (
 )
 from blackstart.cli.logins import default_ssh_access
 from blackstart.cli.site import adopt_as_default
-from blackstart.drivers.maas.api import MaasApi, parse_key
+from blackstart.drivers.maas.api import MaasApiClient, parse_key
 from blackstart.drivers.maas.driver import MaasDriver
-from blackstart.drivers.names import DnsLookup
+from blackstart.drivers.names import DnsResolver
 from blackstart.drivers.proxmox.access import fix_for_auth_error
-from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, parse_token
 from blackstart.drivers.proxmox.survey import survey
 from blackstart.drivers.tls import untrusted_certificate_advice
 from blackstart.errors import (
@@ -71,7 +71,7 @@ WHOAMI = "users/"
 
 
 @dataclass(frozen=True, slots=True)
-class _ApiOptions:
+class _ApiConnectionOptions:
     """The options of one API: its URL, the reference to its secret, and its certificate."""
 
     url: str
@@ -230,9 +230,9 @@ def discover(
 
 
 def _generate_inventory(
-    proxmox: _ApiOptions | None,
+    proxmox: _ApiConnectionOptions | None,
     entrance: ApiEndpoint | None,
-    maas: _ApiOptions | None,
+    maas: _ApiConnectionOptions | None,
     hosts: DiscoveredHosts,
     login: SshAccess,
 ) -> str:
@@ -282,7 +282,9 @@ def _add_cluster_nodes(
     return replace(hosts, found=(*hosts.found, *found))
 
 
-def _api_options(given: dict[str, str | None], url: str, secret: str, prefix: str) -> _ApiOptions:
+def _api_options(
+    given: dict[str, str | None], url: str, secret: str, prefix: str
+) -> _ApiConnectionOptions:
     """Validate and return the options of one API. Raises ``UsageError``."""
     where, reference = given[url], given[secret]
     if where is None or reference is None:
@@ -295,15 +297,15 @@ def _api_options(given: dict[str, str | None], url: str, secret: str, prefix: st
     if authority is not None and not authority.is_file():
         raise UsageError(f"--{prefix}ca: the file {authority} does not exist")
     try:
-        return _ApiOptions(where, reference, authority, plain(pinned) if pinned else None)
+        return _ApiConnectionOptions(where, reference, authority, plain(pinned) if pinned else None)
     except ValueError as error:
         raise UsageError(f"--{option}: {error}") from None
 
 
-def _survey_proxmox(server: _ApiOptions, entrance: ApiEndpoint) -> DiscoveredCluster:
+def _survey_proxmox(server: _ApiConnectionOptions, entrance: ApiEndpoint) -> DiscoveredCluster:
     token = parse_token(resolve(server.secret, None).get_secret_value())
     pins = {entrance.host: server.fingerprint} if server.fingerprint else {}
-    api = ProxmoxApi(
+    api = ProxmoxApiClient(
         {entrance.host: entrance.host},
         token=token,
         ca=server.ca,
@@ -334,7 +336,7 @@ def _explaining_api_errors(host: str, port: int, who: str = "") -> Iterator[None
         raise Unproven(f"{error}; {fix}" if fix else str(error)) from error
 
 
-def _survey_maas(server: _ApiOptions, *, alone: bool = False) -> DiscoveredMaas:
+def _survey_maas(server: _ApiConnectionOptions, *, alone: bool = False) -> DiscoveredMaas:
     """Query MAAS for its part of the inventory.
 
     Raises ``Unproven`` or ``Rejected`` if that fails; if MAAS is the only source (``alone``), also
@@ -346,7 +348,9 @@ def _survey_maas(server: _ApiOptions, *, alone: bool = False) -> DiscoveredMaas:
         raise UsageError("--maas: a CA or fingerprint needs an https:// URL")
     key = parse_key(resolve(server.secret, None).get_secret_value())
     host, port = str(parts.hostname), parts.port or 443
-    api = MaasApi(url, key=key, ca=server.ca, fingerprint=server.fingerprint, declared="--maas-{}")
+    api = MaasApiClient(
+        url, key=key, ca=server.ca, fingerprint=server.fingerprint, declared="--maas-{}"
+    )
     try:
         with _explaining_api_errors(host, port):
             api.get(WHOAMI, op="whoami")
@@ -366,7 +370,7 @@ def _survey_maas(server: _ApiOptions, *, alone: bool = False) -> DiscoveredMaas:
         remarks.append(f"the reserved addresses in MAAS could not be read: {held.error}")
     version = facts.version.value.text if facts.version.value else "of an unknown version"
     reserved = reserved_by_mac(held.value or ())
-    services = find_maas_services(facts, host, DnsLookup(), local_interface_to)
+    services = find_maas_services(facts, host, DnsResolver(), local_interface_to)
     return DiscoveredMaas(
         section, host, reserved, tuple(remarks), version, nodes.value or (), services
     )

@@ -27,14 +27,14 @@ from blackstart.drivers import known_addresses
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.host_speed import measure_hosts
 from blackstart.drivers.hypervisors import OVER_SSH
-from blackstart.drivers.local import LocalRunner
-from blackstart.drivers.names import DnsLookup
+from blackstart.drivers.local import LocalCommandRunner
+from blackstart.drivers.names import DnsResolver
 from blackstart.drivers.proxmox.pvesh import PveshClient
 from blackstart.drivers.proxmox.survey import survey as survey_cluster
 from blackstart.drivers.ssh import known_hosts
 from blackstart.drivers.ssh.connection import KeyRefused, LoginRefused, SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.drivers.sudo import Privilege
+from blackstart.drivers.sudo import RootAccessMode
 from blackstart.drivers.timeouts import gather, observe
 from blackstart.errors import (
     BlackstartError,
@@ -103,7 +103,7 @@ class SkippedHostMessage(str):
 
 
 @dataclass(frozen=True, slots=True)
-class HostToRead:
+class DiscoveryTarget:
     """A host that ``discover`` should read, and how to log in to it.
 
     - ``called``: the name that the user gave.
@@ -122,7 +122,7 @@ class HostToRead:
     note: str = ""
 
 
-class _Address(NamedTuple):
+class _SshAddress(NamedTuple):
     ip: str
     is_stale: bool = False
 
@@ -134,7 +134,7 @@ def hosts_to_read(
     plain: SshAccess,
     *,
     own: bool = False,
-) -> tuple[tuple[HostToRead, ...], tuple[str, ...]]:
+) -> tuple[tuple[DiscoveryTarget, ...], tuple[str, ...]]:
     """Combine the hosts from all command-line sources into one list without duplicates.
 
     Returns the hosts, and the reason for each one that was left out. ``inventories`` are Ansible
@@ -142,7 +142,7 @@ def hosts_to_read(
     If ``own`` is true, this computer is read without ssh unless another user or port is given.
     Raises ``UsageError``.
     """
-    found: dict[object, HostToRead] = {}
+    found: dict[object, DiscoveryTarget] = {}
     left_out: list[str] = []
 
     def add_host(
@@ -152,7 +152,7 @@ def hosts_to_read(
         way = (login.host.lower(), login.access.port, login.access.jump)
         plainly = own and not login.redirected and not given["port"]
         plainly = plainly and given["user"] in ("", local_user())
-        new = HostToRead(called, login.host, login.access, own=plainly)
+        new = DiscoveryTarget(called, login.host, login.access, own=plainly)
         known = found.get(way, replace(new, other_user=login.other_user, note=login.note))
         found[way] = replace(known, libvirt=known.libvirt or libvirt)
 
@@ -187,7 +187,7 @@ def parse_discovered_inventory(text: str) -> Inventory:
         raise Unproven(f"the discovered inventory is not valid: {error}") from error
 
 
-def report_stale_address(item: HostToRead, host: DiscoveredHost) -> None:
+def report_stale_address(item: DiscoveryTarget, host: DiscoveredHost) -> None:
     """Tell the user that a host was read at its last known address."""
     _warn_once(
         f"the name {item.host} does not resolve; using its last known address, {host.address} "
@@ -201,13 +201,13 @@ def _warn_once(text: str) -> None:
 
 
 def read_hosts(  # noqa: PLR0912, PLR0913
-    wanted: Iterable[HostToRead],
+    wanted: Iterable[DiscoveryTarget],
     left_out: Iterable[str] = (),
     *,
     alone: bool = True,
     pvesh: bool = True,
     warns_of_sudo: bool = False,
-    on_stale: Callable[[HostToRead, DiscoveredHost], None] = report_stale_address,
+    on_stale: Callable[[DiscoveryTarget, DiscoveredHost], None] = report_stale_address,
 ) -> DiscoveredHosts:
     """Read all hosts over ssh in parallel.
 
@@ -218,13 +218,13 @@ def read_hosts(  # noqa: PLR0912, PLR0913
     """
     addresses = _resolve_addresses(wanted)
     targets: dict[str, SshTarget] = {}
-    items: dict[str, HostToRead] = {}
+    items: dict[str, DiscoveryTarget] = {}
     here: set[str] = set()
     gone = [*left_out]
     for item in wanted:
         address = addresses[item]
         if isinstance(address, LoginRefused):
-            address = _Address(item.host)  # the login fails again below, and gets its fix
+            address = _SshAddress(item.host)  # the login fails again below, and gets its fix
         if isinstance(address, DriverError):
             gone.append(SkippedHostMessage(item.called, f"{address}{_format_note(item)}"))
             continue
@@ -283,7 +283,7 @@ def read_hosts(  # noqa: PLR0912, PLR0913
 
 
 def _survey_hosts(
-    items: Mapping[str, HostToRead],
+    items: Mapping[str, DiscoveryTarget],
     targets: Mapping[str, SshTarget],
     here: set[str],
     *,
@@ -293,7 +293,7 @@ def _survey_hosts(
     """Read hosts and their guests. A host is read again if it was too slow, or needed sudo."""
     over_ssh = SshRunner(targets)
     local = local_sudo(items[min(here)].access) if here else None
-    runner = LocalRunner(here, over_ssh, local)
+    runner = LocalCommandRunner(here, over_ssh, local)
 
     def survey_in_parallel(keys: Iterable[str]) -> dict[str, HostDiscoveryFacts | DriverError]:
         calls = {key: partial(survey_host, runner, key, timeout_s=HOST_S) for key in keys}
@@ -314,10 +314,10 @@ def _survey_hosts(
             elif key not in here and target.sudo is not None:
                 with_sudo.append(sudo_login(over_ssh, key, target))
         answers |= survey_in_parallel(prompt_for_passwords(with_sudo))
-        for login in logins_with_privilege(Privilege.WRONG_PASSWORD, with_sudo):
+        for login in logins_with_privilege(RootAccessMode.WRONG_PASSWORD, with_sudo):
             click.echo(f"{login.host}: sudo rejected the password of {login.user}", err=True)
         if warns_of_sudo:
-            for login in logins_with_privilege(Privilege.NEEDS_PASSWORD, with_sudo):
+            for login in logins_with_privilege(RootAccessMode.NEEDS_PASSWORD, with_sudo):
                 click.echo(f"warning: {login.host}: {NEEDS_PASSWORD}", err=True)
         answers = {
             key: _with_libvirt(it)
@@ -338,7 +338,7 @@ def _has_timeouts(survey: HostDiscoveryFacts | DriverError) -> bool:
     )
 
 
-def _format_note(item: HostToRead) -> str:
+def _format_note(item: DiscoveryTarget) -> str:
     return f" ({item.note})" if item.note else ""
 
 
@@ -393,9 +393,9 @@ def try_logins(
     host key is not contacted.
     """
 
-    def try_login(item: HostToRead) -> DiscoveredHosts | str:
+    def try_login(item: DiscoveryTarget) -> DiscoveredHosts | str:
         address = _resolve_addresses([item])[item]
-        unknown = isinstance(address, _Address) and _unknown_host_key_hint(
+        unknown = isinstance(address, _SshAddress) and _unknown_host_key_hint(
             item, _build_ssh_target(address.ip, item)
         )
         try:
@@ -410,7 +410,9 @@ def try_logins(
     return found, [why for it in results for why in ([it] if isinstance(it, str) else it.left_out)]
 
 
-def _resolve_addresses(wanted: Iterable[HostToRead]) -> Mapping[HostToRead, _Address | DriverError]:
+def _resolve_addresses(
+    wanted: Iterable[DiscoveryTarget],
+) -> Mapping[DiscoveryTarget, _SshAddress | DriverError]:
     """Return the address of each host, which an inventory needs; IPv4 is preferred."""
     calls = {
         item: partial(_address_behind_jump, item)
@@ -422,7 +424,7 @@ def _resolve_addresses(wanted: Iterable[HostToRead]) -> Mapping[HostToRead, _Add
     return gather(calls, workers=WORKERS, timeout_s=HOST_S if behind_jump else RESOLVING_S)
 
 
-def _address_behind_jump(item: HostToRead) -> _Address:
+def _address_behind_jump(item: DiscoveryTarget) -> _SshAddress:
     """Return the present or else the last known address of a host behind a jump host."""
     if family(item.host) is not None or item.host == "localhost":
         return _resolve_address(item.host)
@@ -434,12 +436,12 @@ def _address_behind_jump(item: HostToRead) -> _Address:
     except DriverError as error:
         if isinstance(error, LoginRefused) or not known:
             raise
-        return _Address(known[0], is_stale=True)
+        return _SshAddress(known[0], is_stale=True)
     known_addresses.save_addresses(name, [address.ip])
     return address
 
 
-def _query_own_address(item: HostToRead, timeout_s: float) -> _Address:
+def _query_own_address(item: DiscoveryTarget, timeout_s: float) -> _SshAddress:
     """Log in to a host to learn its address, since only its jump host may resolve its name."""
     refusal: DriverError = Unreachable(f"{item.host} did not report its own address")
     for user in filter(None, (item.access.user, item.other_user)):
@@ -460,7 +462,7 @@ def _query_own_address(item: HostToRead, timeout_s: float) -> _Address:
     raise refusal
 
 
-def _resolve_address(host: str) -> _Address:
+def _resolve_address(host: str) -> _SshAddress:
     try:
         addresses, is_stale = known_addresses.resolve(host)
     except OSError as error:
@@ -470,7 +472,7 @@ def _resolve_address(host: str) -> _Address:
     lasting = ApiEndpoint(found[0], 0).stable_ip
     if lasting is None:
         raise Unreachable(f"{found[0]} is a link-local address; give another address of the host")
-    return _Address(lasting, is_stale)
+    return _SshAddress(lasting, is_stale)
 
 
 def _external_address_if_local(address: str) -> str | None:
@@ -491,7 +493,7 @@ def _external_address_if_local(address: str) -> str | None:
     return str(next(best, next(iter(own), wanted)))
 
 
-def _build_ssh_target(address: str, item: HostToRead, *, is_stale: bool = False) -> SshTarget:
+def _build_ssh_target(address: str, item: DiscoveryTarget, *, is_stale: bool = False) -> SshTarget:
     return replace(ssh_target(item.access, address, (item.host,)), is_stale=is_stale)
 
 
@@ -504,7 +506,7 @@ def _with_host_key_alias(host: DiscoveredHost, target: SshTarget) -> DiscoveredH
     return replace(host, access=access)
 
 
-def _unknown_host_key_hint(item: HostToRead, target: SshTarget) -> str:
+def _unknown_host_key_hint(item: DiscoveryTarget, target: SshTarget) -> str:
     """Return the command that shows the fingerprint of an unknown host key, and adds the key."""
     if _has_host_key(target):
         return ""
@@ -544,7 +546,7 @@ def _query_servers(
     hosts: DiscoveredHosts, servers: list[str]
 ) -> dict[str, dict[str, tuple[str, ...]]]:
     """Look up the hosts' names on each server, leaving out those that do not respond."""
-    domain, lookup = hosts.most_common_domain.value, DnsLookup()
+    domain, lookup = hosts.most_common_domain.value, DnsResolver()
     if domain is None or not servers:
         return {}
     names = {f"{host.name}.{domain}": family(host.address) for host in hosts.found}
@@ -558,7 +560,7 @@ def _query_servers(
 
 
 def _look_up_names(
-    lookup: DnsLookup, server: str, names: Mapping[str, int | None]
+    lookup: DnsResolver, server: str, names: Mapping[str, int | None]
 ) -> dict[str, tuple[str, ...]]:
     """Look up names on one DNS server. Raises ``Unreachable`` if it does not respond."""
     found: dict[str, tuple[str, ...]] = {}

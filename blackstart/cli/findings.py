@@ -177,7 +177,7 @@ def repaired(ids: tuple[str, ...], inventory_file: str, drills: Path) -> None:
     """
     from blackstart.connect.wiring import connect
     from blackstart.verify.automation.publish import publish_results
-    from blackstart.verify.verification.record import SiteRecord
+    from blackstart.verify.verification.record import SiteStateStore
 
     inventory = load(Path(inventory_file))
     book = load_current_findings(drills, inventory.site, inventory)
@@ -191,7 +191,7 @@ def repaired(ids: tuple[str, ...], inventory_file: str, drills: Path) -> None:
     works: dict[str, bool] = {}
     if inventory.rack is None:
         with connect(inventory) as site:
-            readings = SiteRecord(inventory, drills).reread(site)
+            readings = SiteStateStore(inventory, drills).reread(site)
         works = {finding_id: reading.works for finding_id, reading in readings.items()}
     marked = {finding_id for finding_id in chosen if works.get(finding_id, True)}
 

@@ -21,12 +21,12 @@ from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.replay import report as told
-from blackstart.practice.replay.judging import ReplayOutcome, evaluate_replay
+from blackstart.practice.replay.judging import IncidentReplayOutcome, evaluate_replay
 from blackstart.practice.replay.known_names import ValidIncidentNames
-from blackstart.practice.replay.loading import ReplayCase, cases, load_all, select_cases
+from blackstart.practice.replay.loading import IncidentReplayCase, cases, load_all, select_cases
 from blackstart.practice.replay.rack_control import RackReplayEnvironment
 from blackstart.practice.replay.records import ReplayRecordStore, digest
-from blackstart.practice.replay.run import ReplayRunner
+from blackstart.practice.replay.run import IncidentReplayRunner
 from blackstart.practice.replay.scoring import ReplayScore, score
 from blackstart.reports.addresses import WIDE
 from blackstart.runtime.invocation import blackstart_command
@@ -61,7 +61,7 @@ class IncidentReplaySession:
 
     file: Path
     inventory: Inventory
-    cases: tuple[ReplayCase, ...]
+    cases: tuple[IncidentReplayCase, ...]
     records: ReplayRecordStore
 
     @classmethod
@@ -84,20 +84,20 @@ class IncidentReplaySession:
         return cls(file, inventory, found, ReplayRecordStore(own.resolve(), code))
 
     @contextmanager
-    def locked_replay(self) -> Iterator[ReplayRunner]:
-        """Lock the rack, reset it to its saved healthy state, and yield a ``ReplayRunner`` for it.
+    def locked_replay(self) -> Iterator[IncidentReplayRunner]:
+        """Lock the rack, reset it to its saved healthy state, and yield its replay runner.
 
         A signal acts like Ctrl-C: the drill rolls back, the replayed misconfiguration is undone,
         and the rack is reset.
 
         Raises ``Refusal`` if another replay or a drill is running, or if an earlier
         misconfiguration is still applied. Raises ``Unproven`` if
-        ``ReplayRunner.reset_and_record_baseline`` does.
+        ``IncidentReplayRunner.reset_and_record_baseline`` does.
         """
         site, clock, drills = self.inventory.site, SystemClock(), lease_directory()
         log = self.records.directory / "log.txt"
         bench = RackReplayEnvironment(self.file, self.inventory, PACKAGE.parent, log)
-        replay = ReplayRunner(bench, self.records, click.echo)
+        replay = IncidentReplayRunner(bench, self.records, click.echo)
         why, stop = (
             "replaying incidents",
             "Ctrl-C or SIGTERM, which first undoes the misconfiguration and resets the "
@@ -114,8 +114,8 @@ class IncidentReplaySession:
             yield replay
 
     def load_outcomes(
-        self, wanted: tuple[ReplayCase, ...]
-    ) -> tuple[tuple[ReplayOutcome, ...], tuple[str, ...]]:
+        self, wanted: tuple[IncidentReplayCase, ...]
+    ) -> tuple[tuple[IncidentReplayOutcome, ...], tuple[str, ...]]:
         """Return the outcomes of drifts replayed with the current code, and the ids of the rest."""
         healthy = self.records.load_baseline()
         found = {case.id: self.records.load_current_record(case) for case in wanted}
@@ -128,7 +128,8 @@ class IncidentReplaySession:
 
 
 def combine_scores(
-    outcomes: Iterable[tuple[tuple[ReplayOutcome, ...], tuple[str, ...]]], beside: ReplayRecordStore
+    outcomes: Iterable[tuple[tuple[IncidentReplayOutcome, ...], tuple[str, ...]]],
+    beside: ReplayRecordStore,
 ) -> ReplayScore:
     """Combine the outcomes from all racks into one score, and save it."""
     judged, missing = zip(*outcomes, strict=True)

@@ -13,7 +13,7 @@ from typing import Any
 
 from blackstart.drivers import known_addresses
 from blackstart.drivers.ssh import config, known_hosts
-from blackstart.drivers.ssh.config import HostConfig
+from blackstart.drivers.ssh.config import SshHostConfig
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.errors import UsageError
 from blackstart.model.site.ssh_access import JumpHost, SshAccess, SshLogin
@@ -115,7 +115,7 @@ def key_reference(path: str, option: str) -> str:
     return reference
 
 
-def _ssh_settings(found: HostConfig) -> dict[str, Any]:
+def _ssh_settings(found: SshHostConfig) -> dict[str, Any]:
     keys = []
     for path in found.identity_files:
         with suppress(UsageError):  # ssh, too, skips a key that is missing or world-readable
@@ -133,7 +133,7 @@ def _ssh_settings(found: HostConfig) -> dict[str, Any]:
     }
 
 
-def _file_with_host_key(found: HostConfig) -> Path:
+def _file_with_host_key(found: SshHostConfig) -> Path:
     """Return the known_hosts file that has the host's key, or the first configured one."""
     default = Path(DEFAULT_KNOWN.removeprefix("file:")).expanduser()
     own = [it for it in found.known_hosts if str(it) != os.devnull] or [default]
@@ -145,7 +145,7 @@ def _file_with_host_key(found: HostConfig) -> Path:
     return own[0]
 
 
-def _jump_host_settings(found: HostConfig, *, first: bool) -> JumpHost:
+def _jump_host_settings(found: SshHostConfig, *, first: bool) -> JumpHost:
     """Convert a jump host's ssh config into its inventory settings.
 
     If the ``first`` hop's name resolves to a private address, that address is stored, so that

@@ -14,7 +14,7 @@ from blackstart.cli.options import INVENTORY, drills_option
 from blackstart.cli.site import RACK_SITE, is_given
 from blackstart.connect.locate import enter_location, location_of
 from blackstart.connect.wiring import connect
-from blackstart.drills.engine.recover import FaultRevertResult, OpenFaultReverter
+from blackstart.drills.engine.recover import FaultRevertResult, LeftoverFaultReverter
 from blackstart.drills.safety.halt import halt as halt_site
 from blackstart.drills.safety.halt import resume as resume_site
 from blackstart.drills.safety.open_faults import find_open_faults, open_faults_of_other_sites
@@ -123,7 +123,7 @@ def _revert_open_faults(
             purpose="drills" if lacks_api or inventory.monitors.silence else None,
         ) as site,
     ):
-        recovering = OpenFaultReverter(
+        recovering = LeftoverFaultReverter(
             site, drills, lease_directory(), lambda text: aside.queue_line(f"  {text}"), owner
         )
         done = recovering.run()

@@ -21,7 +21,7 @@ from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import connect
 from blackstart.copies.rehearsal.collect import points_to_restore
-from blackstart.copies.rehearsal.model import RefusedGuest, RehearsalPlan, RestoreBatch
+from blackstart.copies.rehearsal.model import RehearsalPlan, RestoreBatch, UnrestorableGuest
 from blackstart.copies.rehearsal.planner import (
     boot_order,
     capacity_errors,
@@ -59,7 +59,7 @@ from blackstart.predict.forecast.model import ForecastOperation
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.builder import BootGraphInputs
 from blackstart.predict.upgrades.collect_guest import read_guest_upgrade
-from blackstart.predict.upgrades.model import GuestUpgrade
+from blackstart.predict.upgrades.model import PendingGuestUpgrade
 from blackstart.predict.upgrades.pending import DAY_S, OLDEST_DAYS
 from blackstart.reports.drill.directory import RecordedDrill, read_directory
 from blackstart.reports.drill.previous_times import past_drills
@@ -236,7 +236,7 @@ class _PlannedRehearsal:
 
     plan: RehearsalPlan
     taken_at: float
-    upgrades: dict[str, GuestUpgrade]
+    upgrades: dict[str, PendingGuestUpgrade]
     expected: tuple[ExplainedForecast, ...]
 
 
@@ -298,7 +298,7 @@ def _forecast_batches(
 
 def _read_pending_upgrades(
     site: SiteDrivers, guests: frozenset[str]
-) -> tuple[dict[str, GuestUpgrade], list[RefusedGuest]]:
+) -> tuple[dict[str, PendingGuestUpgrade], list[UnrestorableGuest]]:
     """Return each guest's pending upgrade, and a refusal for each guest that could not be read."""
     upgrades, unread = {}, []
     for guest in sorted(guests):
@@ -309,11 +309,11 @@ def _read_pending_upgrades(
             if isinstance(error, Unproven) and error.fix:
                 why, remedy = error.problem, error.fix
             why = why.removeprefix(f"{guest}: ")
-            unread.append(RefusedGuest(guest=guest, why=why, remedy=remedy, known=False))
+            unread.append(UnrestorableGuest(guest=guest, why=why, remedy=remedy, known=False))
     return upgrades, unread
 
 
-def _reject_stale_lists(upgrade: GuestUpgrade) -> GuestUpgrade:
+def _reject_stale_lists(upgrade: PendingGuestUpgrade) -> PendingGuestUpgrade:
     """Return the upgrade. Raises ``Unproven`` if it is empty and the package lists are old."""
     days = int(upgrade.lists_age_s or 0) // DAY_S
     if upgrade.is_empty and days > OLDEST_DAYS:
@@ -325,7 +325,7 @@ def _reject_stale_lists(upgrade: GuestUpgrade) -> GuestUpgrade:
 
 
 def _with_upgrades(
-    turns: Iterable[RestoreBatch], upgrades: Mapping[str, GuestUpgrade], graph: BootGraph
+    turns: Iterable[RestoreBatch], upgrades: Mapping[str, PendingGuestUpgrade], graph: BootGraph
 ) -> Iterator[RestoreBatch]:
     """Yield the batches with the pending upgrades attached to their copies.
 
@@ -375,7 +375,9 @@ def _run_as_drills(
     return 0
 
 
-def _quorum_refusals(lost: str, proxmox: ProxmoxFacts, facts: SiteFacts) -> Iterator[RefusedGuest]:
+def _quorum_refusals(
+    lost: str, proxmox: ProxmoxFacts, facts: SiteFacts
+) -> Iterator[UnrestorableGuest]:
     """Yield a refusal if losing the host costs quorum, without which nothing can be restored."""
     remedy = "once the lost node is permanently off, run `pvecm expected 1` on a remaining node"
     try:
@@ -384,14 +386,14 @@ def _quorum_refusals(lost: str, proxmox: ProxmoxFacts, facts: SiteFacts) -> Iter
         left, needed, _ = quorum_votes_without_node(lost, proxmox, facts)
     except Unproven as error:
         why = f"could not determine whether the other nodes have quorum without {lost}: {error}"
-        yield RefusedGuest(guest=lost, why=why, remedy=remedy, known=False)
+        yield UnrestorableGuest(guest=lost, why=why, remedy=remedy, known=False)
         return
     if left < needed:
         why = (
             f"without {lost}, the cluster has {left} of the {needed} votes that quorum needs, so "
             "the other nodes cannot restore anything"
         )
-        yield RefusedGuest(guest=lost, why=why, remedy=remedy)
+        yield UnrestorableGuest(guest=lost, why=why, remedy=remedy)
 
 
 def _select_guests(

@@ -16,7 +16,7 @@ from blackstart.reports.history.record import history
 from blackstart.reports.history.status import StoredSiteStatus
 from blackstart.runtime.directories import DRILLS, SiteDirectories, using_directories
 from blackstart.runtime.permissions import private_umask
-from blackstart.ui.heartbeat import Heartbeat
+from blackstart.ui.heartbeat import ProgressHeartbeat
 from blackstart.ui.terminal import format_line
 from blackstart.verify.automation.publish import read_status
 
@@ -63,7 +63,7 @@ def report(  # noqa: PLR0913, PLR0917 - an option each
 
     Exit code 0: the report was written, whatever its verdicts; 1: there is nothing to report.
     """
-    heartbeat = Heartbeat(lambda: click.echo(format_line("", "still writing the report")))
+    heartbeat = ProgressHeartbeat(lambda: click.echo(format_line("", "still writing the report")))
     with private_umask(), heartbeat.running() if after_drill else nullcontext():
         index = render(
             results,

@@ -278,10 +278,10 @@ def run(name: str, timed: bool) -> None:
 
 def _record_missed_run(stored: DrillSchedule, noticed: datetime, reason: str) -> None:
     """Record a missed run beside the drills. Errors are printed, so that it is still notified."""
-    from blackstart.reports.history.record import MissedRun, note_missed
+    from blackstart.reports.history.record import MissedScheduledRun, note_missed
     from blackstart.verify.automation.notify import drills_directory
 
-    missed = MissedRun(schedule=stored.name, seen=noticed, why=reason)
+    missed = MissedScheduledRun(schedule=stored.name, seen=noticed, why=reason)
     try:
         note_missed(Path(stored.directory, drills_directory(stored.words)), stored.site, missed)
     except OSError as error:

@@ -19,7 +19,7 @@ from blackstart.runtime.directories import (
     RACK_INVENTORY,
     SITE_SETTING,
     SITE_VARIABLE,
-    DefaultSite,
+    DefaultInventoryPath,
     SiteDirectories,
     default_site,
     save_default_site,
@@ -83,7 +83,9 @@ def enter_site_directories(context: click.Context, file: Path) -> None:
         )
 
 
-def _usable_default(context: click.Context, fallback: DefaultSitePolicy) -> DefaultSite | None:
+def _usable_default(
+    context: click.Context, fallback: DefaultSitePolicy
+) -> DefaultInventoryPath | None:
     """Return the default site, or ``None`` if there is none or ``--arm`` names the rack.
 
     Raises ``UsageError`` if its inventory is missing, or if this command may not use it.
@@ -115,7 +117,7 @@ def _is_rack(file: str) -> bool:
     return False
 
 
-def announce_site(file: str, default: DefaultSite | None = None) -> None:
+def announce_site(file: str, default: DefaultInventoryPath | None = None) -> None:
     """Print the name and inventory of the site on standard error, once per command."""
     meta = click.get_current_context().meta
     if meta.get(_ANNOUNCED) or is_restarted():

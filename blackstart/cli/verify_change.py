@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from blackstart.copies.twin.change.model import ChangeCommand
+from blackstart.copies.twin.change.model import TwinChangeCommand
 from blackstart.errors import UsageError
 
 OPTIONS = (
@@ -53,7 +53,7 @@ OPTIONS = (
 _DETAILS = ("change_port", "change_timeout", "download_packages", "download_image")
 
 
-def take_change(given: dict[str, Any], *, twin: bool, upgrade: bool) -> ChangeCommand | None:
+def take_change(given: dict[str, Any], *, twin: bool, upgrade: bool) -> TwinChangeCommand | None:
     """Remove a change's options from a command's arguments.
 
     Raises ``UsageError``, and ``Refusal`` if this computer cannot isolate the command.
@@ -76,7 +76,7 @@ def take_change(given: dict[str, Any], *, twin: bool, upgrade: bool) -> ChangeCo
         raise UsageError(f"{option}: {script or 'the command'} is empty")
     if script and details["change_port"]:
         raise UsageError("--change-port is for --change-command; a script runs in the twin")
-    change = ChangeCommand(
+    change = TwinChangeCommand(
         script=script,
         command=command or "",
         ports=details["change_port"] or (),
@@ -88,13 +88,13 @@ def take_change(given: dict[str, Any], *, twin: bool, upgrade: bool) -> ChangeCo
     return change
 
 
-def _check_before_boot(change: ChangeCommand) -> None:
+def _check_before_boot(change: TwinChangeCommand) -> None:
     from blackstart.copies.twin.change import sandbox
-    from blackstart.predict.upgrades.registry import ImageReference
+    from blackstart.predict.upgrades.registry import OciImageReference
 
     for image in change.images:
         try:
-            ImageReference.parse(image)
+            OciImageReference.parse(image)
         except ValueError as error:
             raise UsageError(f"--download-image: {error}; write NAME[:TAG]") from None
     if change.command:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.outages.operation import REBOOT, UPGRADE
-from blackstart.model.results.cause import Cause, no_systemd_cause
+from blackstart.model.results.cause import FindingRootCause, no_systemd_cause
 from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
@@ -39,7 +39,7 @@ def read_named(
     responds.
     """
     from blackstart.cli.discover_hosts import (
-        HostToRead,
+        DiscoveryTarget,
         SkippedHostMessage,
         hosts_to_read,
         parse_discovered_inventory,
@@ -58,7 +58,7 @@ def read_named(
     )
     stale: dict[str, str] = {}
 
-    def note_stale_address(item: HostToRead, host: DiscoveredHost) -> None:
+    def note_stale_address(item: DiscoveryTarget, host: DiscoveredHost) -> None:
         report_stale_address(item, host)
         if not item.access.jump:
             stale[host.address] = item.host
@@ -108,7 +108,7 @@ def _node_name(host: DiscoveredHost, inventory: Inventory) -> str | None:
 def _unreachable_finding(name: str, reason: str) -> Finding:
     """Return the finding for a host that did not respond."""
     fix = f"check that {name} is powered on and reachable"
-    cause = Cause(name, f"{name} could not be read: {reason}", fix)
+    cause = FindingRootCause(name, f"{name} could not be read: {reason}", fix)
     return _unproven_finding("host_is_read", "Every named host can be read.", name, cause)
 
 
@@ -122,7 +122,7 @@ def _container_findings(name: str, host: DiscoveredHost) -> Iterator[Finding]:
         )
 
 
-def _unproven_finding(check: str, claim: str, target: str, cause: Cause) -> Finding:
+def _unproven_finding(check: str, claim: str, target: str, cause: FindingRootCause) -> Finding:
     return Finding(
         check=check,
         target=target,

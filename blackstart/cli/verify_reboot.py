@@ -33,7 +33,7 @@ from blackstart.verify.verification.maintenance import (
 from blackstart.verify.verification.named_hosts import AdHocInventory
 from blackstart.verify.verification.outage import find_outages
 from blackstart.verify.verification.previous_boot import read_boot
-from blackstart.verify.verification.record import SiteRecord
+from blackstart.verify.verification.record import SiteStateStore
 from blackstart.verify.verification.stored_states import StoredHostRecord
 
 DEFAULT_BUDGET_S: float = Node.model_fields["boot_budget"].default
@@ -80,7 +80,7 @@ def _explain_named_wait(named: AdHocInventory) -> bool:
     from blackstart.connect.wiring import connect
 
     with connect(named.inventory, here=named.here) as site:
-        memories = SiteRecord(named.inventory, DRILLS, named.typed).read_memories()
+        memories = SiteStateStore(named.inventory, DRILLS, named.typed).read_memories()
         return _explain_wait(site, memories, named)
 
 
@@ -108,7 +108,7 @@ def await_reboot(site: VerifyTarget, after: str, drills: Path) -> tuple[str, tup
     inventory, named = site.inventory, site.named
     if inventory.rack is not None:
         raise UsageError(f"--after {after} is for your own hosts; on the rack, run a drill")
-    memories = SiteRecord(inventory, drills, named.typed if named else "").read_memories()
+    memories = SiteStateStore(inventory, drills, named.typed if named else "").read_memories()
     if after == REBOOT:
         after = f"{REBOOT}:{planned_node(inventory, memories)}"
     try:

@@ -16,7 +16,7 @@ from blackstart.drivers.base import Tunnel
 from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.drivers.sudo import PASSWORDS, Privilege, SudoSession
+from blackstart.drivers.sudo import PASSWORDS, RootAccessMode, SudoSession
 from blackstart.drivers.timeouts import gather
 from blackstart.model.outages.subjects import AT_ONCE, behind_jump_hosts, hosts_with_login
 from blackstart.model.site.inventory import Inventory
@@ -120,7 +120,7 @@ class SudoLogin:
     user: str
     host: str
     sudo: SudoSession
-    privilege: Callable[..., Privilege]
+    privilege: Callable[..., RootAccessMode]
 
 
 def sudo_login(runner: SshRunner, host: str, target: SshTarget) -> SudoLogin:
@@ -136,7 +136,9 @@ def prompt_for_passwords(logins: Collection[SudoLogin]) -> frozenset[str]:
     Does nothing without a terminal. Returns the hosts on which a typed password works.
     """
     new = [it for it in logins if it.sudo.password is None and it.key not in _typed_passwords()]
-    waiting = logins_with_privilege(Privilege.NEEDS_PASSWORD, new) if new and os.isatty(0) else []
+    waiting = (
+        logins_with_privilege(RootAccessMode.NEEDS_PASSWORD, new) if new and os.isatty(0) else []
+    )
     accepted: set[str] = set()
     for user in dict.fromkeys(it.user for it in waiting):
         group = [it for it in waiting if it.user == user]
@@ -160,13 +162,13 @@ def _prompt_for_password(group: list[SudoLogin], note: str) -> list[SudoLogin]:
         register_secret(password)
         for login in group:
             login.sudo.use_password(password)
-        rejecting = logins_with_privilege(Privilege.WRONG_PASSWORD, group)
+        rejecting = logins_with_privilege(RootAccessMode.WRONG_PASSWORD, group)
     kept = {it.key: "" if it in rejecting else password for it in group}
     os.environ[PASSWORDS] = json.dumps(_typed_passwords() | kept)
     return rejecting
 
 
-def logins_with_privilege(privilege: Privilege, logins: list[SudoLogin]) -> list[SudoLogin]:
+def logins_with_privilege(privilege: RootAccessMode, logins: list[SudoLogin]) -> list[SudoLogin]:
     """Test sudo for these logins in parallel, and return those with the given result."""
     tests = {it.host: partial(it.privilege, timeout_s=SUDO_S) for it in logins}
     answers = gather(tests, workers=AT_ONCE, timeout_s=2 * SUDO_S)

@@ -22,9 +22,9 @@ def location_of(inventory: Inventory) -> SiteAccessLocation:
     """Return the location from which the inventory's site is reached."""
     if inventory.rack is None:
         return HERE
-    from blackstart.practice.rack.location import RackLocation
+    from blackstart.practice.rack.location import RackAccessLocation
 
-    return RackLocation(inventory.rack)
+    return RackAccessLocation(inventory.rack)
 
 
 def enter_location(inventory: Inventory) -> SiteAccessLocation:

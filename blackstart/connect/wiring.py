@@ -14,13 +14,13 @@ from tempfile import TemporaryDirectory
 from typing import Literal
 
 from blackstart.connect.access import SUDO_S, local_sudo, ssh_runner, tunnels_of
-from blackstart.drills.safety.deadman import DeadManTimers
+from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.drivers.base import (
     CommandRunner,
     FactsSource,
-    K3sApi,
+    K3sClientProtocol,
     PowerControl,
-    ProbeSession,
+    ProbeRunnerProtocol,
     SiteDrivers,
     Tunnel,
 )
@@ -28,18 +28,18 @@ from blackstart.drivers.dhcp.client import DhcpLeaseTester, DhcpOfferScanner
 from blackstart.drivers.host_speed import describe_slow_hosts, measure_hosts
 from blackstart.drivers.hypervisor import ClusterDrivers, DriverContext
 from blackstart.drivers.hypervisors import DRIVERS, connect_all
-from blackstart.drivers.ipmi.driver import IpmiConsoles, IpmiEndpoint, IpmiPower
+from blackstart.drivers.ipmi.driver import IpmiEndpoint, IpmiPowerDriver, IpmiRecorderFactory
 from blackstart.drivers.k3s import K3sClient
 from blackstart.drivers.kubeconfig import read_login
-from blackstart.drivers.local import LocalRunner
-from blackstart.drivers.maas.api import MaasApi, parse_key
+from blackstart.drivers.local import LocalCommandRunner
+from blackstart.drivers.maas.api import MaasApiClient, parse_key
 from blackstart.drivers.maas.driver import MaasDriver
-from blackstart.drivers.names import DnsLookup
-from blackstart.drivers.null_drivers import NoClusterView
+from blackstart.drivers.names import DnsResolver
+from blackstart.drivers.null_drivers import NullClusterReader
 from blackstart.drivers.power import PowerDriverSelector
-from blackstart.drivers.practice_ups import RackUps
+from blackstart.drivers.practice_ups import EmulatedUpsDriver
 from blackstart.drivers.reachability import UnreachableEndpoints
-from blackstart.drivers.redfish import RedfishEndpoint, RedfishPower
+from blackstart.drivers.redfish import RedfishEndpoint, RedfishPowerDriver
 from blackstart.drivers.switches.factory import create_switch
 from blackstart.drivers.time import SystemClock, every
 from blackstart.drivers.tls import TlsCertificateReader
@@ -56,7 +56,7 @@ from blackstart.observe.collect.host.boot import OF_POWER, HostBootFactsCollecto
 from blackstart.observe.collect.leases import try_leases
 from blackstart.observe.collect.precondition_facts import GuardFactsCollector
 from blackstart.observe.collect.readiness import HypervisorAndBmcCollector
-from blackstart.observe.collect.site import SiteCollector
+from blackstart.observe.collect.site import SiteFactsCollector
 from blackstart.observe.collect.snapshots import find_silent_endpoints
 from blackstart.observe.collect.undeclared import UndeclaredFactsSource
 from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
@@ -100,9 +100,9 @@ def connect(
         runner: CommandRunner = over_ssh
         if here:
             login = inventory.ssh_of(next(iter(here))) or SshAccess()
-            runner = LocalRunner(here, over_ssh, local_sudo(login))
+            runner = LocalCommandRunner(here, over_ssh, local_sudo(login))
         tunnels = tunnels_of(inventory, over_ssh)
-        names, certificates = DnsLookup(tunnels=tunnels), TlsCertificateReader(tunnels=tunnels)
+        names, certificates = DnsResolver(tunnels=tunnels), TlsCertificateReader(tunnels=tunnels)
         wires = DriverContext(inventory, runner, clock, references, stack, reachability)
         down = _find_down_endpoints(wires, purpose) if purpose else {}
         with reachability.marked_down(down):
@@ -127,7 +127,7 @@ def connect(
         offers = DhcpOfferListener(
             DhcpOfferScanner(), {server.interface for server in inventory.dhcp.values()}
         )
-        facts: FactsSource = SiteCollector(
+        facts: FactsSource = SiteFactsCollector(
             inventory=inventory,
             clock=clock,
             runner=runner,
@@ -155,13 +155,13 @@ def connect(
             runner=runner,
             power=power,
             guests=guests,
-            cluster=cluster.view if cluster else NoClusterView(),
+            cluster=cluster.view if cluster else NullClusterReader(),
             names=names,
             certificates=certificates,
             facts=facts,
             probes=lambda: _create_probe_session(inventory, references, runner, tunnels, maas),
             leases=partial(try_leases, inventory, DhcpLeaseTester()),
-            deadmen=DeadManTimers(runner),
+            deadmen=DeadManTimerDriver(runner),
             circumstances=GuardFactsCollector(runner),
             every=every,
             host_boots=HostBootFactsCollector(inventory, runner, reachability=reachability),
@@ -171,7 +171,7 @@ def connect(
             backups=cluster.backups if cluster else None,
             greetings={**_all_connection_tests(wires, cluster), **silent},
             reachability=reachability,
-            record_console=IpmiConsoles(endpoints),
+            record_console=IpmiRecorderFactory(endpoints),
             made_at=made_at,
             ups=_create_rack_ups(inventory, references),
             host_power=HostBootFactsCollector(
@@ -230,7 +230,7 @@ def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterat
             power=_create_power_control(
                 inventory, references, _ipmi_endpoints(inventory, references)
             ),
-            names=DnsLookup(tunnels=tunnels_of(inventory, runner)),
+            names=DnsResolver(tunnels=tunnels_of(inventory, runner)),
             hypervisors={
                 name: question
                 for driver in DRIVERS.values()
@@ -278,7 +278,7 @@ def _ssh_connection_tests(
 
 def _connect_k3s(
     inventory: Inventory, references: _SecretReferenceResolver, stack: ExitStack
-) -> K3sApi | None:
+) -> K3sClientProtocol | None:
     declared = inventory.k3s
     if declared is None:
         return None
@@ -318,13 +318,13 @@ def _connect_maas(
 
 def _create_maas_api(
     inventory: Inventory, references: _SecretReferenceResolver, closing: ExitStack
-) -> MaasApi | None:
+) -> MaasApiClient | None:
     declared = inventory.maas
     if declared is None:
         return None
     key = parse_key(references.text(declared.key))
     ca = references.ca_file(declared.ca)
-    api = MaasApi(declared.url, key=key, ca=ca, fingerprint=declared.fingerprint)
+    api = MaasApiClient(declared.url, key=key, ca=ca, fingerprint=declared.fingerprint)
     closing.callback(api.close)
     return api
 
@@ -335,7 +335,10 @@ def _create_power_control(
     endpoints: Mapping[str, IpmiEndpoint],
 ) -> PowerControl:
     """Return the driver for all BMCs and power switches. Redfish is preferred to IPMI."""
-    bmcs = (RedfishPower(_redfish_controllers(inventory, references)), IpmiPower(endpoints))
+    bmcs = (
+        RedfishPowerDriver(_redfish_controllers(inventory, references)),
+        IpmiPowerDriver(endpoints),
+    )
     switches = [
         create_switch(name, node.power_switch, references.text)
         for name, node in inventory.nodes.items()
@@ -344,11 +347,15 @@ def _create_power_control(
     return PowerDriverSelector(bmcs, switches)
 
 
-def _create_rack_ups(inventory: Inventory, references: _SecretReferenceResolver) -> RackUps | None:
+def _create_rack_ups(
+    inventory: Inventory, references: _SecretReferenceResolver
+) -> EmulatedUpsDriver | None:
     if inventory.rack is None or not inventory.supplies:
         return None
     first = next(iter(inventory.supplies.values()))
-    return RackUps(RedfishPower(_redfish_controllers(inventory, references)), first.host)
+    return EmulatedUpsDriver(
+        RedfishPowerDriver(_redfish_controllers(inventory, references)), first.host
+    )
 
 
 def _ipmi_endpoints(
@@ -388,7 +395,7 @@ def _create_probe_session(
     runner: CommandRunner,
     tunnels: Mapping[str, Tunnel],
     maas: MaasDriver | None,
-) -> ProbeSession:
+) -> ProbeRunnerProtocol:
     from blackstart.observe.probes.plan import probes_for
     from blackstart.observe.probes.runner import ProbeRunner
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from blackstart.drivers.reachability import UnreachableEndpoints
-from blackstart.model.hosts.open_writes import HostWrites, ServerQuery
+from blackstart.model.hosts.open_writes import FileServerQuery, HostShareWrites
 from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
 from blackstart.model.site.site_kind import SiteKind
 
@@ -24,12 +24,12 @@ if TYPE_CHECKING:  # importing these takes pydantic 0.1 s, and reports need none
     from blackstart.model.faults.practice_ups import PowerSequenceProgress, PowerSequenceRequest
     from blackstart.model.faults.undo import UndoStep
     from blackstart.model.hosts.boot import HostBootFacts
-    from blackstart.model.hypervisors.proxmox_facts import Volume
-    from blackstart.model.hypervisors.restore_points import ArchivedConfig
-    from blackstart.model.network.dhcp_facts import LeaseTestResult
+    from blackstart.model.hypervisors.proxmox_facts import ProxmoxVolume
+    from blackstart.model.hypervisors.restore_points import BackedUpGuestConfig
+    from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult
     from blackstart.model.network.maas_facts import MaasFacts
     from blackstart.model.outages.samples import ProbeSeries
-    from blackstart.model.site.census import UndeclaredByHost
+    from blackstart.model.site.census import UndeclaredSiteWorkloads
     from blackstart.model.site.inventory import Inventory
     from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
     from blackstart.model.snapshots.facts import CertificateFacts, GuestFacts, Mount, SiteFacts
@@ -38,11 +38,11 @@ if TYPE_CHECKING:  # importing these takes pydantic 0.1 s, and reports need none
         ClusterMemory,
         GuestRuntimeStatus,
         HaManagerState,
-        LocalMachine,
+        LocalMachineFacts,
         NewestFile,
         NodeStorage,
-        RunningJob,
-        RunningTask,
+        RunningHostJob,
+        RunningProxmoxTask,
         StorageHealth,
     )
     from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
@@ -56,7 +56,7 @@ class BackupConfigReader(Protocol):
 
     def __call__(
         self, wanted: Mapping[str, tuple[str, str]]
-    ) -> Mapping[str, Observed[ArchivedConfig]]:
+    ) -> Mapping[str, Observed[BackedUpGuestConfig]]:
         """Return each guest's archived configuration. Never raises or hangs.
 
         ``wanted`` maps each guest to the host that reads the archive, and the archive's id.
@@ -66,7 +66,7 @@ class BackupConfigReader(Protocol):
 class BackupLister(Protocol):
     """A callable that lists the backups of guests, without opening them."""
 
-    def __call__(self) -> Mapping[str, Observed[tuple[Volume, ...]]]:
+    def __call__(self) -> Mapping[str, Observed[tuple[ProxmoxVolume, ...]]]:
         """Return the volumes on each backup storage. Never raises or hangs.
 
         Keys are ``NODE/STORE``, ``STORE`` for shared storage, or ``NODE`` if that node's storage
@@ -171,7 +171,7 @@ class EmulatedUpsControl(Protocol):
         """End the simulated outage, if there is one, and start powering every machine on."""
 
 
-class ConsoleRecording(Protocol):
+class ConsoleRecorderProtocol(Protocol):
     """A recording of a machine's serial console while it boots."""
 
     def shown(self) -> str:
@@ -181,12 +181,12 @@ class ConsoleRecording(Protocol):
         """Stop recording and return the recorded text. Never raises or hangs."""
 
 
-def no_console(_: str) -> ConsoleRecording | None:
+def no_console(_: str) -> ConsoleRecorderProtocol | None:
     """Return no recording; this is the default for sites without serial consoles."""
     return None
 
 
-class DeadManControl(Protocol):
+class DeadManTimerControl(Protocol):
     """Control of dead-man timers, which revert a fault on its host if the harness cannot."""
 
     def arm(self, deadman: DeadManTimer, actions: Sequence[UndoStep]) -> None:
@@ -235,7 +235,7 @@ class GuestControl(Protocol):
         """
 
 
-class ClusterView(Protocol):
+class ClusterReaderProtocol(Protocol):
     """Read-only access to the cluster's quorum, membership, tasks and storage."""
 
     def quorate(self) -> Observed[bool]:
@@ -247,13 +247,13 @@ class ClusterView(Protocol):
     def is_standalone(self) -> Observed[bool]:
         """Return whether this is a single node without a cluster, and so without votes."""
 
-    def running_tasks(self) -> Observed[tuple[RunningTask, ...]]:
+    def running_tasks(self) -> Observed[tuple[RunningProxmoxTask, ...]]:
         """Return the unfinished tasks of all nodes. Never raises or hangs.
 
         The result is unknown while a node is offline.
         """
 
-    def tasks_of_online_nodes(self) -> Observed[tuple[RunningTask, ...]]:
+    def tasks_of_online_nodes(self) -> Observed[tuple[RunningProxmoxTask, ...]]:
         """Return the unfinished tasks of the nodes that are up, with their targets."""
 
     def stores(self) -> Observed[tuple[NodeStorage, ...]]:
@@ -301,15 +301,15 @@ class ClusterReportSource(Protocol):
 class GuardFactsSource(Protocol):
     """The facts about hosts that safety guards need. No method raises or hangs."""
 
-    def describe_local_machine(self) -> Observed[LocalMachine]:
+    def describe_local_machine(self) -> Observed[LocalMachineFacts]:
         """Describe the machine that the harness runs on."""
 
     def running_maintenance(
         self, hosts: Iterable[str]
-    ) -> Mapping[str, Observed[tuple[RunningJob, ...]]]:
+    ) -> Mapping[str, Observed[tuple[RunningHostJob, ...]]]:
         """Return the backups, scrubs, resyncs and upgrades that are running on each host."""
 
-    def lasting_work(self, host: str, clock: Clock) -> Observed[tuple[RunningJob, ...]]:
+    def lasting_work(self, host: str, clock: Clock) -> Observed[tuple[RunningHostJob, ...]]:
         """Return a host's work for a planned reboot, without programs that run for a moment."""
 
     def storage_health(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
@@ -319,8 +319,8 @@ class GuardFactsSource(Protocol):
         """Return each host's mounts, and whether they respond."""
 
     def open_writes(
-        self, hosts: Iterable[str], server: ServerQuery | None
-    ) -> Mapping[str, Observed[HostWrites]]:
+        self, hosts: Iterable[str], server: FileServerQuery | None
+    ) -> Mapping[str, Observed[HostShareWrites]]:
         """Return what each host has open for writing on shares, and what ``server`` reports."""
 
     def newest_file(self, host: str, directory: str) -> Observed[NewestFile]:
@@ -351,7 +351,7 @@ AddressKind = Literal["A", "AAAA"]
 """DNS record types of IPv4 and IPv6 addresses."""
 
 
-class NameLookup(Protocol):
+class DnsResolverProtocol(Protocol):
     """An interface for forward and reverse lookups at a given DNS server."""
 
     def ask(self, server: str, name: str, kind: AddressKind = "A") -> Observed[tuple[str, ...]]:
@@ -368,15 +368,15 @@ class CertificateReader(Protocol):
         """Describe the certificate presented at ``host:port``. Never raises or hangs."""
 
 
-class DhcpDiscovery(Protocol):
+class DhcpScannerProtocol(Protocol):
     """An interface that discovers DHCP servers without taking a lease."""
 
     def look(self, interface: str) -> Observed[tuple[str, ...]]:
         """List the DHCP servers that make offers on an interface. Never raises or hangs."""
 
 
-class EarlyDhcpDiscovery(DhcpDiscovery, Protocol):
-    """A ``DhcpDiscovery`` that can start listening before it is asked."""
+class EarlyDhcpScannerProtocol(DhcpScannerProtocol, Protocol):
+    """A ``DhcpScannerProtocol`` that can start listening before it is asked."""
 
     def start(self) -> None:
         """Start listening in the background; the next snapshot uses the result."""
@@ -385,14 +385,16 @@ class EarlyDhcpDiscovery(DhcpDiscovery, Protocol):
         """Make the next snapshot listen again."""
 
 
-class LeaseTester(Protocol):
+class DhcpLeaseTesterProtocol(Protocol):
     """An interface that tests a DHCP server by taking, renewing and releasing a lease."""
 
-    def test_lease_cycle(self, interface: str, server: IPv4Address) -> Observed[LeaseTestResult]:
+    def test_lease_cycle(
+        self, interface: str, server: IPv4Address
+    ) -> Observed[DhcpLeaseTestResult]:
         """Take, renew and release a lease at one server. Never raises or hangs."""
 
 
-class K3sApi(Protocol):
+class K3sClientProtocol(Protocol):
     """A client of a k3s cluster's API."""
 
     @property
@@ -413,7 +415,7 @@ class K3sApi(Protocol):
         """Return the readiness checks that fail on one server. Raises ``DriverError``."""
 
 
-class AddressSource(Protocol):
+class IpamProtocol(Protocol):
     """The system that assigns the site's IP addresses, such as MAAS."""
 
     def observe(self) -> MaasFacts:
@@ -449,7 +451,7 @@ class FactsSource(Protocol):
         """Read all facts now. A silent host gets errors in its facts and delays no other host."""
 
 
-class ProbeSession(Protocol):
+class ProbeRunnerProtocol(Protocol):
     """A set of probes that sample their targets repeatedly while a drill runs."""
 
     def start(self) -> None:
@@ -485,15 +487,15 @@ class SiteDrivers:
     runner: CommandRunner
     power: PowerControl
     guests: GuestControl
-    cluster: ClusterView
-    names: NameLookup
+    cluster: ClusterReaderProtocol
+    names: DnsResolverProtocol
     certificates: CertificateReader
     facts: FactsSource
-    probes: Callable[[], ProbeSession]
+    probes: Callable[[], ProbeRunnerProtocol]
     """Creates a new session of the site's probes."""
-    leases: Callable[[], Mapping[str, Observed[LeaseTestResult]]]
+    leases: Callable[[], Mapping[str, Observed[DhcpLeaseTestResult]]]
     """Tests a lease at each DHCP server that allows it. For drills only (docs/how-to/dhcp.md)."""
-    deadmen: DeadManControl
+    deadmen: DeadManTimerControl
     circumstances: GuardFactsSource
     every: Callable[[float, Callable[[], None]], AbstractContextManager[None]]
     """Calls a function at an interval of seconds, in the background, while a block runs."""
@@ -510,7 +512,7 @@ class SiteDrivers:
     greetings: Mapping[str, Callable[[], object]] = field(default_factory=dict)
     """A first, cheap request that tests each endpoint, keyed by its name in ``reachability``."""
     reachability: UnreachableEndpoints = field(default_factory=UnreachableEndpoints)
-    record_console: Callable[[str], ConsoleRecording | None] = no_console
+    record_console: Callable[[str], ConsoleRecorderProtocol | None] = no_console
     """Starts recording a host's serial console; returns ``None`` if it has none."""
     made_at: float = 0.0
     """When the rack's machines were created, in seconds since the epoch.
@@ -532,10 +534,10 @@ class SiteDrivers:
     poll_s: float = 1.0
     """Seconds between polls of the probes near the end of a wait for steady state."""
     state_readers: Mapping[str, Any] | None = None
-    """A ``StateReader`` for each host that drills compare; ``None`` if simulated."""
+    """A ``HostStateReader`` for each host that drills compare; ``None`` if simulated."""
     guest_readers: Mapping[str, Any] | None = None
     """The same for guests without an ssh login, which are compared only if they can be entered."""
-    offer_listener: EarlyDhcpDiscovery | None = None
+    offer_listener: EarlyDhcpScannerProtocol | None = None
     """Starts the longest part of ``facts`` ahead of time; ``None`` if simulated."""
     surveyed_states: dict[str, Any] = field(default_factory=dict)
     """The state or error of each host, which all plans of a session share."""
@@ -543,7 +545,7 @@ class SiteDrivers:
     """Reads the members of clusters; ``None`` if simulated."""
     monitors: Any = None
     """A ``observe.monitors.reader.MonitorReader``; ``None`` for twins and simulations."""
-    census: UndeclaredByHost | None = None
+    census: UndeclaredSiteWorkloads | None = None
     """What the hosts run that the inventory omits; ``None`` if that was not looked up."""
     locate_guests: Callable[[], Mapping[str, str]] | None = None
     """Returns each declared guest's present node, if guests can move. Raises ``DriverError``."""

@@ -100,7 +100,7 @@ def allow_private_cas(context: ssl.SSLContext) -> ssl.SSLContext:
     return context
 
 
-class _KnownAddressConnection(urllib3.connection.HTTPSConnection):
+class _CachedDnsHttpsConnection(urllib3.connection.HTTPSConnection):
     """A connection that also works while DNS is down. TLS still verifies the URL's host name."""
 
     def _new_conn(self) -> socket.socket:
@@ -115,11 +115,11 @@ class _KnownAddressConnection(urllib3.connection.HTTPSConnection):
         return connection
 
 
-class _KnownAddressPool(urllib3.HTTPSConnectionPool):
-    ConnectionCls = _KnownAddressConnection
+class _CachedDnsHttpsPool(urllib3.HTTPSConnectionPool):
+    ConnectionCls = _CachedDnsHttpsConnection
 
 
-class SizeLimitedAdapter(HTTPAdapter):
+class SizeLimitedHttpAdapter(HTTPAdapter):
     """An HTTP adapter that limits the size of responses and can pin a certificate.
 
     With ``fingerprint``, only the certificate with this SHA-256 is accepted: urllib3 compares it
@@ -144,7 +144,7 @@ class SizeLimitedAdapter(HTTPAdapter):
         """Create the connection pool with the pinned fingerprint and the client certificate."""
         super().init_poolmanager(*args, **self._tls | settings)
         # Plain HTTP could send credentials to whichever machine has the old address now.
-        pools = {"http": urllib3.HTTPConnectionPool, "https": _KnownAddressPool}
+        pools = {"http": urllib3.HTTPConnectionPool, "https": _CachedDnsHttpsPool}
         self.poolmanager.pool_classes_by_scheme = pools
 
     def send(self, *args: Any, **settings: Any) -> requests.Response:
@@ -161,7 +161,7 @@ class SizeLimitedAdapter(HTTPAdapter):
 def limit_response_size(session: requests.Session) -> None:
     """Limit the size of every response that a session receives."""
     for scheme in ("https://", "http://"):
-        session.mount(scheme, SizeLimitedAdapter())
+        session.mount(scheme, SizeLimitedHttpAdapter())
 
 
 def pin_certificate(session: requests.Session, fingerprint: str) -> None:
@@ -170,11 +170,11 @@ def pin_certificate(session: requests.Session, fingerprint: str) -> None:
     The certificate's issuer, names and dates are then not checked.
     """
     session.verify = False  # the fingerprint replaces verification against a CA
-    session.mount("https://", SizeLimitedAdapter(fingerprint))
+    session.mount("https://", SizeLimitedHttpAdapter(fingerprint))
 
 
 @dataclass(frozen=True, slots=True)
-class TlsVerification:
+class TlsVerifyOptions:
     """How a server's certificate is verified: by a pinned SHA-256, or else with a CA file.
 
     With neither, the system's CA store is used. ``identity`` holds the client certificate, if the
@@ -215,7 +215,7 @@ class HttpResponse(NamedTuple):
             raise ValueError("the JSON is nested too deeply") from None
 
 
-class JsonApi:
+class JsonApiClient:
     """A thread-safe JSON client for one server, which reuses its connections.
 
     A request goes only to this server: redirects are not followed, and no proxy or credentials are
@@ -230,7 +230,7 @@ class JsonApi:
         name: str,
         declared: str,
         headers: Callable[[], Mapping[str, str]],
-        trust: TlsVerification,
+        trust: TlsVerifyOptions,
     ) -> None:
         """Create a client. Raises ``UsageError`` if there is nothing to verify TLS against.
 
@@ -245,7 +245,7 @@ class JsonApi:
         verified = url.startswith("https:") and trust.fingerprint is None
         self._verify: str | bool = trust_store(trust.ca) if verified else False
         self._trust = trust
-        self._pool = SizeLimitedAdapter(trust.fingerprint, trust.identity)
+        self._pool = SizeLimitedHttpAdapter(trust.fingerprint, trust.identity)
 
     def request(
         self,
@@ -298,7 +298,9 @@ class JsonApi:
         """
         fresh = request.method != "GET"
         trust = self._trust
-        connections = SizeLimitedAdapter(trust.fingerprint, trust.identity) if fresh else self._pool
+        connections = (
+            SizeLimitedHttpAdapter(trust.fingerprint, trust.identity) if fresh else self._pool
+        )
         try:
             response = connections.send(
                 request, timeout=(bounds.connect_s, bounds.read_s), verify=self._verify

@@ -14,13 +14,13 @@ from blackstart.drivers.base import (
     BackupConfigReader,
     BackupLister,
     Clock,
-    ClusterView,
+    ClusterReaderProtocol,
     CommandRunner,
     GuestControl,
 )
 from blackstart.drivers.endpoint_results import Question
 from blackstart.drivers.reachability import UnreachableEndpoints
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.model.hosts.survey import Domains
 from blackstart.model.hypervisors.guest_ids import nodes_with_api
 from blackstart.model.hypervisors.guest_tools import Api
@@ -59,7 +59,7 @@ class DriverContext:
 class ClusterDrivers:
     """What a cluster's API provides besides guest control; a site has at most one cluster."""
 
-    view: ClusterView
+    view: ClusterReaderProtocol
     facts: Callable[[], ProxmoxFacts]
     archives: BackupConfigReader
     backups: BackupLister
@@ -68,7 +68,7 @@ class ClusterDrivers:
 
 
 @dataclass(frozen=True, slots=True)
-class ConnectedDrivers:
+class HypervisorDriverSet:
     """The ready-to-use drivers of one hypervisor, covering all of its nodes."""
 
     guests: GuestControl
@@ -83,7 +83,7 @@ class HypervisorDriver(ABC):
     """Path patterns by which discovery recognises a host with this hypervisor."""
 
     @abstractmethod
-    def connect(self, wires: DriverContext) -> ConnectedDrivers | None:
+    def connect(self, wires: DriverContext) -> HypervisorDriverSet | None:
         """Build the drivers without connecting; ``None`` if the site lacks this hypervisor."""
 
     def doctor_tests(self, wires: DriverContext) -> Mapping[str, Question]:  # noqa: ARG002
@@ -91,7 +91,7 @@ class HypervisorDriver(ABC):
         return {}
 
 
-class SshHypervisor(HypervisorDriver, Generic[F_co]):
+class SshHypervisorDriver(HypervisorDriver, Generic[F_co]):
     """A hypervisor that is managed by running its command-line tool on each node over ssh."""
 
     facts: type[F_co]
@@ -111,11 +111,11 @@ class SshHypervisor(HypervisorDriver, Generic[F_co]):
         fix = next(it for sign, it in self.fixes.items() if sign in error)
         return fix.format(user=shlex.quote(user))
 
-    def connect(self, wires: DriverContext) -> ConnectedDrivers | None:
+    def connect(self, wires: DriverContext) -> HypervisorDriverSet | None:
         """Build the guest control, if any node is declared with this hypervisor."""
         if not nodes_with_api(wires.inventory, self.api):
             return None
-        return ConnectedDrivers(self.build_guest_control(wires.runner, wires.inventory))
+        return HypervisorDriverSet(self.build_guest_control(wires.runner, wires.inventory))
 
     @abstractmethod
     def build_guest_control(self, runner: CommandRunner, inventory: Inventory) -> GuestControl:
@@ -124,7 +124,7 @@ class SshHypervisor(HypervisorDriver, Generic[F_co]):
     @abstractmethod
     def query_raw_output(
         self, runner: CommandRunner, inventory: Inventory, host: str
-    ) -> Mapping[str, SectionOutput]:
+    ) -> Mapping[str, ScriptSectionOutput]:
         """Return a host's raw output without secrets, as ``blackstart look`` saves it.
 
         Raises ``DriverError``.
@@ -136,7 +136,7 @@ class SshHypervisor(HypervisorDriver, Generic[F_co]):
 
     @abstractmethod
     def private_names(
-        self, answers: Mapping[str, SectionOutput], generic: frozenset[str]
+        self, answers: Mapping[str, ScriptSectionOutput], generic: frozenset[str]
     ) -> set[str]:
         """Return the site-specific names in a host's output, so that they can be anonymised.
 

@@ -7,14 +7,14 @@ from collections.abc import Mapping
 from blackstart.drivers.agentless import AgentlessGuestControl
 from blackstart.drivers.base import GuestControl
 from blackstart.drivers.hypervisor import (
-    ConnectedDrivers,
     DriverContext,
     HypervisorDriver,
-    SshHypervisor,
+    HypervisorDriverSet,
+    SshHypervisorDriver,
 )
 from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.libvirt.driver import LibvirtDriver
-from blackstart.drivers.null_drivers import NoGuestControl
+from blackstart.drivers.null_drivers import NullGuestControl
 from blackstart.drivers.proxmox.driver import ProxmoxDriver
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
@@ -29,29 +29,29 @@ from blackstart.pace import paced
 DRIVERS: Mapping[Api, HypervisorDriver] = {
     it.api: it for it in (ProxmoxDriver(), LibvirtDriver(), IncusDriver())
 }
-OVER_SSH: Mapping[Api, SshHypervisor[Record]] = {
-    api: it for api, it in DRIVERS.items() if isinstance(it, SshHypervisor)
+OVER_SSH: Mapping[Api, SshHypervisorDriver[Record]] = {
+    api: it for api, it in DRIVERS.items() if isinstance(it, SshHypervisorDriver)
 }
 OBSERVE_S = paced(45.0)
 """The timeout for observing all guests; longer than that of any single driver."""
 
 
-def ssh_driver_of(inventory: Inventory, host: str) -> SshHypervisor[Record] | None:
+def ssh_driver_of(inventory: Inventory, host: str) -> SshHypervisorDriver[Record] | None:
     """Return the driver of a node whose hypervisor is managed over ssh, else ``None``."""
     return OVER_SSH.get(hypervisor_of(inventory, host).api)
 
 
-def connect_all(wires: DriverContext) -> ConnectedDrivers:
+def connect_all(wires: DriverContext) -> HypervisorDriverSet:
     """Combine all hypervisors of a site. Guests that none of them controls get unknown facts."""
     inventory = wires.inventory
     connected = {api: it for api, driver in DRIVERS.items() if (it := driver.connect(wires))}
-    absent = NoGuestControl(guests_on_hypervisor(inventory, WITHOUT_API))
+    absent = NullGuestControl(guests_on_hypervisor(inventory, WITHOUT_API))
     if not connected:
-        return ConnectedDrivers(absent)
+        return HypervisorDriverSet(absent)
     controls = {WITHOUT_API: absent, **{api: it.guests for api, it in connected.items()}}
     guests = GuestControlRouter(inventory, controls) if len(controls) > 1 else controls[WITHOUT_API]
     cluster = next((it.cluster for it in connected.values() if it.cluster), None)
-    return ConnectedDrivers(AgentlessGuestControl(inventory, guests, wires.runner), cluster)
+    return HypervisorDriverSet(AgentlessGuestControl(inventory, guests, wires.runner), cluster)
 
 
 class GuestControlRouter:

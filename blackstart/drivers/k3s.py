@@ -19,13 +19,13 @@ from pydantic import BaseModel, Field, ValidationError
 from blackstart.drivers.https import (
     HttpResponse,
     HttpTimeouts,
-    JsonApi,
-    TlsVerification,
+    JsonApiClient,
+    TlsVerifyOptions,
     validate_header_secret,
 )
 from blackstart.drivers.timeouts import combine_errors
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.results.cause import Cause, first_cause_if_all_known
+from blackstart.model.results.cause import FindingRootCause, first_cause_if_all_known
 from blackstart.model.snapshots.k3s_facts import K3sNode
 from blackstart.model.values.ip_addresses import bracket_ipv6
 from blackstart.pace import paced
@@ -90,12 +90,12 @@ class K3sClient:
         self._source = source or "`token:` of k3s"
         self._login = "login" if source else "token"
         self._apis = {
-            name: JsonApi(
+            name: JsonApiClient(
                 f"https://{bracket_ipv6(address)}:{port}",
                 name=name,
                 declared=source.replace("{", "{{").replace("}", "}}") or "`{}:` of k3s",
                 headers=lambda: {"Authorization": f"Bearer {token}"} if token else {},
-                trust=TlsVerification(ca, identity=identity),
+                trust=TlsVerifyOptions(ca, identity=identity),
             )
             for name, (address, port) in servers.items()
         }
@@ -195,7 +195,9 @@ class K3sClient:
             reason = str(error).removeprefix(f"{server}: ")
             doctor = blackstart_command("doctor")
             fix = f"on {server}: systemctl status k3s; then test it with: {doctor}"
-            error.because = Cause(server, f"{server} does not respond (k3s: {reason})", fix)
+            error.because = FindingRootCause(
+                server, f"{server} does not respond (k3s: {reason})", fix
+            )
             raise
         except ValidationError as error:
             first = error.errors(include_url=False)[0]
@@ -217,52 +219,52 @@ class K3sClient:
         return kind(text)
 
 
-class _Version(BaseModel):
+class _K3sVersionResponse(BaseModel):
     git_version: str = Field(alias="gitVersion")
 
 
-class _Condition(BaseModel):
+class _K3sNodeCondition(BaseModel):
     type: str
     status: str
     reason: str | None = None
     message: str | None = None
 
 
-class _Address(BaseModel):
+class _K3sNodeAddress(BaseModel):
     type: str
     address: str
 
 
-class _NodeStatus(BaseModel):
-    conditions: tuple[_Condition, ...] | None = None
-    addresses: tuple[_Address, ...] | None = None
+class _K3sNodeStatus(BaseModel):
+    conditions: tuple[_K3sNodeCondition, ...] | None = None
+    addresses: tuple[_K3sNodeAddress, ...] | None = None
 
 
-class _Metadata(BaseModel):
+class _K3sNodeMetadata(BaseModel):
     name: str = Field(min_length=1)
     labels: dict[str, str] | None = None
 
 
-class _NodeSpec(BaseModel):
+class _K3sNodeSpec(BaseModel):
     unschedulable: bool | None = None
 
 
-class _Node(BaseModel):
-    metadata: _Metadata
-    spec: _NodeSpec | None = None
-    status: _NodeStatus | None = None
+class _K3sNodeResource(BaseModel):
+    metadata: _K3sNodeMetadata
+    spec: _K3sNodeSpec | None = None
+    status: _K3sNodeStatus | None = None
 
 
-class _Nodes(BaseModel):
-    items: tuple[_Node, ...]
+class _K3sNodeList(BaseModel):
+    items: tuple[_K3sNodeResource, ...]
 
 
 def _parse_version(answer: HttpResponse) -> str:
-    return _Version.model_validate_json(answer.body).git_version
+    return _K3sVersionResponse.model_validate_json(answer.body).git_version
 
 
 def _parse_nodes(answer: HttpResponse) -> tuple[K3sNode, ...]:
-    listed = _Nodes.model_validate_json(answer.body).items
+    listed = _K3sNodeList.model_validate_json(answer.body).items
     return tuple(sorted((_convert_node(item) for item in listed), key=lambda node: node.name))
 
 
@@ -274,7 +276,7 @@ def _parse_failed_checks(answer: HttpResponse) -> tuple[str, ...]:
     return tuple(failed) or (f"{answer.status} {''.join(lines[:1])}",)
 
 
-def _convert_node(item: _Node) -> K3sNode:
+def _convert_node(item: _K3sNodeResource) -> K3sNode:
     conditions = (item.status.conditions if item.status else None) or ()
     addresses = (item.status.addresses if item.status else None) or ()
     found = next((condition for condition in conditions if condition.type == "Ready"), None)

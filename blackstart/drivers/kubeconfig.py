@@ -48,7 +48,7 @@ class KubeconfigCredentials:
     identity: ssl.SSLContext | None
 
     def __repr__(self) -> str:
-        return f"Login({self.source})"
+        return f"KubeconfigCredentials({self.source})"
 
 
 Checked = Callable[[Path, bool], Path]

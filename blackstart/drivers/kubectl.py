@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.pace import paced_seconds
 
 KUBECONFIGS = (
@@ -13,7 +13,7 @@ KUBECONFIGS = (
     "/var/snap/microk8s/current/credentials/client.config",
 )
 """The documented paths of k3s, RKE2, kubeadm, k0s and MicroK8s."""
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 def find_kubectl(request_s: int = 20) -> str:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from blackstart.drivers.base import CommandResult, CommandRunner
-from blackstart.drivers.sudo import PASSWORDS, Privilege, SudoSession
+from blackstart.drivers.sudo import PASSWORDS, RootAccessMode, SudoSession
 from blackstart.drivers.timeouts import TIMEOUT_EXITS, with_remote_timeout
 from blackstart.errors import TimedOut
 from blackstart.pace import timeout_factor
@@ -21,7 +21,7 @@ GRACE_S = 4.0
 
 
 @dataclass(frozen=True, slots=True)
-class LocalRunner:
+class LocalCommandRunner:
     """A ``CommandRunner`` that runs commands locally for the hosts in ``here``. Thread-safe.
 
     Other hosts are delegated to ``others``. Commands run as the user of this process, or as root
@@ -43,10 +43,10 @@ class LocalRunner:
             return self._run_as_user(host, command, timeout_s, stdin)
         return self.sudo.run(partial(self._run_as_user, host), host, command, timeout_s, stdin)
 
-    def privilege(self, host: str, *, timeout_s: float) -> Privilege:
+    def privilege(self, host: str, *, timeout_s: float) -> RootAccessMode:
         """Return how this process becomes root."""
         if self.sudo is None:
-            return Privilege.ROOT if os.geteuid() == 0 else Privilege.NONE
+            return RootAccessMode.ROOT if os.geteuid() == 0 else RootAccessMode.NONE
         return self.sudo.privilege(partial(self._run_as_user, host), timeout_s)
 
     def _run_as_user(

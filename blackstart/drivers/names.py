@@ -24,8 +24,8 @@ TIMEOUT_S = paced(2.0)
 ATTEMPTS = 2
 
 
-class DnsLookup:
-    """The ``NameLookup`` implementation: UDP, with TCP for truncated answers (RFC 7766)."""
+class DnsResolver:
+    """A DNS client that uses UDP, with TCP for truncated answers (RFC 7766)."""
 
     def __init__(
         self,

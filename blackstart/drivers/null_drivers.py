@@ -13,14 +13,14 @@ from blackstart.model.snapshots.precondition_facts import (
     GuestRuntimeStatus,
     HaManagerState,
     NodeStorage,
-    RunningTask,
+    RunningProxmoxTask,
 )
 
 WHY = "the inventory declares no hypervisor API (`proxmox:` and `api: proxmox` of a node)"
 SOURCE = "inventory"
 
 
-class NoGuestControl:
+class NullGuestControl:
     """A ``GuestControl`` for guests without a hypervisor API: nothing is known or possible."""
 
     def __init__(self, guests: Mapping[str, Guest]) -> None:
@@ -49,8 +49,8 @@ class NoGuestControl:
         )
 
 
-class NoClusterView:
-    """A ``ClusterView`` for a site that has no hypervisor cluster."""
+class NullClusterReader:
+    """A ``ClusterReaderProtocol`` for a site that has no hypervisor cluster."""
 
     def quorate(self) -> Observed[bool]:
         """Report the quorum state as unknown."""
@@ -64,11 +64,11 @@ class NoClusterView:
         """Report as unknown whether the node is standalone."""
         return Observed(source=SOURCE, error=WHY)
 
-    def running_tasks(self) -> Observed[tuple[RunningTask, ...]]:
+    def running_tasks(self) -> Observed[tuple[RunningProxmoxTask, ...]]:
         """Report no running tasks, since there is no API that could run any."""
         return Observed(source=SOURCE, value=())
 
-    def tasks_of_online_nodes(self) -> Observed[tuple[RunningTask, ...]]:
+    def tasks_of_online_nodes(self) -> Observed[tuple[RunningProxmoxTask, ...]]:
         """Report no running tasks."""
         return self.running_tasks()
 

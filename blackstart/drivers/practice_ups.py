@@ -6,16 +6,16 @@ from dataclasses import dataclass
 
 from pydantic import ValidationError
 
-from blackstart.drivers.redfish import RedfishPower
+from blackstart.drivers.redfish import RedfishPowerDriver
 from blackstart.errors import Rejected
 from blackstart.model.faults.practice_ups import PATH, PowerSequenceProgress, PowerSequenceRequest
 
 
 @dataclass(frozen=True, slots=True)
-class RackUps:
+class EmulatedUpsDriver:
     """The ``EmulatedUpsControl`` implementation, which talks to the BMC of ``host``."""
 
-    controllers: RedfishPower
+    controllers: RedfishPowerDriver
     host: str
 
     def outage_progress(self) -> PowerSequenceProgress:

@@ -17,9 +17,9 @@ from typing import Any, Literal, TypeVar
 from urllib.parse import urljoin, urlsplit
 
 from blackstart.drivers.base import BackOn, PowerState
-from blackstart.drivers.https import HttpResponse, HttpTimeouts, JsonApi, TlsVerification
+from blackstart.drivers.https import HttpResponse, HttpTimeouts, JsonApiClient, TlsVerifyOptions
 from blackstart.errors import NotOffered, Rejected, TimedOut, Unreachable, UsageError
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.document import section
 from blackstart.pace import paced
 
@@ -81,10 +81,10 @@ class RedfishEndpoint:
     ca: Path | None
 
     def __repr__(self) -> str:
-        return f"Controller({self.url}, {self.system})"
+        return f"RedfishEndpoint({self.url}, {self.system})"
 
 
-class RedfishPower:
+class RedfishPowerDriver:
     """A ``PowerControl`` for the hosts that have a Redfish BMC."""
 
     def __init__(self, controllers: Mapping[str, RedfishEndpoint]) -> None:
@@ -98,7 +98,7 @@ class RedfishPower:
         """Return whether the inventory declares a Redfish BMC for this host."""
         return host in self._controllers
 
-    def by_protocol(self, host: str) -> Mapping[str, RedfishPower]:
+    def by_protocol(self, host: str) -> Mapping[str, RedfishPowerDriver]:
         """Return this driver under the name ``redfish``, if it supports the host."""
         return {"redfish": self} if self.supports(host) else {}
 
@@ -150,42 +150,42 @@ class RedfishPower:
         """Invoke the action at ``path`` on a host's BMC. The request is sent only once."""
         self._run_system_action(host, lambda system: system.command(path, body))
 
-    def _run_system_action(self, host: str, act: Callable[[_System], T]) -> T:
+    def _run_system_action(self, host: str, act: Callable[[_RedfishSystem], T]) -> T:
         controller = self._controllers.get(host)
         if controller is None:
             raise Rejected(f"{host}: the inventory declares no Redfish BMC")
         name = f"the BMC of {host}"
         api = _open_api(host, controller)
         try:
-            return act(_System(host, controller, api))
+            return act(_RedfishSystem(host, controller, api))
         except (Unreachable, TimedOut) as error:
             fix = _UNREACHABLE_FIX.format(host)
-            error.because = Cause(name, f"{name} does not respond ({error})", fix)
+            error.because = FindingRootCause(name, f"{name} does not respond ({error})", fix)
             raise
         finally:
             api.close()
 
 
-def _open_api(host: str, controller: RedfishEndpoint) -> JsonApi:
+def _open_api(host: str, controller: RedfishEndpoint) -> JsonApiClient:
     login = f"{controller.user}:{controller.password}"
     try:
         encoded = login.encode("latin-1")
     except UnicodeEncodeError:
         encoded = login.encode()
     headers = {**_HEADERS, "Authorization": f"Basic {b64encode(encoded).decode()}"}
-    return JsonApi(
+    return JsonApiClient(
         urlsplit(controller.url)._replace(path="", query="", fragment="").geturl(),
         name=f"{host}: BMC {controller.url}",
         declared=f"`{{}}:` of nodes.{host}.out_of_band",
         headers=lambda: headers,
-        trust=TlsVerification(controller.ca),
+        trust=TlsVerifyOptions(controller.ca),
     )
 
 
-class _System:
+class _RedfishSystem:
     """A machine's Redfish ``ComputerSystem`` resource, fetched for one operation."""
 
-    def __init__(self, host: str, controller: RedfishEndpoint, api: JsonApi) -> None:
+    def __init__(self, host: str, controller: RedfishEndpoint, api: JsonApiClient) -> None:
         """Fetch the resource. Raises ``DriverError``."""
         self._host, self._controller, self._api = host, controller, api
         self._until = time.monotonic() + OPERATION_S

@@ -21,7 +21,7 @@ from typing import Any, Literal
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import Rejected, TimedOut
-from blackstart.model.results.cause import Cause, timeout_cause
+from blackstart.model.results.cause import FindingRootCause, timeout_cause
 from blackstart.model.values.observed import Observed
 from blackstart.pace import paced_seconds, timeout_factor
 from blackstart.runtime.redaction import mask_output
@@ -103,12 +103,12 @@ class ScriptSection:
 class _Late(Rejected):
     """A section has no output because it timed out, although its host has responded."""
 
-    def cause_for(self, source: str) -> Cause:
+    def cause_for(self, source: str) -> FindingRootCause:
         return timeout_cause(source)
 
 
 @dataclass(frozen=True, slots=True)
-class SectionOutput:
+class ScriptSectionOutput:
     """The output lines of one section, or an ``error`` that says why there are none."""
 
     lines: tuple[str, ...] = ()
@@ -143,7 +143,7 @@ class SectionOutput:
             raise (TimedOut if self.timed_out else Rejected)(f"{context}: {self.error}")
 
 
-class ShellFile:
+class ShellScriptFile:
     """The scripts in ``NAME.sh`` beside a module ``NAME.py``; a line ``#: PART`` starts each.
 
     Comment lines are not sent to hosts. The file is read on first use.
@@ -290,7 +290,7 @@ def run(  # noqa: PLR0913
     arguments: Sequence[str] = (),
     timeout_s: float,
     patience: int = 1,
-) -> Mapping[str, SectionOutput]:
+) -> Mapping[str, ScriptSectionOutput]:
     """Run the sections on a host in one round trip, within ``timeout_s`` seconds.
 
     Sections that ended in time keep their output. Raises the runner's error if there was no output
@@ -317,7 +317,7 @@ def run_section(
     return run(runner, host, (section,), timeout_s=timeout_s)[section.name].output()
 
 
-def require_outputs(answers: Mapping[str, SectionOutput]) -> dict[str, tuple[str, ...]]:
+def require_outputs(answers: Mapping[str, ScriptSectionOutput]) -> dict[str, tuple[str, ...]]:
     """Return the lines of each section. Raises ``Rejected``, naming all failed sections."""
     if failed := [f"{name}: {it.error}" for name, it in answers.items() if it.error is not None]:
         raise Rejected("; ".join(failed))
@@ -326,7 +326,7 @@ def require_outputs(answers: Mapping[str, SectionOutput]) -> dict[str, tuple[str
 
 def split_output(
     sections: Iterable[ScriptSection], token: str, stdout: str, stderr: str
-) -> Mapping[str, SectionOutput]:
+) -> Mapping[str, ScriptSectionOutput]:
     """Split a script's output by section, ignoring other text such as a login banner."""
     out, errors = _split_at_markers(stdout, token), _split_at_markers(stderr, token)
     return {
@@ -356,16 +356,18 @@ def _split_at_markers(text: str, token: str) -> dict[str, _Part]:
     return parts
 
 
-def _build_answer(section: ScriptSection, out: _Part | None, errors: _Part | None) -> SectionOutput:
+def _build_answer(
+    section: ScriptSection, out: _Part | None, errors: _Part | None
+) -> ScriptSectionOutput:
     if out is None:
-        return SectionOutput(error=NOT_REACHED)
+        return ScriptSectionOutput(error=NOT_REACHED)
     lines, status = out
     if status is None:
-        return SectionOutput(error=CUT_OFF)
+        return ScriptSectionOutput(error=CUT_OFF)
     if error := _section_error(section, status, lines, errors[0] if errors else []):
-        return SectionOutput(error=error, timed_out=status in _TIMED_OUT)
+        return ScriptSectionOutput(error=error, timed_out=status in _TIMED_OUT)
     # A marker always starts a new line, which adds one empty line before it.
-    return SectionOutput(lines=tuple(lines[:-1] if lines and not lines[-1] else lines))
+    return ScriptSectionOutput(lines=tuple(lines[:-1] if lines and not lines[-1] else lines))
 
 
 def _section_error(

@@ -49,7 +49,7 @@ Run = Callable[[str, float, str | None], CommandResult]
 """A callable that runs a command as the login user, given a timeout and standard input."""
 
 
-class Privilege(enum.Enum):
+class RootAccessMode(enum.Enum):
     """How a login gets root privileges, or why it does not."""
 
     ROOT = "is root"
@@ -62,7 +62,7 @@ class Privilege(enum.Enum):
     @property
     def uses_sudo(self) -> bool:
         """Return whether commands are wrapped in sudo."""
-        return self in (Privilege.SUDO, Privilege.SUDO_WITH_PASSWORD)
+        return self in (RootAccessMode.SUDO, RootAccessMode.SUDO_WITH_PASSWORD)
 
 
 class SudoRefused(DriverError):
@@ -77,7 +77,7 @@ class SudoSession:
     """
 
     password: str | None = field(default=None, repr=False)
-    _privilege: Privilege | None = field(default=None, init=False)
+    _privilege: RootAccessMode | None = field(default=None, init=False)
     _checked_at: float = field(default=0.0, init=False)
     _rejected: bool = field(default=False, init=False)
     _lock: threading.Lock = field(default_factory=threading.Lock, init=False, repr=False)
@@ -86,43 +86,47 @@ class SudoSession:
         """Use another password from the next command on."""
         self.password, self._rejected, self._privilege = password, False, None
 
-    def privilege(self, run: Run, timeout_s: float) -> Privilege:
+    def privilege(self, run: Run, timeout_s: float) -> RootAccessMode:
         """Return how the login becomes root. The first call tests it on the host."""
         if not self._lock.acquire(timeout=timeout_s):
             raise TimedOut(f"sudo did not answer within {timeout_s:.0f} s")
         try:
             known = self._privilege
             stale = time.monotonic() - self._checked_at > RECHECK_S
-            if known is None or (stale and not known.uses_sudo and known is not Privilege.ROOT):
+            if known is None or (
+                stale and not known.uses_sudo and known is not RootAccessMode.ROOT
+            ):
                 known = self._privilege = self._detect_privilege(run, time.monotonic() + timeout_s)
                 self._checked_at = time.monotonic()
             return known
         finally:
             self._lock.release()
 
-    def _detect_privilege(self, run: Run, deadline: float) -> Privilege:
+    def _detect_privilege(self, run: Run, deadline: float) -> RootAccessMode:
         result = run(_PROBE, _seconds_left(deadline), None)
         if _last_line(result) == "root":
-            return Privilege.ROOT
+            return RootAccessMode.ROOT
         if _last_line(result) == "sudo":
-            return Privilege.SUDO
+            return RootAccessMode.SUDO
         if not any(words in result.stderr for words in _ASKS_FOR_PASSWORD):
-            return Privilege.NONE
+            return RootAccessMode.NONE
         if self.password is None:
-            return Privilege.NEEDS_PASSWORD
+            return RootAccessMode.NEEDS_PASSWORD
         if not self._rejected:
             result = run(_PASSWORD_PROBE, _seconds_left(deadline), f"{self.password}\n")
             self._rejected = _last_line(result) != "sudo"
-        return Privilege.WRONG_PASSWORD if self._rejected else Privilege.SUDO_WITH_PASSWORD
+        return (
+            RootAccessMode.WRONG_PASSWORD if self._rejected else RootAccessMode.SUDO_WITH_PASSWORD
+        )
 
-    def wrap(self, command: str, privilege: Privilege) -> tuple[str, str]:
+    def wrap(self, command: str, privilege: RootAccessMode) -> tuple[str, str]:
         """Return the command line that runs ``command`` through sudo, and the stdin to send first.
 
         The command line prints the marker ``STARTED`` to both stdout and stderr, to separate sudo's
         output from that of the command.
         """
         options, script, first = "-n", _AS_ROOT_LOGIN + command, ""
-        if privilege is Privilege.SUDO_WITH_PASSWORD:
+        if privilege is RootAccessMode.SUDO_WITH_PASSWORD:
             options, script = "-k -S", _SKIP_PASSWORD + script
             first = f"{self.password}\n{_PADDING}\n{END_OF_PASSWORD}\n"
         return f'sudo {options} -H -- sh -c {shlex.quote(script)} sh "${{SSH_CONNECTION-}}"', first

@@ -21,7 +21,7 @@ from blackstart.pace import paced
 COMMAND_TIMEOUT_S = paced(30.0)
 
 
-class RunnerBackend(BaseBackend):  # type: ignore[misc]  # testinfra ships no type hints
+class CommandRunnerBackend(BaseBackend):  # type: ignore[misc]  # testinfra ships no type hints
     """A testinfra backend that runs commands through a ``CommandRunner``."""
 
     NAME = "blackstart"
@@ -47,7 +47,7 @@ def as_testinfra(runner: CommandRunner, name: str, *, timeout_s: float = COMMAND
     Each command takes at most ``timeout_s`` seconds, and raises the runner's ``Unreachable`` and
     ``TimedOut``.
     """
-    backend = RunnerBackend(runner, name, timeout_s)
+    backend = CommandRunnerBackend(runner, name, timeout_s)
     host = Host(backend)
     backend.set_host(host)
     return host
@@ -66,11 +66,13 @@ class NamedHost(str, Host):  # type: ignore[misc]
         """Skip ``Host.__init__``, which requires a backend; that is created on first use."""
 
     @cached_property
-    def backend(self) -> RunnerBackend:
+    def backend(self) -> CommandRunnerBackend:
         """Return the testinfra backend that runs commands on this host."""
         if self.connect is None:
             raise Unproven(f"commands can be run on {self} only while its check is running")
-        return RunnerBackend(_NoRetryRunner(self.connect()), str(self), COMMAND_TIMEOUT_S)
+        return CommandRunnerBackend(
+            _NoRetryCommandRunner(self.connect()), str(self), COMMAND_TIMEOUT_S
+        )
 
     @cached_property
     def _module_host(self) -> Host:
@@ -107,7 +109,7 @@ class _UnprovenOnErrorHost(Host):  # type: ignore[misc]
         return output.rstrip("\r\n")
 
 
-class _NoRetryRunner:
+class _NoRetryCommandRunner:
     """A runner that does not retry a host after it was unreachable once."""
 
     def __init__(self, runner: CommandRunner) -> None:

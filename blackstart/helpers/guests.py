@@ -1,6 +1,10 @@
 """Public helpers for the guests of Proxmox VE, libvirt and Incus, and their backups."""
 
-from blackstart.checking.domains import LIBVIRT_HOOKS_DIRECTORY, LibvirtNextBoot, files_run_by_hooks
+from blackstart.checking.domains import (
+    LIBVIRT_HOOKS_DIRECTORY,
+    LibvirtBootPredictor,
+    files_run_by_hooks,
+)
 from blackstart.checking.guests import (
     find_proxmox_guest,
     grant_privileges_command,
@@ -68,7 +72,7 @@ __all__ = [
     "LIBVIRT_HOOKS_DIRECTORY",
     "VOTING_QDEVICE_STATES",
     "GuestVolume",
-    "LibvirtNextBoot",
+    "LibvirtBootPredictor",
     "backup_damage",
     "declared_node",
     "device_rules_with_dynamic_major",

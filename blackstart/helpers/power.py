@@ -5,7 +5,7 @@ from blackstart.predict.power.fixes import (
     SHUTDOWN_HOOK_TIMEOUT_MARGIN_S,
 )
 from blackstart.predict.power.forecast import (
-    ForecastGap,
+    PowerForecastGap,
     PowerProblem,
     describe_gaps_by_reason,
     format_input_with_source,
@@ -32,7 +32,7 @@ __all__ = [
     "MIN_ADVISED_POWER_CUT_WAIT_S",
     "NUT_DEFAULTS_S",
     "SHUTDOWN_HOOK_TIMEOUT_MARGIN_S",
-    "ForecastGap",
+    "PowerForecastGap",
     "PowerProblem",
     "SiteUpsUnits",
     "UpsReadings",

@@ -62,26 +62,28 @@ class AnsibleHost:
 
 
 @dataclass
-class _Group:
+class _AnsibleGroup:
     variables: Variables = field(default_factory=dict)
     children: dict[str, int] = field(default_factory=dict)
     hosts: dict[str, None] = field(default_factory=dict)
 
 
 @dataclass
-class _ParsedInventory:
+class _ParsedAnsibleInventory:
     """The groups and hosts parsed so far; ``lines`` has the line where each host first appears."""
 
-    groups: dict[str, _Group] = field(default_factory=dict)
+    groups: dict[str, _AnsibleGroup] = field(default_factory=dict)
     hosts: dict[str, Variables] = field(default_factory=dict)
     lines: dict[str, int] = field(default_factory=dict)
 
-    def group(self, name: str, line: int) -> _Group:
+    def group(self, name: str, line: int) -> _AnsibleGroup:
         if len(self.groups) >= MOST_GROUPS and name not in self.groups:
             raise NotReadable(line, f"more than {MOST_GROUPS} groups; pass a smaller inventory")
-        return self.groups.setdefault(name, _Group())
+        return self.groups.setdefault(name, _AnsibleGroup())
 
-    def add(self, pattern: str, variables: Variables, group: _Group | None, line: int) -> None:
+    def add(
+        self, pattern: str, variables: Variables, group: _AnsibleGroup | None, line: int
+    ) -> None:
         """Add the hosts that a pattern expands to; a repeated host keeps its earlier variables."""
         for name in _expand_host_pattern(pattern, line):
             if name not in self.hosts and len(self.hosts) >= MOST_HOSTS:
@@ -120,8 +122,8 @@ def _is_yaml(path: Path, text: str) -> bool:
     return path.suffix != ".ini" and _BEGINS_YAML.match(first) is not None
 
 
-def _parse_ini(text: str) -> _ParsedInventory:
-    found, name, kind = _ParsedInventory(), "ungrouped", "hosts"
+def _parse_ini(text: str) -> _ParsedAnsibleInventory:
+    found, name, kind = _ParsedAnsibleInventory(), "ungrouped", "hosts"
     if fence := next(find_markdown_fences(text), None):
         raise NotReadable(*fence)
     for number, whole in enumerate(text.splitlines(), 1):
@@ -174,8 +176,8 @@ def _strip_quotes(text: str) -> str:
     return text[1:-1] if len(text) > 1 and text[0] == text[-1] and text[0] in "'\"" else text
 
 
-def _parse_yaml(text: str) -> _ParsedInventory:
-    document, found = read_yaml(text), _ParsedInventory()
+def _parse_yaml(text: str) -> _ParsedAnsibleInventory:
+    document, found = read_yaml(text), _ParsedAnsibleInventory()
     # Ambiguous values do not matter here, but invalid and duplicate keys would lose hosts.
     for path, problem in document.problems.items():
         if str(path[-1]).startswith("line "):
@@ -192,7 +194,10 @@ def _parse_yaml(text: str) -> _ParsedInventory:
 
 
 def _parse_yaml_group(
-    document: YamlDocument, found: _ParsedInventory, path: tuple[str | int, ...], body: object
+    document: YamlDocument,
+    found: _ParsedAnsibleInventory,
+    path: tuple[str | int, ...],
+    body: object,
 ) -> None:
     line = document.line_of(path)
     group = found.group(str(path[-1]), line)
@@ -261,7 +266,7 @@ def _expand_range(match: re.Match[str], line: int) -> list[str]:
     return found
 
 
-def _resolve_hosts(found: _ParsedInventory) -> Iterator[AnsibleHost]:
+def _resolve_hosts(found: _ParsedAnsibleInventory) -> Iterator[AnsibleHost]:
     depths = _group_depths(found)
     order = sorted(found.groups, key=lambda name: (depths[name], name))
     for name, own in found.hosts.items():
@@ -275,7 +280,7 @@ def _resolve_hosts(found: _ParsedInventory) -> Iterator[AnsibleHost]:
         yield _build_host(name, found.lines[name], said | own)
 
 
-def _group_depths(found: _ParsedInventory) -> dict[str, int]:
+def _group_depths(found: _ParsedAnsibleInventory) -> dict[str, int]:
     """Return the nesting depth of each group; the group ``all`` has depth 0."""
     depths = {name: 0 if name == ALL else 1 for name in found.groups}
     for _ in range(len(found.groups) + 1):

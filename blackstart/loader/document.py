@@ -53,7 +53,7 @@ _PRIVATE = re.compile(r"pass|token|secret|key|credential", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
-class LineProblem:
+class FileLineDiagnostic:
     """A problem at one line of a file; ``text`` has the form ``what is wrong; remedy``."""
 
     line: int
@@ -64,7 +64,7 @@ class NotReadable(Exception):
     """Raised when a file cannot be read, is not valid YAML, or uses an unsupported feature."""
 
     def __init__(self, line: int, text: str) -> None:
-        self.problem = LineProblem(line, text)
+        self.problem = FileLineDiagnostic(line, text)
         super().__init__(text)
 
 
@@ -74,7 +74,7 @@ class YamlDocument:
 
     data: object = None
     lines: dict[Path, int] = field(default_factory=dict)
-    problems: dict[Path, LineProblem] = field(default_factory=dict)
+    problems: dict[Path, FileLineDiagnostic] = field(default_factory=dict)
 
     def line_of(self, path: Path) -> int:
         """Return the line of the value at ``path``, or of its nearest parent that exists."""
@@ -110,7 +110,7 @@ class YamlNodeConverter:
         self._values = 0
 
     def _record_problem(self, path: Path, node: Node, text: str) -> None:
-        self._document.problems.setdefault(path, LineProblem(node.start_mark.line + 1, text))
+        self._document.problems.setdefault(path, FileLineDiagnostic(node.start_mark.line + 1, text))
 
     def value(self, node: Node, path: Path) -> object:
         """Convert a node to plain data. Raises ``NotReadable`` if it is too deep or too large."""
@@ -250,8 +250,8 @@ def _parse_cached(text: str) -> YamlDocument:
 
 def _compose_nodes(text: str) -> Node | None:
     yaml = YAML(typ="safe", pure=True)
-    yaml.Scanner = _Scanner
-    yaml.Parser = _CheckedParser
+    yaml.Scanner = _CachingYamlScanner
+    yaml.Parser = _ValidatingYamlParser
     root: Node | None = yaml.compose(text)
     return root
 
@@ -303,7 +303,7 @@ def _describe_syntax_error(error: MarkedYAMLError) -> tuple[int, str]:
     return line, f"invalid YAML: {what}; correct this line or the one before"
 
 
-class _Scanner(Scanner):
+class _CachingYamlScanner(Scanner):
     """A YAML scanner that caches ``need_more_tokens`` for each token.
 
     The parser calls it up to ten times per token, which is a tenth of the parsing time.
@@ -321,7 +321,7 @@ class _Scanner(Scanner):
         return needed
 
 
-class _CheckedParser(Parser):
+class _ValidatingYamlParser(Parser):
     """A YAML parser that validates each event as it goes; a second pass would double the time."""
 
     def __init__(self, loader: Any) -> None:

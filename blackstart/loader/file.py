@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from pydantic import BaseModel, ValidationError
 
-from blackstart.loader.document import LineProblem, NotReadable, YamlDocument
+from blackstart.loader.document import FileLineDiagnostic, NotReadable, YamlDocument
 from blackstart.loader.messages import describe_validation_error
 from blackstart.model.site.document import InventoryProblem
 from blackstart.model.values.encodings import decode, encoding_of
@@ -55,7 +55,9 @@ def read_text_file(path: Path, remedy: str, *, too_large: str = "") -> str:
         raise NotReadable(line, text) from None
 
 
-def validate_document(document: YamlDocument, model: type[M]) -> tuple[M | None, list[LineProblem]]:
+def validate_document(
+    document: YamlDocument, model: type[M]
+) -> tuple[M | None, list[FileLineDiagnostic]]:
     """Validate a document against a model; return the instance (or ``None``) and all problems.
 
     Pydantic's strict JSON mode rejects a number as an address and text as a number, but accepts
@@ -68,13 +70,15 @@ def validate_document(document: YamlDocument, model: type[M]) -> tuple[M | None,
         return None, [*found, *_validation_problems(document, error, model)]
 
 
-def with_line_numbers(document: YamlDocument, problem: InventoryProblem) -> LineProblem:
+def with_line_numbers(document: YamlDocument, problem: InventoryProblem) -> FileLineDiagnostic:
     """Attach line numbers to a problem: its own, and that of the conflicting entry, if any."""
     also = f" (line {document.line_of(problem.also)})" if problem.also is not None else ""
-    return LineProblem(document.line_of(problem.path), f"{problem.what}{also}; {problem.remedy}")
+    return FileLineDiagnostic(
+        document.line_of(problem.path), f"{problem.what}{also}; {problem.remedy}"
+    )
 
 
-def format_problems(name: str, found: Iterable[LineProblem]) -> list[str]:
+def format_problems(name: str, found: Iterable[FileLineDiagnostic]) -> list[str]:
     """Format each problem as ``FILE:LINE: what is wrong; remedy``, sorted by line."""
     ordered = sorted(set(found), key=lambda problem: (problem.line, problem.text))
     return [_printable_single_line(f"{name}:{problem.line}: {problem.text}") for problem in ordered]
@@ -82,11 +86,11 @@ def format_problems(name: str, found: Iterable[LineProblem]) -> list[str]:
 
 def _validation_problems(
     document: YamlDocument, error: ValidationError, model: type[BaseModel]
-) -> Iterator[LineProblem]:
+) -> Iterator[FileLineDiagnostic]:
     for detail in error.errors(include_url=False):
         path = tuple(step for step in detail["loc"] if step not in _NO_KEYS)
         if path not in document.problems:
-            yield LineProblem(
+            yield FileLineDiagnostic(
                 document.line_of(path), describe_validation_error(detail, path, model)
             )
 

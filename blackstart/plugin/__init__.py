@@ -25,7 +25,7 @@ import pytest
 
 from blackstart._compat import modules as old_paths
 from blackstart.errors import BlackstartError, Unproven, UsageError
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.values.printable import printable
 from blackstart.pace import SLOWNESS
 from blackstart.plugin import settings, suites, twin
@@ -95,8 +95,8 @@ if TYPE_CHECKING:
     from blackstart.drills.engine import Drill
     from blackstart.drivers.base import SiteDrivers
     from blackstart.model.site.inventory import Inventory
-    from blackstart.plugin.service_source import ServiceSource
-    from blackstart.plugin.twin_session import TwinSession
+    from blackstart.plugin.service_source import ServiceLister
+    from blackstart.plugin.twin_session import TwinSessionPlugin
 
 __all__ = [
     "boot_graph",
@@ -126,7 +126,7 @@ __all__ = [
     "willing_host",
     "with_proxmox",
 ]
-NO_GUEST = Cause(
+NO_GUEST = FindingRootCause(
     "guests",
     "the inventory declares no guest that should be running",
     "declare the guests under `guests:`; blackstart discover lists those with a known address",
@@ -135,7 +135,7 @@ INVENTORY = pytest.StashKey["Inventory"]()
 UNASKED = pytest.StashKey[bool]()
 SIMULATED = pytest.StashKey[SimulatedSitePlugin]()
 """The stash key of the simulated site; it is set only with ``--simulated``."""
-TWINS: pytest.StashKey[TwinSession] = pytest.StashKey()
+TWINS: pytest.StashKey[TwinSessionPlugin] = pytest.StashKey()
 """The stash key of the site's twins; it is set only with ``--twin``."""
 DRILLS = "reports/drills"
 PYTEST_SEQUENCES = r"^(\x1b\[[\d;]*m)*\r|\x1b\[[\d;]*m|\x1b\]9;4;[\d;]*\x1b\\"
@@ -368,10 +368,10 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(FastExitPlugin(), "blackstart-together")
     config.pluginmanager.register(SignalHandlingPlugin(), "blackstart-signals")
     if inventory is not None and not file:
-        from blackstart.plugin.display import DISPLAY, DisplayPlugin
+        from blackstart.plugin.display import DISPLAY, TerminalOutputPlugin
         from blackstart.plugin.tally import DrillSummaryPlugin
 
-        display = config.stash[DISPLAY] = DisplayPlugin(config)
+        display = config.stash[DISPLAY] = TerminalOutputPlugin(config)
         config.pluginmanager.register(display, "blackstart-display")
         site_to_arm = (
             None if inventory.rack is not None or TWINS in config.stash else inventory.site
@@ -382,19 +382,19 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(tally, "blackstart-tally")
 
 
-def _service_source(metafunc: pytest.Metafunc) -> ServiceSource:
+def _service_source(metafunc: pytest.Metafunc) -> ServiceLister:
     """Return the source from which this run learns the services of its hosts."""
     from blackstart.plugin import service_source as sources
 
     config = metafunc.config
     if SIMULATED in config.stash:
-        return sources.SimulatedServices(config.stash[SIMULATED].world)
+        return sources.SimulatedServiceLister(config.stash[SIMULATED].world)
     if TWINS in config.stash:
-        return sources.TwinServices(config.stash[TWINS].plan)
+        return sources.TwinServiceLister(config.stash[TWINS].plan)
     inventory = _inventory_of(config)
     if config.stash.get(UNASKED, False) or overrides_site_fixtures(metafunc):
-        return sources.ServiceSource(inventory)
-    return sources.RealServices(inventory, partial(connect_site, config, inventory, None))
+        return sources.ServiceLister(inventory)
+    return sources.LiveServiceLister(inventory, partial(connect_site, config, inventory, None))
 
 
 def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Item]) -> list[str]:

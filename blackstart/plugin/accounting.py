@@ -16,11 +16,11 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Unproven
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.plugin.custom_tests import PREFIX, shipped_directories_to_add
-from blackstart.plugin.targets import NothingDeclared
+from blackstart.plugin.targets import NoTargetSkipReason
 from blackstart.plugin.together import (
     EXPECTED_TARGETS,
     Ending,
@@ -31,7 +31,7 @@ from blackstart.plugin.together import (
 from blackstart.runtime.shipped import PACKAGE, shipped_module_name
 
 SHIPPED = PACKAGE / "checks"
-SUPPRESSED = Cause(
+SUPPRESSED = FindingRootCause(
     "pytest",
     "a pytest setting, hook or plugin kept shipped checks from running",
     "find what skips or removes tests (in conftest.py, pytest's ini file, PYTEST_ADDOPTS or a "
@@ -121,7 +121,7 @@ def _is_skipped_by_blackstart(item: pytest.Item, skip: BaseException) -> bool:
     if callers and callers[-1].startswith(f"{PACKAGE.name}."):
         return True
     marks = item.callspec.marks if hasattr(item, "callspec") else ()
-    return any(isinstance(mark.kwargs.get("reason"), NothingDeclared) for mark in marks)
+    return any(isinstance(mark.kwargs.get("reason"), NoTargetSkipReason) for mark in marks)
 
 
 def _suppressed_error(how: str) -> Unproven:

@@ -21,7 +21,7 @@ from blackstart.plugin.pytest_private import fixture_definitions
 if TYPE_CHECKING:
     from blackstart.connect.wiring import Purpose
     from blackstart.drivers.base import SiteDrivers
-    from blackstart.model.site.census import UndeclaredByHost
+    from blackstart.model.site.census import UndeclaredSiteWorkloads
     from blackstart.model.site.inventory import Inventory
     from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
 
@@ -39,7 +39,7 @@ class SiteUnderCheck:
 
     declared: Inventory
     inventory: Inventory
-    census: UndeclaredByHost | None = None
+    census: UndeclaredSiteWorkloads | None = None
     site: SiteDrivers | None = None
     error: BlackstartError | None = None
 
@@ -168,7 +168,7 @@ def _take_census(config: pytest.Config, declared: Inventory) -> SiteUnderCheck:
     if engine := config.getoption("engine"):
         with _explaining_missing_dask():
             from blackstart.plugin.engine import census_on_workers
-        census: UndeclaredByHost | None = census_on_workers(engine, declared)
+        census: UndeclaredSiteWorkloads | None = census_on_workers(engine, declared)
     else:
         stack = ExitStack()
         config.add_cleanup(stack.close)

@@ -26,7 +26,7 @@ OWN_DIRECTORIES = ("checks", "scenarios")
 _INSTALLED = tuple(sys.path)
 
 
-class StartupPathFinder:
+class StartupImportFinder:
     """Import finder that prefers the search path with which pytest started."""
 
     def find_spec(
@@ -55,7 +55,7 @@ def pytest_unconfigure() -> None:
 def pytest_load_initial_conftests(args: list[str]) -> None:
     """Set up the process before any of the user's code is imported."""
     end_with_parent()
-    sys.meta_path.insert(sys.meta_path.index(PathFinder), StartupPathFinder())
+    sys.meta_path.insert(sys.meta_path.index(PathFinder), StartupImportFinder())
     if _has_own_tests(args):
         sys.path.append(str(Path.cwd()))  # they may import helpers from the working directory
 

@@ -15,20 +15,20 @@ import pytest
 
 from blackstart.model.values.printable import printable
 from blackstart.plugin.targets import lacks_target
-from blackstart.ui.heartbeat import Heartbeat
+from blackstart.ui.heartbeat import ProgressHeartbeat
 from blackstart.ui.streams import can_redraw
 
 if TYPE_CHECKING:
-    from blackstart.drills.engine.observers import ObserverGroup
+    from blackstart.drills.engine.observers import CompositeDrillObserver
     from blackstart.drivers.base import Clock
     from blackstart.reports.drill.summary import DrillSummary
     from blackstart.ui.console import EscapingConsole
     from blackstart.ui.status import StatusLine
 
-DISPLAY: pytest.StashKey[DisplayPlugin] = pytest.StashKey()
+DISPLAY: pytest.StashKey[TerminalOutputPlugin] = pytest.StashKey()
 
 
-class DisplayPlugin:
+class TerminalOutputPlugin:
     """A pytest plugin that prints labelled lines, with colour and wrapping on a terminal.
 
     ``reported`` holds the causes that were printed, so that each is printed once per run.
@@ -55,7 +55,7 @@ class DisplayPlugin:
 
             self._status = StatusLine(self._terminal)
         self._step, self._step_began = "", 0.0
-        self._heartbeat = Heartbeat(self._print_step)
+        self._heartbeat = ProgressHeartbeat(self._print_step)
         self._log_descriptor: int | None = None
         if self._status is None and is_quiet(config) and sys.stdout is not None:
             with suppress(OSError):
@@ -191,21 +191,27 @@ def is_quiet(config: pytest.Config) -> bool:
     return bool(config.getoption("drill_log")) and config.get_verbosity() < -1
 
 
-def drill_observers(config: pytest.Config, clock: Clock, *, simulated: bool) -> ObserverGroup:
+def drill_observers(
+    config: pytest.Config, clock: Clock, *, simulated: bool
+) -> CompositeDrillObserver:
     """Return the observers of one drill: terminal output, evidence files, and Allure."""
     from blackstart.drills.engine.observers import (
-        ObserverGroup,
+        CompositeDrillObserver,
         ProgressPrinter,
-        UncapturedObserver,
+        UncapturedOutputObserver,
     )
     from blackstart.plugin.unblocked import NonBlockingWriter
     from blackstart.reports.drill.allure_live import AllureObserver
     from blackstart.reports.drill.files import EvidenceFileWriter
-    from blackstart.reports.drill.terminal import BriefProgressPrinter, PlanPrinter, TerminalSummary
+    from blackstart.reports.drill.terminal import (
+        BriefProgressPrinter,
+        DrillSummaryPrinter,
+        FaultPlanPrinter,
+    )
     from blackstart.ui.console import EscapingConsole
 
     if DISPLAY not in config.stash:
-        config.stash[DISPLAY] = DisplayPlugin(config)
+        config.stash[DISPLAY] = TerminalOutputPlugin(config)
     display, log = config.stash[DISPLAY], config.getoption("drill_log")
     display.has_drilled = True
     write = NonBlockingWriter(display.print_formatted if log else display.write_plain)
@@ -222,12 +228,12 @@ def drill_observers(config: pytest.Config, clock: Clock, *, simulated: bool) -> 
         (EvidenceFileWriter(), AllureObserver()) if full else (EvidenceFileWriter(pictures=False),)
     )
     if not log:
-        summary = UncapturedObserver(TerminalSummary(EscapingConsole()), uncaptured)
-        return ObserverGroup((ProgressPrinter(clock, write), *files, summary))
+        summary = UncapturedOutputObserver(DrillSummaryPrinter(EscapingConsole()), uncaptured)
+        return CompositeDrillObserver((ProgressPrinter(clock, write), *files, summary))
     logged = ProgressPrinter(clock, _line_appender(Path(log)))
     if config.getoption("plan"):
-        return ObserverGroup(
-            (logged, PlanPrinter(write, write.wait_until_written, display.reported))
+        return CompositeDrillObserver(
+            (logged, FaultPlanPrinter(write, write.wait_until_written, display.reported))
         )
     brief = BriefProgressPrinter(
         clock.monotonic,
@@ -238,7 +244,7 @@ def drill_observers(config: pytest.Config, clock: Clock, *, simulated: bool) -> 
         display.summaries,
     )
     # Pictures take seconds, so print the verdict first; without them, reuse summary.json.
-    return ObserverGroup((logged, brief, *files) if full else (logged, *files, brief))
+    return CompositeDrillObserver((logged, brief, *files) if full else (logged, *files, brief))
 
 
 def _line_appender(file: Path) -> Callable[[str], None]:

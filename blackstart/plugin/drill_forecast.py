@@ -44,7 +44,7 @@ def inputs_of_a_drill(inventory: Inventory, before: SiteFacts) -> BootGraphInput
 
 @dataclass
 class DrillForecaster:
-    """The ``Forecaster`` for the drills of one pytest run.
+    """The ``RecoveryForecaster`` for the drills of one pytest run.
 
     A site on a virtual clock has no boot journals, so no background thread is used for it.
     """

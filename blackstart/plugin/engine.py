@@ -21,8 +21,8 @@ from blackstart.connect.wiring import connect
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable, UsageError
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.outages.subjects import host_batch_count, hosts_with_ssh_login
-from blackstart.model.results.cause import Cause
-from blackstart.model.site.census import UndeclaredByHost
+from blackstart.model.results.cause import FindingRootCause
+from blackstart.model.site.census import UndeclaredSiteWorkloads
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import MachineClusterReport
 from blackstart.model.snapshots.precondition_facts import SiteActivity
@@ -82,17 +82,17 @@ def _read_on_one_worker(
     return result
 
 
-def census_on_workers(engine: str, inventory: Inventory) -> UndeclaredByHost:
+def census_on_workers(engine: str, inventory: Inventory) -> UndeclaredSiteWorkloads:
     """Take the census of the site on a worker. Raises as ``read_site_on_workers``."""
     read = partial(_take_census, inventory)
-    return UndeclaredByHost.model_validate(
+    return UndeclaredSiteWorkloads.model_validate(
         _read_on_one_worker(engine, inventory, "site", read, WHOLE_S)
     )
 
 
 def _take_census(inventory: Inventory) -> Mapping[str, Any]:
     with unprofiled(), connect(inventory, purpose="checks") as site:
-        return (site.census or UndeclaredByHost()).model_dump()
+        return (site.census or UndeclaredSiteWorkloads()).model_dump()
 
 
 def read_upgrades_on_workers(
@@ -174,7 +174,7 @@ def connect_scheduler(engine: str, inventory: Inventory) -> Iterator[tuple[Clien
     except (OSError, TimeoutError) as error:
         away = f"the Dask scheduler {engine} does not respond: {error}"
         remedy = "start the scheduler, or leave out --engine to read the site from this computer"
-        raise Unproven(away, because=Cause(engine, away, remedy)) from None
+        raise Unproven(away, because=FindingRootCause(engine, away, remedy)) from None
     with client:
         label = f"blackstart-{inventory.site}"
         workers = client.scheduler_info(n_workers=-1)["workers"].values()

@@ -31,7 +31,7 @@ from blackstart.runtime.directories import DRILLS, SiteDirectories, using_direct
 from blackstart.runtime.invocation import inventory_file, module_command
 from blackstart.runtime.signals import child_environment
 from blackstart.verify.verification.blockers import DrillBlocker, drill_blockers
-from blackstart.verify.verification.record import SiteRecord
+from blackstart.verify.verification.record import SiteStateStore
 from blackstart.verify.verification.status import read_site_status
 
 TERMINAL = "/dev/tty"
@@ -95,7 +95,7 @@ def open_blockers(
         return drill_blockers(status, plan.fault, plan.target, plan.blast_radius)
 
     with using_directories(SiteDirectories(drills.parent.parent)):
-        SiteRecord(site.inventory, drills).reread(site)
+        SiteStateStore(site.inventory, drills).reread(site)
         found = blockers()
         if may_verify and site.state_readers and any(blocker.needs_verify for blocker in found):
             verify_again(drills)
@@ -123,7 +123,7 @@ def _add_to_record(inventory: Inventory, drills: Path) -> None:
     """Add a drill to the record. With other directories, the next ``verify`` does that."""
     if drills.match(str(DRILLS)):
         with using_directories(SiteDirectories(drills.parent.parent)):
-            SiteRecord(inventory, drills).add_drills()
+            SiteStateStore(inventory, drills).add_drills()
 
 
 def _confirm(config: pytest.Config, question: str) -> bool:

@@ -6,19 +6,22 @@ from types import ModuleType
 
 import pytest
 
-from blackstart.drills.engine.last_reads import PreviousDrillReads
+from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.runtime.shipped import shipped_module_name
 
-_LAST_READS = pytest.StashKey[PreviousDrillReads]()
+_LAST_READS = pytest.StashKey[PreviousDrillFactsCache]()
 
 
-def last_reads_of(session: pytest.Session, site: SiteDrivers) -> PreviousDrillReads:
-    """Return the session's ``PreviousDrillReads``. A simulated site is reset between its drills."""
+def last_reads_of(session: pytest.Session, site: SiteDrivers) -> PreviousDrillFactsCache:
+    """Return the session's ``PreviousDrillFactsCache``.
+
+    A simulated site is reset between its drills.
+    """
     if _LAST_READS not in session.stash:
         is_exclusive = site.kind is SiteKind.REAL and not _runs_user_code(session)
-        session.stash[_LAST_READS] = PreviousDrillReads(is_exclusive)
+        session.stash[_LAST_READS] = PreviousDrillFactsCache(is_exclusive)
     return session.stash[_LAST_READS]
 
 

@@ -15,7 +15,7 @@ from blackstart.observe.hoststate.machines import completed_network
 from blackstart.plugin.fact_fixtures import CLUSTER_VIEWS, HOST_STATES, SERVICE_FINDINGS
 from blackstart.plugin.verify import report_step
 from blackstart.runtime.permissions import write_private
-from blackstart.verify.verification.observation import ObservationRequest
+from blackstart.verify.verification.observation import HostObservationRequest
 from blackstart.verify.verification.observe import observe_site
 
 
@@ -32,7 +32,9 @@ def _observe_site(request: pytest.FixtureRequest) -> None:
         return
     if config.getoption("states", None):  # around an upgrade, that plugin reads the hosts
         request.getfixturevalue("_record_host_states")
-    wanted = ObservationRequest.model_validate_json(Path(config.getoption("observe")).read_bytes())
+    wanted = HostObservationRequest.model_validate_json(
+        Path(config.getoption("observe")).read_bytes()
+    )
     states = config.stash.setdefault(HOST_STATES, {})
     report_step(config, "reading the state of each host")
     seen = observe_site(site, wanted, states, partial(report_step, config))

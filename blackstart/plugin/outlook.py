@@ -16,8 +16,8 @@ from pathlib import Path
 import pytest
 from pydantic import ValidationError
 
-from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
-from blackstart.drills.safety.guard import GUARDS, GuardContext, run_guards
+from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
+from blackstart.drills.safety.guard import GUARDS, SafetyGuardContext, run_guards
 from blackstart.drills.safety.guards.practised import journals_of_scenario
 from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import PLANNED
@@ -29,7 +29,7 @@ from blackstart.model.faults import strength
 from blackstart.model.faults.parameters import limited_to
 from blackstart.model.faults.settings import settings_for
 from blackstart.model.faults.table import kind_of
-from blackstart.model.results.schedule_outlook import RunPrecheck, RunRefusalReason
+from blackstart.model.results.schedule_outlook import DrillPrecheckResult, RunRefusalReason
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.plugin.census import connect_site
@@ -67,7 +67,7 @@ class RunPrecheckPlugin:
         except BlackstartError as error:
             obstacles = (RunRefusalReason(key="error", text=mask(str(error))),)
         notes = tuple(describe_file_matches(session.config, session.items))
-        outlook = RunPrecheck(obstacles=obstacles, notes=notes)
+        outlook = DrillPrecheckResult(obstacles=obstacles, notes=notes)
         Path(session.config.getoption("outlook")).write_text(outlook.model_dump_json(), "utf-8")
         return True
 
@@ -104,12 +104,12 @@ def _run_guards(item: pytest.Item, fault: str, site: SiteDrivers) -> Iterator[Ru
     if (plan := _recorded_plan(site.inventory, terms)) is not None:
         names |= {"witness"}
     else:
-        plan = FaultPlan(fault, target_of(item), Reversibility.SELF_HEALING, (), ())
+        plan = FaultPlan(fault, target_of(item), FaultReversibility.SELF_HEALING, (), ())
         if not (fault and plan.target):  # the scenario's code chooses them
             names -= {"consent", "blockers"}
         elif kind_of(fault).takes_all_down:
             plan = replace(plan, consent_required_from=tuple(site.inventory.nodes))
-    now = GuardContext(site, terms, plan, SiteFacts(taken_at=site.clock.wall()))
+    now = SafetyGuardContext(site, terms, plan, SiteFacts(taken_at=site.clock.wall()))
     then = replace(now, site=replace(site, clock=_FixedClock(due)))
     for guard in (guard for guard in GUARDS if guard.name in names):
         is_dated = guard.name in DATED_GUARDS

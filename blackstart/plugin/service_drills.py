@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
     from blackstart.observe.services.choice import ServiceSelection
     from blackstart.observe.services.model import HostServices
-    from blackstart.plugin.service_source import ServiceSource
+    from blackstart.plugin.service_source import ServiceLister
 
 NO_UNITS = (
     "no consent to {fault} has `units:`, which selects the services (docs/how-to/services.md)"
@@ -72,7 +72,7 @@ class ServiceDrillsPlugin:
         self,
         config: pytest.Config,
         inventory: Inventory,
-        make_source: Callable[[pytest.Metafunc], ServiceSource],
+        make_source: Callable[[pytest.Metafunc], ServiceLister],
     ) -> None:
         self._config, self._inventory, self._make_source = config, inventory, make_source
         self._scenario: pytest.Metafunc | None = None
@@ -82,7 +82,7 @@ class ServiceDrillsPlugin:
         self._lines: list[str] = []
 
     @cached_property
-    def _source(self) -> ServiceSource:
+    def _source(self) -> ServiceLister:
         assert self._scenario is not None
         return self._make_source(self._scenario)
 

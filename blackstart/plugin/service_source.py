@@ -19,10 +19,10 @@ if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
     from blackstart.observe.services.clients import Clients
     from blackstart.observe.services.model import HostServices
-    from blackstart.practice.simulation.world import World
+    from blackstart.practice.simulation.world import SimulatedSiteState
 
 
-class ServiceSource:
+class ServiceLister:
     """The source for a site that cannot be read: every name is taken for a running unit."""
 
     consent_assumed = False
@@ -62,12 +62,12 @@ def _assumed_services(host: str, names: Collection[str]) -> HostServices:
     )
 
 
-class SimulatedServices(ServiceSource):
+class SimulatedServiceLister(ServiceLister):
     """The units of a simulated site, which also runs any unit that is named."""
 
     consent_assumed = True
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: SimulatedSiteState) -> None:
         super().__init__(world.inventory)
         self._world = world
 
@@ -80,7 +80,7 @@ class SimulatedServices(ServiceSource):
         return services
 
 
-class TwinServices(ServiceSource):
+class TwinServiceLister(ServiceLister):
     """The services that the reader process has found on the originals of the twins."""
 
     consent_assumed = True
@@ -116,7 +116,7 @@ def with_services(
     return plan
 
 
-class RealServices(ServiceSource):
+class LiveServiceLister(ServiceLister):
     """The services of the real hosts, each of which is read at most once."""
 
     def __init__(

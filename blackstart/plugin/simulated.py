@@ -19,7 +19,7 @@ from blackstart.errors import UsageError
 if TYPE_CHECKING:
     from blackstart.drivers.base import SiteDrivers
     from blackstart.model.site.inventory import Inventory
-    from blackstart.practice.simulation.world import World
+    from blackstart.practice.simulation.world import SimulatedSiteState
 
 DRILLS = "reports/simulated/drills"
 """The default directory of simulated drills, which is separate from that of real ones."""
@@ -65,7 +65,7 @@ def check_options(given: argparse.Namespace) -> None:
 class SimulatedSitePlugin:
     """A pytest plugin that holds the in-memory site of a simulated run."""
 
-    world: World
+    world: SimulatedSiteState
     site: SiteDrivers
 
     @classmethod
@@ -76,11 +76,11 @@ class SimulatedSitePlugin:
                 raise UsageError(f"--simulated cannot be combined with --{name}: {why}")
         from blackstart.practice.simulation.drivers import simulated_site
         from blackstart.practice.simulation.failure_modes import load_world_file
-        from blackstart.practice.simulation.world import World
+        from blackstart.practice.simulation.world import SimulatedSiteState
         from blackstart.runtime.shipped import resolve_shipped
 
         lies = load_world_file(resolve_shipped(given.world), inventory) if given.world else None
-        world = World(inventory, lies)
+        world = SimulatedSiteState(inventory, lies)
         return cls(world, simulated_site(world))
 
     def reset_for_drill(self, request: pytest.FixtureRequest, directory: Path) -> Path:

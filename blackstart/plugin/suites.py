@@ -12,7 +12,7 @@ import pytest
 from blackstart.errors import UsageError, format_location, scenario_error
 
 if TYPE_CHECKING:
-    from blackstart.observe.suites.model import Suite
+    from blackstart.observe.suites.model import PytestSuite
 
 FORWARDED = ("hosts", "ansible_inventory", "sudo_user")
 """testinfra's options with a value that are passed on to the suites of ``--testinfra``."""
@@ -36,12 +36,12 @@ def check_options(given: Namespace) -> None:
             raise UsageError(f"--testinfra {path}: no such file or directory; correct the path")
 
 
-def suites_of(item: pytest.Item, marker: pytest.Mark) -> tuple[Suite, ...]:
+def suites_of(item: pytest.Item, marker: pytest.Mark) -> tuple[PytestSuite, ...]:
     """Return a scenario's own suite, and then those of the command line.
 
     Raises ``ScenarioError`` if the marker's ``testinfra`` is not an existing path.
     """
-    from blackstart.observe.suites.model import Suite
+    from blackstart.observe.suites.model import PytestSuite
 
     suites = []
     if (own := marker.kwargs.get("testinfra")) is not None:
@@ -50,12 +50,14 @@ def suites_of(item: pytest.Item, marker: pytest.Mark) -> tuple[Suite, ...]:
                 f"testinfra={own!r} is not a file or directory; give a path relative to this file",
                 at=format_location(str(item.path), (item.location[1] or 0) + 1),
             )
-        suites.append(Suite((item.path.parent / own,)))
+        suites.append(PytestSuite((item.path.parent / own,)))
     config = item.config
     values = {name.replace("_", "-"): config.getoption(name, None) for name in FORWARDED}
     options = [f"--{name}={value}" for name, value in values.items() if value]
     options += ["--sudo"] * bool(config.getoption("sudo", False))
     for path in config.getoption("testinfra"):
         absolute = Path(os.path.normpath(config.invocation_params.dir / path))
-        suites.append(Suite((absolute,), tuple(options), (f"--testinfra={absolute}", *options)))
+        suites.append(
+            PytestSuite((absolute,), tuple(options), (f"--testinfra={absolute}", *options))
+        )
     return tuple(dict.fromkeys(suites))

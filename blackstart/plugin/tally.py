@@ -12,7 +12,7 @@ import pytest
 from blackstart.errors import BlackstartError, UsageError
 from blackstart.model.values.text import join_first
 from blackstart.plugin.consent_hints import consent_hints
-from blackstart.plugin.display import DisplayPlugin, is_quiet
+from blackstart.plugin.display import TerminalOutputPlugin, is_quiet
 from blackstart.plugin.outcome import EXIT_CODE, REASONS, REFUSED
 
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ class DrillSummaryPlugin:
         self,
         config: pytest.Config,
         inventory: Inventory,
-        display: DisplayPlugin,
+        display: TerminalOutputPlugin,
         site_to_arm: str | None,
         *,
         offline: bool,

@@ -33,14 +33,14 @@ NO_POWER_CONTROL = {
 """The reason to skip a drill, by the kind of power control that its fault needs."""
 
 
-class NothingDeclared(str):
+class NoTargetSkipReason(str):
     """The reason for a skip because the inventory declares no target of the required kind."""
 
     __slots__ = ()
 
 
-def _not_applicable(subject: str) -> NothingDeclared:
-    return NothingDeclared(f"the inventory declares no {_SUBJECTS.get(subject, subject)}")
+def _not_applicable(subject: str) -> NoTargetSkipReason:
+    return NoTargetSkipReason(f"the inventory declares no {_SUBJECTS.get(subject, subject)}")
 
 
 _SUBJECTS = {
@@ -340,8 +340,8 @@ def _describe_missing_provider(inventory: Inventory, fixture: str, serving: str 
         return _not_applicable(serving)
     running = [name for name in providers if name in hosting.running_hosts(inventory)]
     if not running:
-        return NothingDeclared(f"{', '.join(providers)} is declared with `running: false`")
-    return NothingDeclared(
+        return NoTargetSkipReason(f"{', '.join(providers)} is declared with `running: false`")
+    return NoTargetSkipReason(
         f"the scenario is for {'nodes' if fixture == 'node' else 'guests'} only, and "
         f"{serving} runs on {', '.join(running)}"
     )

@@ -19,7 +19,7 @@ from blackstart.runtime.directories import VERIFIED
 
 if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
-    from blackstart.plugin.twin_session import TwinSession
+    from blackstart.plugin.twin_session import TwinSessionPlugin
 
 EXCLUDED = {
     "simulated": "a drill runs either on twins or on an in-memory model",
@@ -74,22 +74,22 @@ def check_options(given: argparse.Namespace) -> None:
             raise UsageError(f"--twin cannot be combined with --{name}: {why}")
 
 
-def drill_process_session() -> TwinSession | None:
+def drill_process_session() -> TwinSessionPlugin | None:
     """Return the plugin of the drill process; ``None`` if this is not that process."""
     from blackstart.copies.twin.site.sandbox import take_handover
 
     if (handover := take_handover()) is None:
         return None
     from blackstart.copies.twin.site.plan import TwinSitePlan
-    from blackstart.plugin.twin_session import TwinSession
+    from blackstart.plugin.twin_session import TwinSessionPlugin
 
     assert isinstance(handover.content, TwinSitePlan)
-    return TwinSession(handover.content, handover.descriptors)
+    return TwinSessionPlugin(handover.content, handover.descriptors)
 
 
 def become_reader_process(
     given: argparse.Namespace, inventory: Inventory, command: Sequence[str]
-) -> TwinSession:
+) -> TwinSessionPlugin:
     """Read the real site, run ``command`` in the sandbox, and exit with its exit code.
 
     Returns only with ``--plan``, for which nothing boots. Raises ``BlackstartError``.
@@ -101,7 +101,7 @@ def become_reader_process(
     from blackstart.copies.twin.site import reader_process
     from blackstart.copies.twin.site.plan import TwinSiteOptions, plan_site
     from blackstart.plugin.service_source import with_services
-    from blackstart.plugin.twin_session import TwinSession
+    from blackstart.plugin.twin_session import TwinSessionPlugin
     from blackstart.runtime.signals import signals_as_interrupts
     from blackstart.ui.console import EscapingConsole
     from blackstart.ui.terminal import print_line
@@ -129,7 +129,7 @@ def become_reader_process(
                 for label, text in reader_process.describe_snapshots(plan, runner):
                     report(label, text)
                 plan.require_memory()
-                return TwinSession(plan, None)
+                return TwinSessionPlugin(plan, None)
             targets = ssh_targets(inventory, location.secrets)
             code = reader_process.run_drill_process(command, plan, runner, targets, report)
     except KeyboardInterrupt:

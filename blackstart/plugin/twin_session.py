@@ -18,7 +18,7 @@ from blackstart.copies.twin.site.catch_up import FirstBootDifferences, is_accept
 from blackstart.copies.twin.site.first_boot import boot_site
 from blackstart.copies.twin.site.plan import TwinSitePlan
 from blackstart.copies.twin.site.record import record_failed_boot
-from blackstart.copies.twin.site.running import RunningTwins, running_twins
+from blackstart.copies.twin.site.running import TwinVmSupervisor, running_twins
 from blackstart.copies.twin.site.sandbox import SCRATCH
 from blackstart.drills.safety.halt import halt
 from blackstart.drivers.base import SiteDrivers
@@ -30,7 +30,7 @@ from blackstart.model.results.fixes import (
 )
 from blackstart.model.site.pacing import scale_for_slow_hosts
 from blackstart.pace import SLOWNESS
-from blackstart.plugin.display import DISPLAY, DisplayPlugin
+from blackstart.plugin.display import DISPLAY, TerminalOutputPlugin
 from blackstart.plugin.outcome import REFUSED
 
 NO_CHECK = "checks read the real hosts, so they do not run in drills on twins"
@@ -39,7 +39,7 @@ ACCEPTED_FOR = timedelta(days=180)
 PLANNED = "this is only a plan, so no twin was booted"
 
 
-class TwinSession:
+class TwinSessionPlugin:
     """A pytest plugin that holds a site's twins. With ``descriptors=None`` it only plans.
 
     Attributes:
@@ -52,7 +52,7 @@ class TwinSession:
         self.inventory = scale_for_slow_hosts(plan.inventory, SLOWNESS)
         self.leases = SCRATCH / "twins"
         self._stack, self._watching = ExitStack(), ExitStack()
-        self._twins: RunningTwins | None = None
+        self._twins: TwinVmSupervisor | None = None
         self._site: SiteDrivers | None = None
         self._is_spoilt = False
         self._failures: list[tuple[str, TwinRegression]] = []
@@ -113,7 +113,7 @@ class TwinSession:
             return True
         return None if is_ready else True
 
-    def _boot(self, display: DisplayPlugin, descriptors: Mapping[str, int]) -> bool:
+    def _boot(self, display: TerminalOutputPlugin, descriptors: Mapping[str, int]) -> bool:
         """Boot the twins, report how they differ from the site, and return whether to drill."""
         twins = self._twins = self._stack.enter_context(running_twins(self.plan, descriptors))
         self._stack.enter_context(self._watching)
@@ -145,7 +145,9 @@ class TwinSession:
             return False
         return True
 
-    def _follow_boot(self, display: DisplayPlugin, twins: RunningTwins) -> FirstBootDifferences:
+    def _follow_boot(
+        self, display: TerminalOutputPlugin, twins: TwinVmSupervisor
+    ) -> FirstBootDifferences:
         display.set_status("booting the twins", numbered=False)
         targets = ssh_targets(self.inventory, self.plan.options.secrets)
         result = boot_site(
@@ -205,7 +207,7 @@ class TwinSession:
         elif broken or (self._unproven and session.exitstatus == pytest.ExitCode.OK):
             session.exitstatus = Unproven.exit_code
 
-    def _record_failures(self, display: DisplayPlugin, drills: Path) -> None:
+    def _record_failures(self, display: TerminalOutputPlugin, drills: Path) -> None:
         problems = [
             (name, append_fix(_describe(name, loss), loss.fix)) for name, loss in self._failures
         ]

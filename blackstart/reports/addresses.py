@@ -12,7 +12,12 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from blackstart.model.network.address_book import COLUMNS, AddressBook, AddressCell, GuestAddressRow
+from blackstart.model.network.address_book import (
+    COLUMNS,
+    AddressTableCell,
+    GuestAddressRow,
+    IpAddressTable,
+)
 from blackstart.model.network.address_findings import AddressCheckResults
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.text import count
@@ -28,7 +33,7 @@ _STYLES = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVE
 _NAMED = ("reserved", "host entry")
 
 
-def address_book_as_json(book: AddressBook, judged: AddressCheckResults) -> Mapping[str, Any]:
+def address_book_as_json(book: IpAddressTable, judged: AddressCheckResults) -> Mapping[str, Any]:
     """Return the address book and its findings as plain data, for JSON output."""
     return {
         "site": book.site,
@@ -40,7 +45,7 @@ def address_book_as_json(book: AddressBook, judged: AddressCheckResults) -> Mapp
     }
 
 
-def print_address_book(console: Console, book: AddressBook, judged: AddressCheckResults) -> None:
+def print_address_book(console: Console, book: IpAddressTable, judged: AddressCheckResults) -> None:
     """Print the verdict, the address table and the findings."""
     counted = f"{count(len(judged.findings), 'problem')}, {len(judged.gaps)} unproven"
     counted += f", {len(judged.waived)} accepted" if judged.waived else ""
@@ -58,7 +63,7 @@ def print_address_book(console: Console, book: AddressBook, judged: AddressCheck
         print_text(console, f"unproven ({gap.kind}): {gap.text}")
 
 
-def table(book: AddressBook) -> Table:
+def table(book: IpAddressTable) -> Table:
     """Build the address table: a row for each guest and a column for each source."""
     found = Table(box=None, pad_edge=False)
     for name in ("guest", "declared", *COLUMNS):
@@ -77,7 +82,7 @@ def _format_row_cells(row: GuestAddressRow) -> Iterator[Text]:
         yield Text(", ".join(words) or NOTHING, style=style)
 
 
-def _format_cell(cell: AddressCell) -> str:
+def _format_cell(cell: AddressTableCell) -> str:
     if cell.error is not None:
         return UNKNOWN
     says = "/".join(cell.says) or "none"

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from blackstart.model.outages.service_outages import HostOutages, format_range
 from blackstart.model.results.coverage import ComparisonCoverage
-from blackstart.model.results.monitor_results import MonitorResults
+from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.results.questions import RESOLVER, TITLES, UnrecoveredItem, VerdictCategory
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import ObservedBoot
@@ -26,7 +26,7 @@ _WORDS = {Verdict.FAIL: "failed", Verdict.UNPROVEN: "unproven", Verdict.PASS: "t
 
 
 @dataclass(frozen=True, slots=True)
-class ProblemItem:
+class FailedReportItem:
     """An item that did not pass, or whose loss is tolerated. ``label`` is empty if it is unknown.
 
     ``machine`` and ``key`` identify it, so that an item that is both declared and compared counts
@@ -39,7 +39,7 @@ class ProblemItem:
     machine: str = ""
     key: str = ""
 
-    def is_reported_by(self, other: ProblemItem) -> bool:
+    def is_reported_by(self, other: FailedReportItem) -> bool:
         """Return whether another item describes the same problem, at least as severely."""
         return (
             other.question is self.question
@@ -50,7 +50,7 @@ class ProblemItem:
 
 
 @dataclass(frozen=True, slots=True)
-class RecoveredItem:
+class RecoveredReportItem:
     """An item that came back after ``back_s``, and not before ``earliest_s``.
 
     ``away_s`` are the bounds of its outage.
@@ -64,7 +64,7 @@ class RecoveredItem:
 
 
 @dataclass(frozen=True, slots=True)
-class CategoryResultRow:
+class VerdictCategoryRow:
     """The answer to one question: ``passed`` of ``total`` items were seen to work again."""
 
     question: VerdictCategory
@@ -104,8 +104,8 @@ class RecoveryMeasurements:
     moment: str = "after {}"
     declared: Counter[VerdictCategory] = field(default_factory=Counter)
     compared: Counter[VerdictCategory] = field(default_factory=Counter)
-    items: list[ProblemItem] = field(default_factory=list)
-    returns: list[RecoveredItem] = field(default_factory=list)
+    items: list[FailedReportItem] = field(default_factory=list)
+    returns: list[RecoveredReportItem] = field(default_factory=list)
     unread: dict[VerdictCategory, list[str]] = field(default_factory=dict)
     notes: dict[VerdictCategory, list[str]] = field(default_factory=dict)
     untimed: Counter[VerdictCategory] = field(default_factory=Counter)
@@ -131,9 +131,9 @@ class RecoveryMeasurements:
             items = [*_unnamed_items(coverage, verdict)]
         explained = {item.verdict for item in items} | {entry.verdict for entry in coverage.missing}
         if verdict is not Verdict.PASS and verdict not in explained:
-            items.append(ProblemItem(VerdictCategory.OTHER, verdict, host, host))
+            items.append(FailedReportItem(VerdictCategory.OTHER, verdict, host, host))
         items += (
-            ProblemItem(VerdictCategory.GUESTS, Verdict.UNPROVEN, name, host, name)
+            FailedReportItem(VerdictCategory.GUESTS, Verdict.UNPROVEN, name, host, name)
             for name in coverage.unjudged_guests
         )
         for item in items:
@@ -159,21 +159,25 @@ class RecoveryMeasurements:
             earliest_s = None if is_precise else outage.lower_s - host.excluded_s
             if question is not VerdictCategory.DNS:  # a resolver's probe has its own record
                 self.returns.append(
-                    RecoveredItem(question, name + suffix, back_s, None, earliest_s)
+                    RecoveredReportItem(question, name + suffix, back_s, None, earliest_s)
                 )
             if outage.service in dns_servers:
                 away_s = (outage.lower_s - outage.down_s, outage.upper_s or 0.0)
                 self.returns.append(
-                    RecoveredItem(VerdictCategory.DNS, name + suffix, back_s, away_s, earliest_s)
+                    RecoveredReportItem(
+                        VerdictCategory.DNS, name + suffix, back_s, away_s, earliest_s
+                    )
                 )
 
-    def add_monitors(self, results: MonitorResults) -> None:
+    def add_monitors(self, results: MonitoringComparison) -> None:
         """Add the probes, targets and alerts of the owner's monitoring."""
         question = VerdictCategory.MONITORS
         self.compared[question] = results.green + len(results.items)
-        self.items += (ProblemItem(question, item.verdict, item.name) for item in results.items)
+        self.items += (
+            FailedReportItem(question, item.verdict, item.name) for item in results.items
+        )
         if results.last is not None:
-            self.returns.append(RecoveredItem(question, *results.last))
+            self.returns.append(RecoveredReportItem(question, *results.last))
         if results.gaps:
             self.notes[question] = [f"{len(results.gaps)} not checked"]
 
@@ -182,12 +186,12 @@ class RecoveryMeasurements:
         if number:
             self.notes.setdefault(VerdictCategory.OTHER, []).append(f"{number} only partly checked")
 
-    def rows(self) -> tuple[CategoryResultRow, ...]:
+    def rows(self) -> tuple[VerdictCategoryRow, ...]:
         """Return a row for each question whose subject the site has."""
         rows = map(self._row, VerdictCategory)
         return tuple(row for row in rows if row.total or row.question in self.unread)
 
-    def _row(self, question: VerdictCategory) -> CategoryResultRow:
+    def _row(self, question: VerdictCategory) -> VerdictCategoryRow:
         items = [item for item in self.items if item.question is question]
         unread = [*dict.fromkeys(self.unread.get(question, ()))]
         # Most declared items are compared too, so a sum would claim more than was observed.
@@ -201,7 +205,7 @@ class RecoveryMeasurements:
         if self.untimed[question]:
             details.append(f"{self.untimed[question]} not timed")
         details += self.notes.get(question, ())
-        return CategoryResultRow(
+        return VerdictCategoryRow(
             question, worst(verdicts), total - len(items), total, "; ".join(details)
         )
 
@@ -242,17 +246,17 @@ def _is_shared(question: VerdictCategory, name: str) -> bool:
     )
 
 
-def _named_item(host: str, entry: UnrecoveredItem, suffix: str) -> ProblemItem:
+def _named_item(host: str, entry: UnrecoveredItem, suffix: str) -> FailedReportItem:
     if _is_shared(entry.question, entry.name):
         name = entry.name.removeprefix(RESOLVER)
-        return ProblemItem(entry.question, entry.verdict, name, name, entry.name)
+        return FailedReportItem(entry.question, entry.verdict, name, name, entry.name)
     if entry.guest:
         suffix = f" in {entry.guest}"
     label = entry.name if entry.question is VerdictCategory.GUESTS else entry.name + suffix
-    return ProblemItem(entry.question, entry.verdict, label, entry.guest or host, entry.name)
+    return FailedReportItem(entry.question, entry.verdict, label, entry.guest or host, entry.name)
 
 
-def _unnamed_items(coverage: ComparisonCoverage, verdict: Verdict) -> Iterator[ProblemItem]:
+def _unnamed_items(coverage: ComparisonCoverage, verdict: Verdict) -> Iterator[FailedReportItem]:
     """Yield the missing items of a result that an earlier version stored with counts only."""
     absent: Counter[VerdictCategory] = Counter()
     for kind, total in coverage.compared.items():
@@ -261,10 +265,10 @@ def _unnamed_items(coverage: ComparisonCoverage, verdict: Verdict) -> Iterator[P
             absent[question] = max(absent[question], number)
         else:
             absent[question] += number
-    return (ProblemItem(question, verdict) for question in absent.elements())
+    return (FailedReportItem(question, verdict) for question in absent.elements())
 
 
-def _describe_items(items: Sequence[ProblemItem]) -> Iterator[str]:
+def _describe_items(items: Sequence[FailedReportItem]) -> Iterator[str]:
     for verdict, word in _WORDS.items():
         labels = [item.label for item in items if item.verdict is verdict]
         if labels:
@@ -275,10 +279,10 @@ def _describe_items(items: Sequence[ProblemItem]) -> Iterator[str]:
             )
 
 
-def rows_of_boot(boot: ObservedBoot) -> tuple[CategoryResultRow, ...]:
+def rows_of_boot(boot: ObservedBoot) -> tuple[VerdictCategoryRow, ...]:
     """Return the rows for a reboot that ``verify`` has observed, including the other hosts."""
     measured = RecoveryMeasurements(moment="{} into the boot")
-    monitors = boot.monitors or MonitorResults()
+    monitors = boot.monitors or MonitoringComparison()
     measured.add_monitors(monitors)
     is_explained = monitors.verdict is boot.verdict
     measured.add_host(boot.host, boot.coverage, Verdict.PASS if is_explained else boot.verdict)
@@ -294,7 +298,7 @@ def rows_of_boot(boot: ObservedBoot) -> tuple[CategoryResultRow, ...]:
     return measured.rows()
 
 
-def row_lines(rows: Iterable[CategoryResultRow]) -> Iterator[tuple[str, str]]:
+def row_lines(rows: Iterable[VerdictCategoryRow]) -> Iterator[tuple[str, str]]:
     """Yield a label and a text for each row, in aligned columns. Only a problem has a label."""
     rows = tuple(rows)
     title_width = max((len(row.title) for row in rows), default=0)

@@ -22,7 +22,7 @@ from rich.console import Console
 from blackstart.model.hosts.races import CHANGE_RACES, RACES
 from blackstart.model.outages.operation import CHANGE, COLD_START, UPGRADE
 from blackstart.model.results.applicability import DECLARED
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import CAME_BACK, OPEN_FAULT, Finding, GoNoGoDecision
 from blackstart.model.results.fixes import (
     INSPECT,
@@ -45,10 +45,10 @@ from blackstart.ui.terminal import LABEL_WIDTH, Line, count_rows, print_lines
 
 
 @dataclass(frozen=True, slots=True)
-class CauseGroup:
+class FindingCauseGroup:
     """A group of findings with one cause, such as an unreachable host, shown as one line."""
 
-    cause: Cause
+    cause: FindingRootCause
     findings: tuple[Finding, ...]
 
     def __str__(self) -> str:
@@ -60,10 +60,10 @@ class CauseGroup:
         return f"{self.cause.problem}: {count(failed, 'check')} failed{rest}"
 
 
-FindingOrGroup = Finding | CauseGroup
+FindingOrGroup = Finding | FindingCauseGroup
 
 
-def findings_by_cause(findings: Iterable[Finding]) -> Mapping[str, CauseGroup]:
+def findings_by_cause(findings: Iterable[Finding]) -> Mapping[str, FindingCauseGroup]:
     """Group findings by their root cause, keyed by the cause's name.
 
     A cause gets a group if it affects several checks, or leaves one unproven. If its findings word
@@ -79,7 +79,7 @@ def findings_by_cause(findings: Iterable[Finding]) -> Mapping[str, CauseGroup]:
         if len(group) > 1 or group[0].verdict is Verdict.UNPROVEN:
             own = [it for it in group if (it.target, it.verdict) == (name, Verdict.UNPROVEN)]
             wordings = Counter(item.because for item in own or group if item.because is not None)
-            groups[name] = CauseGroup(wordings.most_common(1)[0][0], tuple(group))
+            groups[name] = FindingCauseGroup(wordings.most_common(1)[0][0], tuple(group))
     return groups
 
 
@@ -274,7 +274,7 @@ class VerifyReport:
 
 
 @dataclass(frozen=True, slots=True)
-class LineLimits:
+class ReportLineLimits:
     """The most entries to show of each kind, and the most rows per entry; ``None`` means all.
 
     A blocker and its fix are never cut.
@@ -293,15 +293,15 @@ NOT_BLOCKING = "(non-blocking) "
 _RESERVED_COLUMNS = 55
 """The columns that a list of names leaves for the words around it."""
 ROOMS = (
-    LineLimits(5, 5, 5, 8),
-    LineLimits(5, 3, 3, 4),
-    LineLimits(5, 3, 1, 3),
-    LineLimits(5, 2, 1, 2),
-    LineLimits(5, 2, 0, 2),
-    LineLimits(5, 1, 0, 2),
-    LineLimits(5, 1, 0, 1),
-    LineLimits(4, 1, 0, 1),
-    LineLimits(3, 1, 0, 1),
+    ReportLineLimits(5, 5, 5, 8),
+    ReportLineLimits(5, 3, 3, 4),
+    ReportLineLimits(5, 3, 1, 3),
+    ReportLineLimits(5, 2, 1, 2),
+    ReportLineLimits(5, 2, 0, 2),
+    ReportLineLimits(5, 1, 0, 2),
+    ReportLineLimits(5, 1, 0, 1),
+    ReportLineLimits(4, 1, 0, 1),
+    ReportLineLimits(3, 1, 0, 1),
 )
 """The limits to try, in order; the first with which the output fits on one screen is used."""
 
@@ -315,7 +315,7 @@ def lines(report: VerifyReport, *, everything: bool = False) -> tuple[Line, ...]
     """Return the report's lines. Those about upgrades may exceed the one screen."""
     fitted = _fit_to_screen(report, everything=everything)
     end = [label for label, _, _ in fitted].index("next")
-    limits = LineLimits() if everything else ROOMS[0]
+    limits = ReportLineLimits() if everything else ROOMS[0]
     reboots = (line for boot in report.reboots for line in _reboot_lines(boot, report, limits))
     upgrade = ((label, text, "") for label, text in report.upgrade)
     warnings = (("warning", text, _STYLES[Verdict.UNPROVEN]) for text in _reboot_warnings(report))
@@ -352,7 +352,9 @@ def _fit_to_screen(report: VerifyReport, *, everything: bool) -> tuple[Line, ...
         expected = report.expected.model_copy(update={"observed": earlier})
         blocks = forecast.detail_blocks(expected, everything=everything)
     if everything:
-        return tuple(_build_lines(report, LineLimits(), [it for block in blocks for it in block]))
+        return tuple(
+            _build_lines(report, ReportLineLimits(), [it for block in blocks for it in block])
+        )
     if report.judges_reboot:
         return tuple(_build_lines(report, ROOMS[0], ()))
     # Losses are shown in full, so they cannot be made to fit.
@@ -382,7 +384,7 @@ def count_screen_rows(text: str) -> int:
 
 
 def _build_lines(
-    report: VerifyReport, limits: LineLimits, details: Sequence[forecast.Line]
+    report: VerifyReport, limits: ReportLineLimits, details: Sequence[forecast.Line]
 ) -> Iterator[Line]:
     decision = report.decision
     headline = _headline(report)
@@ -442,7 +444,9 @@ def _build_lines(
         yield "", f"or test the boot on a copy: {report.with_twin}", ""
 
 
-def _reboot_lines(boot: ObservedBoot, report: VerifyReport, limits: LineLimits) -> Iterator[Line]:
+def _reboot_lines(
+    boot: ObservedBoot, report: VerifyReport, limits: ReportLineLimits
+) -> Iterator[Line]:
     """Yield what came back on a rebooted host and its neighbours, and what was not compared."""
     yield "reboot", printable(boot.brief or boot.summary), _STYLES[boot.verdict]
     rows = rows_of_boot(boot)
@@ -488,7 +492,7 @@ def _meaning_of_go(report: VerifyReport) -> str:
     return f"; no known cause of failure was found{besides}, and {booted}"
 
 
-def _changed_service_lines(report: VerifyReport, limits: LineLimits) -> Iterator[Line]:
+def _changed_service_lines(report: VerifyReport, limits: ReportLineLimits) -> Iterator[Line]:
     """Yield, for a GO, the running services whose files changed after they were started."""
     if report.decision.verdict is not Verdict.PASS:
         return
@@ -506,7 +510,7 @@ def _changed_service_lines(report: VerifyReport, limits: LineLimits) -> Iterator
             yield "services", f"could not check for changed services on {', '.join(unknown)}", ""
 
 
-def _truncate(text: str, limits: LineLimits) -> str:
+def _truncate(text: str, limits: ReportLineLimits) -> str:
     """Return the text as one line that fits its rows; an ellipsis replaces the rest."""
     text = printable(text).replace("\r\n", " ").replace("\n", " ")
     if limits.rows is None or count_screen_rows(text) <= limits.rows:
@@ -524,7 +528,7 @@ class _FindingFormatter:
     """Formats findings and causes, each with its number for ``blackstart explain``."""
 
     report: VerifyReport
-    limits: LineLimits
+    limits: ReportLineLimits
     noted: set[str] = field(default_factory=set)
 
     def section(
@@ -542,7 +546,7 @@ class _FindingFormatter:
             for number, item in reversed([*enumerate(self.report.findings, 1)])
         }
         for item in entries[:most]:
-            if isinstance(item, CauseGroup):
+            if isinstance(item, FindingCauseGroup):
                 number = min(numbers.get((each.key, each.problem), 0) for each in item.findings)
                 text, fix = f"{item} (such as #{number})", item.cause.fix
             else:
@@ -550,7 +554,7 @@ class _FindingFormatter:
                 text, fix = f"#{number} {_title(item)}: {item.problem}", item.fix
             # The reason for a loss is at the end of its text.
             is_loss = isinstance(item, Finding) and (item.path is not None or _is_race(item))
-            limits = LineLimits() if is_loss or verdict is Verdict.FAIL else self.limits
+            limits = ReportLineLimits() if is_loss or verdict is Verdict.FAIL else self.limits
             yield label, _truncate(remark + text, limits), _STYLES[verdict]
             if fix:
                 yield "", self._fix_line(fix, number, is_blocker=verdict is Verdict.FAIL), ""
@@ -594,7 +598,7 @@ def _omitted_line(label: str, total: int, most: int | None, remark: str = "") ->
         yield label, f"{remark}{total} not shown (--all shows them)", ""
 
 
-def _text_lines(label: str, texts: Sequence[str], limits: LineLimits) -> Iterator[Line]:
+def _text_lines(label: str, texts: Sequence[str], limits: ReportLineLimits) -> Iterator[Line]:
     for text in texts[: limits.others]:
         yield label, _truncate(text, limits), ""
     yield from _omitted_line(label, len(texts), limits.others)
@@ -630,7 +634,7 @@ def _title(finding: Finding) -> str:
     return f"{finding.check} [{finding.target}]"
 
 
-def _join_to_fit(names: Sequence[str], limits: LineLimits) -> str:
+def _join_to_fit(names: Sequence[str], limits: ReportLineLimits) -> str:
     """Join as many names as fit into the rows of one entry, and count the others."""
     text = ", ".join(names)
     if limits.rows is None:
@@ -644,7 +648,7 @@ def _join_to_fit(names: Sequence[str], limits: LineLimits) -> str:
 
 
 def _downtime_lines(
-    report: VerifyReport, limits: LineLimits, details: Sequence[forecast.Line]
+    report: VerifyReport, limits: ReportLineLimits, details: Sequence[forecast.Line]
 ) -> Iterator[Line]:
     if report.expected is None:
         return
@@ -657,7 +661,7 @@ def _downtime_lines(
     yield from ((label, text, "") for label, text in details)
 
 
-def _describe_new_findings(report: VerifyReport, limits: LineLimits) -> str:
+def _describe_new_findings(report: VerifyReport, limits: ReportLineLimits) -> str:
     """Name the findings that are new since the last run; those with one cause are named by it."""
     if report.new is None:
         return "first run: no earlier result to compare with"

@@ -63,14 +63,14 @@ def user_state_directory() -> Path:
     return base / "blackstart"
 
 
-class DefaultSite(NamedTuple):
+class DefaultInventoryPath(NamedTuple):
     """The path of the default inventory, and the name of the variable or file that set it."""
 
     file: str
     source: str
 
 
-def default_site() -> DefaultSite | None:
+def default_site() -> DefaultInventoryPath | None:
     """Return the user's default site, if one is set. Raises ``OSError`` if it cannot be read."""
     if SITE_VARIABLE in os.environ:
         file, source = os.environ[SITE_VARIABLE], SITE_VARIABLE
@@ -79,7 +79,7 @@ def default_site() -> DefaultSite | None:
         source = str(SITE_SETTING)
     else:
         return None
-    return DefaultSite(os.path.expanduser(file), source) if file else None  # noqa: PTH111
+    return DefaultInventoryPath(os.path.expanduser(file), source) if file else None  # noqa: PTH111
 
 
 def save_default_site(file: Path, directory: Path = Path()) -> None:

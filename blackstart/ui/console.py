@@ -17,7 +17,7 @@ class EscapingConsole(rich.console.Console):
 
     @property
     def file(self) -> IO[str]:
-        """Return the output stream, bypassing its ``FilteredStream``."""
+        """Return the output stream, bypassing its ``SanitizedTextStream``."""
         return unfiltered(super().file)
 
     @file.setter

@@ -12,7 +12,7 @@ SILENCE_S = 20.0
 
 
 @dataclass
-class Heartbeat:
+class ProgressHeartbeat:
     """Calls ``report`` from a thread whenever there was no output for ``silence_s`` seconds."""
 
     report: Callable[[], None]

@@ -1,7 +1,7 @@
 """Keeps control characters from hosts, users and their checks away from the terminal.
 
-Every command and every pytest run on a site writes through ``FilteredStream``. Styled output uses
-``EscapingConsole``, which escapes the text and then adds its own sequences.
+Every command and every pytest run on a site writes through ``SanitizedTextStream``. Styled output
+uses ``EscapingConsole``, which escapes the text and then adds its own sequences.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from blackstart.model.values.printable import NOTHING, printable
 ERASE_LINE = "\r\x1b[K"
 
 
-class FilteredStream:
+class SanitizedTextStream:
     """A text stream that passes everything through ``printable``."""
 
     def __init__(self, stream: TextIO, allowed: str = NOTHING) -> None:
@@ -40,8 +40,8 @@ class FilteredStream:
 
 
 def unfiltered(stream: Any) -> TextIO:
-    """Return the stream behind a ``FilteredStream``, or any other stream itself."""
-    return stream.unfiltered if isinstance(stream, FilteredStream) else cast("TextIO", stream)
+    """Return the stream behind a ``SanitizedTextStream``, or any other stream itself."""
+    return stream.unfiltered if isinstance(stream, SanitizedTextStream) else cast("TextIO", stream)
 
 
 def can_redraw(stream: IO[str] | None) -> bool:
@@ -52,7 +52,7 @@ def can_redraw(stream: IO[str] | None) -> bool:
 def filter_streams(allowed: str = NOTHING) -> Callable[[], None]:
     """Filter standard output and standard error. Returns a function that undoes it."""
     before = sys.stdout, sys.stderr
-    sys.stdout, sys.stderr = (it and FilteredStream(it, allowed) for it in before)
+    sys.stdout, sys.stderr = (it and SanitizedTextStream(it, allowed) for it in before)
 
     def restore() -> None:
         sys.stdout, sys.stderr = before

@@ -79,7 +79,7 @@ WIDE = 4
 Row = Sequence[str]
 
 
-class LinkCell(NamedTuple):
+class TableLinkCell(NamedTuple):
     """A table cell that links to ``url``."""
 
     text: str
@@ -148,7 +148,7 @@ def table(
     body: Element,
     title: str,
     columns: Row,
-    rows: Iterable[Sequence[str | LinkCell]],
+    rows: Iterable[Sequence[str | TableLinkCell]],
     tag: str = "h2",
 ) -> None:
     """Add a table, below a heading if it has a title. Add nothing if there are no rows."""
@@ -169,7 +169,7 @@ def table(
         line = SubElement(inner, "tr")
         for number, text in enumerate(row):
             cell = SubElement(line, "td")
-            if isinstance(text, LinkCell):
+            if isinstance(text, TableLinkCell):
                 SubElement(cell, "a", href=text.url).text = text.text
                 continue
             cell.text, found, target = text.partition("[")

@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from blackstart.model.snapshots.cluster import MemberHealth
+from blackstart.model.snapshots.cluster import ClusterMemberHealth
 from blackstart.observe.clusters.rules import find_cluster_problems
 from tests.contract.etcd_members import EtcdMembers
 from tests.programs import needs
@@ -43,7 +43,7 @@ def wait_for(members, name, *expected, unknown=0):
     while True:
         report = members.read(name)
         damage = tuple(item.text for item in find_cluster_problems(report))
-        unseen = sum(member.health is MemberHealth.UNKNOWN for member in report.members)
+        unseen = sum(member.health is ClusterMemberHealth.UNKNOWN for member in report.members)
         if (damage, unseen) == (expected, unknown) or time.monotonic() > deadline:
             assert (damage, unseen) == (expected, unknown), members.output(name)
             return report

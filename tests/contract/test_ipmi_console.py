@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.faults.reboot import power_cut
-from blackstart.drivers.ipmi.driver import IpmiConsoleRecording, IpmiConsoles, IpmiEndpoint
+from blackstart.drivers.ipmi.driver import IpmiConsoleRecorder, IpmiEndpoint, IpmiRecorderFactory
 from blackstart.reports.drill.allure_steps import list_attachments
 from tests import programs
 from tests.contract.ipmi_sim import PASSWORD, USER, Emulator, emulator
@@ -50,30 +50,30 @@ def endpoint(bmc: Emulator, password: str = PASSWORD) -> IpmiEndpoint:
     return IpmiEndpoint("127.0.0.1", bmc.port, USER, password)
 
 
-def recorded(recording: IpmiConsoleRecording, seconds: float = 5.0) -> str:
+def recorded(recording: IpmiConsoleRecorder, seconds: float = 5.0) -> str:
     """What it has after a while."""
     time.sleep(seconds)
     return recording.end()
 
 
 def test_what_a_machine_shows_is_recorded_as_plain_text(bmc: Emulator) -> None:
-    lines = recorded(IpmiConsoleRecording(endpoint(bmc))).splitlines()
+    lines = recorded(IpmiConsoleRecorder(endpoint(bmc))).splitlines()
     assert "[    1.000000] You are in emergency mode." in lines
     assert "lost" not in lines[-1]
 
 
 def test_why_there_is_nothing_is_in_its_place(bmc: Emulator) -> None:
-    said = recorded(IpmiConsoleRecording(endpoint(bmc, "battery-staple")))
+    said = recorded(IpmiConsoleRecorder(endpoint(bmc, "battery-staple")))
     assert said == "\n[the console was lost: Incorrect password provided]\n"
 
 
 def test_a_host_without_such_a_controller() -> None:
-    assert IpmiConsoles({})("a1") is None
+    assert IpmiRecorderFactory({})("a1") is None
 
 
 def test_a_drill_keeps_the_console_of_what_it_takes_down(bmc: Emulator, tmp_path: Path) -> None:
     bench = Bench(tmp_path / "drill")
-    consoles = IpmiConsoles({"a1": endpoint(bmc), "a2": endpoint(bmc)})
+    consoles = IpmiRecorderFactory({"a1": endpoint(bmc), "a2": endpoint(bmc)})
     bench.site = replace(bench.site, record_console=consoles)
     bench.run(power_cut("a1"))
     shown = [(it.name, it.path.name) for it in list_attachments(tmp_path / "drill/drills/one")]

@@ -13,9 +13,9 @@ from blackstart.drills.engine import DrillUnproven
 from blackstart.drills.faults.reboot import power_cut
 from blackstart.drivers.base import PowerState
 from blackstart.drivers.ipmi import driver as module
-from blackstart.drivers.ipmi.driver import IpmiEndpoint, IpmiPower
+from blackstart.drivers.ipmi.driver import IpmiEndpoint, IpmiPowerDriver
 from blackstart.errors import Rejected, TimedOut, Unreachable
-from blackstart.practice.simulation.drivers import SimulatedPower
+from blackstart.practice.simulation.drivers import SimulatedPowerDriver
 from tests import programs
 from tests.contract.ipmi_sim import PASSWORD, USER, Emulator, emulator
 from tests.support.sites.power_outage_site import Bench
@@ -30,9 +30,9 @@ def bmc(tmp_path: Path) -> Iterator[Emulator]:
         yield running
 
 
-def driver(bmc: Emulator, user: str = USER, password: str = PASSWORD) -> IpmiPower:
+def driver(bmc: Emulator, user: str = USER, password: str = PASSWORD) -> IpmiPowerDriver:
     """Our driver, for a host of this name."""
-    return IpmiPower({"one": IpmiEndpoint("127.0.0.1", bmc.port, user, password)})
+    return IpmiPowerDriver({"one": IpmiEndpoint("127.0.0.1", bmc.port, user, password)})
 
 
 def test_off_and_on_are_two_commands(bmc: Emulator) -> None:
@@ -86,7 +86,7 @@ def test_a_command_without_an_answer_is_sent_once(
 
 
 @dataclass
-class Emulated(SimulatedPower):
+class Emulated(SimulatedPowerDriver):
     """The controllers of a simulated site, whose machines follow that of the emulator."""
 
     bmc: Emulator

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from blackstart.drivers.ipmi.driver import IpmiConsoleRecording, IpmiEndpoint, IpmiPower
+from blackstart.drivers.ipmi.driver import IpmiConsoleRecorder, IpmiEndpoint, IpmiPowerDriver
 from blackstart.practice.rack import ipmi
 from blackstart.practice.rack.controller import RackSupervisor, command_app
 from blackstart.practice.rack.directories import RackDirectory
@@ -96,7 +96,7 @@ def bmc(
 
 
 def test_power_is_that_of_the_machine(bmc: IpmiEndpoint, machine: Machine) -> None:
-    power = IpmiPower({"one": bmc})
+    power = IpmiPowerDriver({"one": bmc})
     assert power.state("one") == "on"
     power.off("one")
     assert (machine.state, power.state("one")) == ("Off", "off")
@@ -107,7 +107,7 @@ def test_power_is_that_of_the_machine(bmc: IpmiEndpoint, machine: Machine) -> No
 def test_the_console_shows_what_a_machine_writes_from_now_on(
     bmc: IpmiEndpoint, home: RackDirectory
 ) -> None:
-    recording = IpmiConsoleRecording(bmc)
+    recording = IpmiConsoleRecorder(bmc)
     until = time.monotonic() + START_S
     with home.machine_files("one").serial_log.open("a") as console:
         while "emergency" not in recording.shown() and time.monotonic() < until:

@@ -12,7 +12,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 
-from blackstart.drivers.maas.api import MaasApi, MaasApiKey
+from blackstart.drivers.maas.api import MaasApiClient, MaasApiKey
 from blackstart.drivers.maas.driver import MaasDriver
 from blackstart.errors import DriverError, Unreachable
 from blackstart.model.network.maas_facts import MaasFacts
@@ -52,15 +52,15 @@ def server(authority: Authority, tmp_path_factory: pytest.TempPathFactory) -> It
 
 
 @pytest.fixture(scope="module")
-def api(server: Server, authority: Authority) -> Iterator[MaasApi]:
+def api(server: Server, authority: Authority) -> Iterator[MaasApiClient]:
     """Our client of it."""
-    made = MaasApi(f"https://127.0.0.1:{server.port}/MAAS", key=KEY, ca=authority.ca)
+    made = MaasApiClient(f"https://127.0.0.1:{server.port}/MAAS", key=KEY, ca=authority.ca)
     yield made
     made.close()
 
 
 @pytest.fixture(scope="module")
-def checked(server: Server, api: MaasApi) -> Callable[[int], Replay]:
+def checked(server: Server, api: MaasApiClient) -> Callable[[int], Replay]:
     """Holds our driver against one recorded exchange, once."""
 
     def check(number: int) -> Replay:
@@ -90,7 +90,7 @@ def fact(facts: MaasFacts, name: str) -> Any:
 
 
 def test_every_fact_of_an_administrator_is_known_but_a_version_that_says_none(
-    replay: Replay, api: MaasApi
+    replay: Replay, api: MaasApiClient
 ) -> None:
     facts = MaasDriver(api).observe()
     unknown = {name: fact(facts, name).error for name in MaasFacts.model_fields}
@@ -99,7 +99,7 @@ def test_every_fact_of_an_administrator_is_known_but_a_version_that_says_none(
     }
 
 
-def test_both_lists_of_fixed_addresses_are_read(replay: Replay, api: MaasApi) -> None:
+def test_both_lists_of_fixed_addresses_are_read(replay: Replay, api: MaasApiClient) -> None:
     facts = MaasDriver(api).observe()
     assert facts.reservations.value is not None
     seen = {
@@ -121,7 +121,7 @@ def test_both_lists_of_fixed_addresses_are_read(replay: Replay, api: MaasApi) ->
     ]
 
 
-def test_what_else_the_facts_say(replay: Replay, api: MaasApi) -> None:
+def test_what_else_the_facts_say(replay: Replay, api: MaasApiClient) -> None:
     replay.instead["GET devices/"] = replace(
         recorded("devices list"), body=[recorded("device read").body]
     )
@@ -157,7 +157,7 @@ def test_each_recorded_answer_is_a_fact_or_a_reason(
     checked(number)
 
 
-def check_asked(exchange: Exchange, server: Server, api: MaasApi) -> Replay:
+def check_asked(exchange: Exchange, server: Server, api: MaasApiClient) -> Replay:
     """The answer in its own place, in a MAAS that is otherwise well."""
     replay = replaying(server)
     operation = exchange.query.get("op")
@@ -174,7 +174,7 @@ def check_asked(exchange: Exchange, server: Server, api: MaasApi) -> Replay:
     return replay
 
 
-def check_act(exchange: Exchange, api: MaasApi) -> None:
+def check_act(exchange: Exchange, api: MaasApiClient) -> None:
     """An import that is started or stopped, or refused with MAAS' words."""
     act = (
         MaasDriver(api).stop_import
@@ -198,7 +198,7 @@ def test_each_recorded_refusal_is_one_line_with_its_reason(
     checked(number)
 
 
-def check_refusal(exchange: Exchange, server: Server, api: MaasApi) -> Replay:
+def check_refusal(exchange: Exchange, server: Server, api: MaasApiClient) -> Replay:
     """The refusal as the answer to a call."""
     replay = replaying(server)
     replay.instead["GET version/"] = exchange
@@ -228,7 +228,7 @@ def test_how_many_exchanges_are_used(
 
 
 def test_every_call_has_a_recorded_exchange_and_stands_in_the_vendors_schema(
-    replay: Replay, server: Server, api: MaasApi
+    replay: Replay, server: Server, api: MaasApiClient
 ) -> None:
     server.asked.clear()
     maas = MaasDriver(api)

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.maas import api as maas_api
-from blackstart.drivers.maas.api import MaasApi, MaasApiKey
+from blackstart.drivers.maas.api import MaasApiClient, MaasApiKey
 from blackstart.drivers.maas.driver import NO_ADMINISTRATOR, MaasDriver
 from blackstart.errors import Rejected
 from blackstart.model.network.maas_facts import MaasFacts
@@ -59,7 +59,7 @@ def replay(server: Server) -> Replay:
 
 def observe(server: Server, authority: Authority, key: MaasApiKey = KEY) -> MaasFacts:
     """All facts by a client of its own."""
-    api = MaasApi(f"https://127.0.0.1:{server.port}/MAAS", key=key, ca=authority.ca)
+    api = MaasApiClient(f"https://127.0.0.1:{server.port}/MAAS", key=key, ca=authority.ca)
     try:
         return MaasDriver(api).observe()
     finally:
@@ -147,7 +147,7 @@ def test_another_ca_is_refused_before_anything_is_sent(
 def test_a_maas_that_is_down_is_unreachable_in_every_fact(
     server: Server, authority: Authority
 ) -> None:
-    api = MaasApi("https://127.0.0.1:9/MAAS", key=KEY, ca=authority.ca)
+    api = MaasApiClient("https://127.0.0.1:9/MAAS", key=KEY, ca=authority.ca)
     facts = MaasDriver(api).observe()
     api.close()
     assert unknown(facts) == set(MaasFacts.model_fields)
@@ -268,7 +268,7 @@ def test_an_import_is_refused_in_maas_own_words(
     server: Server, authority: Authority, replay: Replay
 ) -> None:
     replay.instead["POST boot-resources/?op=import"] = recorded("nonadmin import")
-    api = MaasApi(f"https://127.0.0.1:{server.port}/MAAS", key=KEY, ca=authority.ca)
+    api = MaasApiClient(f"https://127.0.0.1:{server.port}/MAAS", key=KEY, ca=authority.ca)
     with pytest.raises(Rejected, match=r"^403 This method is reserved for admin users\.$"):
         MaasDriver(api).start_import()
     MaasDriver(api).stop_import()

@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.dhcpd.conf import read_configuration
-from blackstart.drivers.maas.api import MaasApi, MaasApiKey
+from blackstart.drivers.maas.api import MaasApiClient, MaasApiKey
 from blackstart.drivers.maas.driver import NO_ADMINISTRATOR, MaasDriver
 from blackstart.errors import DriverError, Rejected, TimedOut
 from blackstart.model.network.maas_facts import MaasFacts
 from blackstart.practice.rack.seed import dns
-from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, UnitState
+from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, SystemdUnitStatus
 from blackstart.practice.rack.topology import PVE
 from tests.support.vendors.maas_rack import ADMINISTRATOR, ONLOOKER, racks_state
 from tests.support.vendors.maas_standin import STOPPED, StandIn, standing_in, write_images
@@ -32,7 +32,7 @@ def site(tmp_path: Path) -> Iterator[StandIn]:
 
 def observe(site: StandIn, key: MaasApiKey = ADMINISTRATOR) -> MaasFacts:
     """All facts by a driver of its own."""
-    api = MaasApi(site.url, key=key, ca=site.ca)
+    api = MaasApiClient(site.url, key=key, ca=site.ca)
     try:
         return MaasDriver(api).observe()
     finally:
@@ -65,14 +65,14 @@ def test_reservations_are_known_where_machines_are_too_many(
     site: StandIn, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Of ``machines/`` they need names alone."""
-    ask = MaasApi.get
+    ask = MaasApiClient.get
 
-    def slow(api: MaasApi, path: str, /, **query: Any) -> Any:
+    def slow(api: MaasApiClient, path: str, /, **query: Any) -> Any:
         if path == "machines/":
             raise TimedOut("MAAS: no answer within 10 s")
         return ask(api, path, **query)
 
-    monkeypatch.setattr(MaasApi, "get", slow)
+    monkeypatch.setattr(MaasApiClient, "get", slow)
     facts = observe(site)
     assert unknown(facts).keys() == {"nodes"}
     assert facts.reservations.value
@@ -110,7 +110,7 @@ def test_services_are_those_of_the_units(site: StandIn) -> None:
         *("http", "rackd", "agent", "dns_rack", "dhcpd")
     }
     assert {status for status, _ in well.values()} == {"running", "off"}
-    site.units.states_of[DHCPD] = UnitState("failed", "failed")
+    site.units.states_of[DHCPD] = SystemdUnitStatus("failed", "failed")
     site.units.states_of[NAMED] = STOPPED
     ill = services()
     assert ill["dhcpd"] == ("dead", "dhcpd is not running")
@@ -122,7 +122,7 @@ def test_services_are_those_of_the_units(site: StandIn) -> None:
 def test_who_is_no_administrator_proves_nothing_and_starts_nothing(site: StandIn) -> None:
     facts = observe(site, ONLOOKER)
     assert unknown(facts) == dict.fromkeys(FILTERED, NO_ADMINISTRATOR)
-    api = MaasApi(site.url, key=ONLOOKER, ca=site.ca)
+    api = MaasApiClient(site.url, key=ONLOOKER, ca=site.ca)
     with pytest.raises(Rejected, match=r"^403 This method is reserved for admin users\.$"):
         MaasDriver(api).start_import()
     api.close()
@@ -151,14 +151,14 @@ def test_a_wrong_clock_is_told_as_such(site: StandIn, shift_s: float, side: str)
 
 def test_a_maas_that_is_gone_is_unreachable(tmp_path: Path) -> None:
     with standing_in(tmp_path, racks_state()) as site:
-        api = MaasApi(site.url, key=ADMINISTRATOR, ca=site.ca)
+        api = MaasApiClient(site.url, key=ADMINISTRATOR, ca=site.ca)
     with pytest.raises(DriverError, match="Connection refused"):
         api.get("version/")
     api.close()
 
 
 def test_an_import_by_the_driver_replaces_every_image(site: StandIn) -> None:
-    api = MaasApi(site.url, key=ADMINISTRATOR, ca=site.ca)
+    api = MaasApiClient(site.url, key=ADMINISTRATOR, ca=site.ca)
     maas = MaasDriver(api)
     before = {image.version for image in maas.observe().images.value or ()}
     maas.start_import()

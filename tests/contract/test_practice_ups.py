@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.drivers.practice_ups import RackUps
+from blackstart.drivers.practice_ups import EmulatedUpsDriver
 from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.errors import Rejected
 from blackstart.model.outages.power_history import mains_failure_event, mains_return_event
@@ -39,7 +39,7 @@ def served(tmp_path, pve_secrets):
 
 
 def test_one_history_at_a_time(served, pve_secrets):
-    ups = RackUps(driver(served, pve_secrets), "one")
+    ups = EmulatedUpsDriver(driver(served, pve_secrets), "one")
     ups.end_outage()
     assert ups.outage_progress().phase == "idle"
     ups.start_outage(order(HISTORY))
@@ -55,11 +55,11 @@ def test_one_history_at_a_time(served, pve_secrets):
 
 def test_a_history_that_ends_in_the_dark_is_refused(served, pve_secrets):
     with pytest.raises(Rejected, match=r"400: .*end with mains_return"):
-        RackUps(driver(served, pve_secrets), "one").start_outage(
+        EmulatedUpsDriver(driver(served, pve_secrets), "one").start_outage(
             order((*HISTORY, mains_failure_event()))
         )
 
 
 def test_it_needs_the_password(served, pve_secrets):
     with pytest.raises(Rejected, match="refuses the login of user"):
-        RackUps(driver(served, pve_secrets, "wrong"), "one").start_outage(order(HISTORY))
+        EmulatedUpsDriver(driver(served, pve_secrets, "wrong"), "one").start_outage(order(HISTORY))

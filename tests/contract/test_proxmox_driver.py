@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
-from blackstart.drivers.proxmox.cluster import ProxmoxCluster
-from blackstart.drivers.proxmox.guests import ProxmoxGuests
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, parse_token
+from blackstart.drivers.proxmox.cluster import ProxmoxClusterReader
+from blackstart.drivers.proxmox.guests import ProxmoxGuestDriver
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
 from blackstart.model.site.inventory import Guest
@@ -22,7 +22,7 @@ from blackstart.practice.rack.standins.pve.shipping import (
     FULL_TOKEN,
     blind_token_value,
 )
-from blackstart.practice.rack.standins.pve.tasks import Task
+from blackstart.practice.rack.standins.pve.tasks import RunningPveTask
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_site import SiteNode, members_file
 
@@ -68,15 +68,15 @@ def node(site: SiteNode, api: Api) -> SiteNode:
     return site
 
 
-def driver(node: SiteNode, secrets: Path, token: str) -> ProxmoxApi:
+def driver(node: SiteNode, secrets: Path, token: str) -> ProxmoxApiClient:
     """Our client of it."""
     port = int(node.base_url.rsplit(":", 1)[1])
     parsed = parse_token(token)
-    return ProxmoxApi({"pve1": "127.0.0.1"}, token=parsed, ca=secrets / "ca.crt", port=port)
+    return ProxmoxApiClient({"pve1": "127.0.0.1"}, token=parsed, ca=secrets / "ca.crt", port=port)
 
 
 @pytest.fixture
-def full(node: SiteNode, pve_secrets: Path) -> Iterator[ProxmoxApi]:
+def full(node: SiteNode, pve_secrets: Path) -> Iterator[ProxmoxApiClient]:
     """With the token that sees everything."""
     token = (pve_secrets / "pve-token").read_text()
     made = driver(node, pve_secrets, f"{FULL_TOKEN}={token}")
@@ -85,20 +85,20 @@ def full(node: SiteNode, pve_secrets: Path) -> Iterator[ProxmoxApi]:
 
 
 @pytest.fixture
-def blind(node: SiteNode, pve_secrets: Path) -> Iterator[ProxmoxApi]:
+def blind(node: SiteNode, pve_secrets: Path) -> Iterator[ProxmoxApiClient]:
     """With the token that sees nothing."""
     made = driver(node, pve_secrets, f"{BLIND_TOKEN}={blind_token_value(pve_secrets)}")
     yield made
     made.close()
 
 
-def guests(api: ProxmoxApi) -> ProxmoxGuests:
+def guests(api: ProxmoxApiClient) -> ProxmoxGuestDriver:
     """The driver for the declared guests."""
-    return ProxmoxGuests(api, GUESTS, SystemClock())
+    return ProxmoxGuestDriver(api, GUESTS, SystemClock())
 
 
 @pytest.mark.parametrize("name", ["web", "dns2"])
-def test_every_fact_of_a_running_guest_is_known(name: str, full: ProxmoxApi) -> None:
+def test_every_fact_of_a_running_guest_is_known(name: str, full: ProxmoxApiClient) -> None:
     facts = guests(full).observe()[name]
     unknown = [part for part in GuestFacts.model_fields if not getattr(facts, part).known]
     assert unknown == []
@@ -107,24 +107,26 @@ def test_every_fact_of_a_running_guest_is_known(name: str, full: ProxmoxApi) -> 
     assert facts.onboot.value is (name == "web")
 
 
-def test_a_guest_whose_agent_is_silent_has_not_booted(full: ProxmoxApi, node: SiteNode) -> None:
+def test_a_guest_whose_agent_is_silent_has_not_booted(
+    full: ProxmoxApiClient, node: SiteNode
+) -> None:
     node.runtime.silent.add(100)
     facts = guests(full).observe()["web"]
     assert (facts.status.value, facts.booted.value) == ("running", False)
 
 
-def test_a_guest_that_is_not_there_is_unknown(full: ProxmoxApi) -> None:
+def test_a_guest_that_is_not_there_is_unknown(full: ProxmoxApiClient) -> None:
     facts = guests(full).observe()["ghost"]
     assert facts.status.value is None
     assert "999.conf' does not exist" in str(facts.status.error)
 
 
-def test_a_blind_token_leaves_everything_unknown(blind: ProxmoxApi) -> None:
+def test_a_blind_token_leaves_everything_unknown(blind: ProxmoxApiClient) -> None:
     for facts in guests(blind).observe().values():
         assert [part for part in GuestFacts.model_fields if getattr(facts, part).known] == []
 
 
-def test_stop_and_start_wait_for_their_tasks(full: ProxmoxApi) -> None:
+def test_stop_and_start_wait_for_their_tasks(full: ProxmoxApiClient) -> None:
     control = guests(full)
     for name in ("web", "dns2"):
         assert control.stop(name, timeout_s=20) == "OK"
@@ -135,7 +137,7 @@ def test_stop_and_start_wait_for_their_tasks(full: ProxmoxApi) -> None:
     assert control.status("web") == "running"
 
 
-def test_a_start_that_fails_tells_why(full: ProxmoxApi, node: SiteNode) -> None:
+def test_a_start_that_fails_tells_why(full: ProxmoxApiClient, node: SiteNode) -> None:
     control = guests(full)
     control.stop("web", timeout_s=20)
     (node.store / "images" / "100" / "vm-100-disk-1.raw").unlink()
@@ -143,13 +145,13 @@ def test_a_start_that_fails_tells_why(full: ProxmoxApi, node: SiteNode) -> None:
         control.start("web", timeout_s=20)
 
 
-def test_a_guest_that_ignores_its_shutdown_is_told(full: ProxmoxApi, node: SiteNode) -> None:
+def test_a_guest_that_ignores_its_shutdown_is_told(full: ProxmoxApiClient, node: SiteNode) -> None:
     node.runtime.deaf.add(100)
     with pytest.raises(Rejected, match="web: shutdown failed: VM quit/powerdown failed"):
         guests(full).shutdown("web", timeout_s=20)
 
 
-def test_the_start_of_all_guests_has_an_end(full: ProxmoxApi, node: SiteNode) -> None:
+def test_the_start_of_all_guests_has_an_end(full: ProxmoxApiClient, node: SiteNode) -> None:
     began = time.time() - 1
     assert not guests(full).has_finished_autostart("pve1", began)
     node.node.tasks.run("startall", "", "root@pam", start_all(node.node))
@@ -157,8 +159,8 @@ def test_the_start_of_all_guests_has_an_end(full: ProxmoxApi, node: SiteNode) ->
     assert not guests(full).has_finished_autostart("pve1", began + 3600)
 
 
-def test_quorum_and_members(full: ProxmoxApi, node: SiteNode) -> None:
-    cluster = ProxmoxCluster(full)
+def test_quorum_and_members(full: ProxmoxApiClient, node: SiteNode) -> None:
+    cluster = ProxmoxClusterReader(full)
     assert (cluster.quorate().value, cluster.online().value) == (True, ("pve1",))
     node.put(".members", members_file({"pve1": True, "pve2": False}, "pve1", quorate=False))
     assert cluster.quorate().value is False
@@ -172,15 +174,15 @@ class TestWhatGuardsAsk:
         node.put(".members", members_file({"pve1": True}, "pve1"))
 
     def test_a_node_that_is_away_leaves_them_unknown(
-        self, full: ProxmoxApi, node: SiteNode
+        self, full: ProxmoxApiClient, node: SiteNode
     ) -> None:
         node.put(".members", members_file({"pve1": True, "pve2": False}, "pve1"))
-        cluster = ProxmoxCluster(full)
+        cluster = ProxmoxClusterReader(full)
         assert cluster.running_tasks().error == "cluster/status reports pve2 as offline"
         assert cluster.stores().error == "cluster/status reports pve2 as offline"
 
-    def test_a_healthy_site_is_wholly_known(self, full: ProxmoxApi) -> None:
-        cluster = ProxmoxCluster(full)
+    def test_a_healthy_site_is_wholly_known(self, full: ProxmoxApiClient) -> None:
+        cluster = ProxmoxClusterReader(full)
         assert cluster.running_tasks().value == ()
         stores = cluster.stores().value
         assert stores is not None
@@ -193,23 +195,23 @@ class TestWhatGuardsAsk:
         assert memory.nodes["pve1"].total > memory.nodes["pve1"].used > 0
         assert memory.guests["vm:100"] == 256 * 2**20
 
-    def test_a_task_under_way_is_seen(self, full: ProxmoxApi, node: SiteNode) -> None:
+    def test_a_task_under_way_is_seen(self, full: ProxmoxApiClient, node: SiteNode) -> None:
         begun, go_on = threading.Event(), threading.Event()
 
-        def work(_: Task) -> None:
+        def work(_: RunningPveTask) -> None:
             begun.set()
             go_on.wait(30)
 
         upid = node.node.tasks.spawn("vzdump", "100", "root@pam", work)
         assert begun.wait(10)
-        seen = ProxmoxCluster(full).running_tasks()
+        seen = ProxmoxClusterReader(full).running_tasks()
         go_on.set()
         assert seen.value is not None, seen.error
         assert [(task.kind, task.subject) for task in seen.value] == [("vzdump", "100")]
         assert upid
 
-    def test_a_blind_token_proves_nothing(self, blind: ProxmoxApi) -> None:
-        cluster = ProxmoxCluster(blind)
+    def test_a_blind_token_proves_nothing(self, blind: ProxmoxApiClient) -> None:
+        cluster = ProxmoxClusterReader(blind)
         for seen in (
             cluster.running_tasks(),
             cluster.stores(),

@@ -15,9 +15,9 @@ import pytest
 from blackstart.checking.guests import grant_privileges_command
 from blackstart.drivers.proxmox.access import TokenPermissions
 from blackstart.drivers.proxmox.backups import ProxmoxBackupConfigReader
-from blackstart.drivers.proxmox.cluster import ProxmoxCluster
+from blackstart.drivers.proxmox.cluster import ProxmoxClusterReader
 from blackstart.drivers.proxmox.driver import examine_token
-from blackstart.drivers.proxmox.guests import ProxmoxGuests
+from blackstart.drivers.proxmox.guests import ProxmoxGuestDriver
 from blackstart.drivers.proxmox.survey import survey
 from blackstart.drivers.time import SystemClock
 from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
@@ -214,10 +214,10 @@ def test_the_vendor_allows_every_call_with_it(
     (node.store / "snippets/hook.sh").write_text("true")
     assert look(api).volumes_by_storage == look(full(client, pve_secrets)).volumes_by_storage
     assert ProxmoxBackupConfigReader(api)({"box": ("pve1", backup)})["box"].known
-    guests = ProxmoxGuests(api, declared().guests, SystemClock())
+    guests = ProxmoxGuestDriver(api, declared().guests, SystemClock())
     guests.observe()
     guests.has_finished_autostart("pve1", 0.0)
-    ProxmoxCluster(api).high_availability()
+    ProxmoxClusterReader(api).high_availability()
     survey(api)
     calls = {("GET", path) for path, _ in api.asked}
     calls |= {("POST", f"nodes/pve1/{kind}/100/status/reboot") for kind in ("qemu", "lxc")}

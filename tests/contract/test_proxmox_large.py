@@ -6,8 +6,8 @@ import time
 from pathlib import Path
 from typing import Any
 
-from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
-from blackstart.drivers.proxmox.snapshot import DEADLINE_S, ProxmoxSnapshotReader
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, parse_token
+from blackstart.drivers.proxmox.snapshot import DEADLINE_S, ProxmoxFactsReader
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import TimedOut
 from blackstart.practice.rack.standins.pve.shipping import FULL_TOKEN
@@ -35,7 +35,7 @@ nfs: backup
 """
 
 
-class Slow(ProxmoxApi):
+class Slow(ProxmoxApiClient):
     """Each answer takes its time; what looks at every store hangs on the dead ones."""
 
     def get(self, path: str, /, **fields: Any) -> Any:
@@ -61,7 +61,7 @@ def test_sixty_guests_are_known_while_a_node_and_a_nas_are_dead(
     port = int(site.base_url.rsplit(":", 1)[1])
     client = Slow({"pve1": "127.0.0.1"}, token=token, ca=pve_secrets / "ca.crt", port=port)
     began = time.monotonic()
-    found = ProxmoxSnapshotReader(client, SystemClock())()
+    found = ProxmoxFactsReader(client, SystemClock())()
     took_s = time.monotonic() - began
     client.close()
     assert len(found.guests.value or ()) == GUESTS

@@ -6,8 +6,8 @@ import re
 from pathlib import Path
 from typing import Any
 
-from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
-from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, parse_token
+from blackstart.drivers.proxmox.snapshot import ProxmoxFactsReader
 from blackstart.drivers.time import SystemClock
 from blackstart.model.hypervisors.proxmox_facts import HypervisorFacts, ProxmoxFacts
 from blackstart.model.values.observed import Observed
@@ -130,7 +130,7 @@ def test_a_blind_token_learns_nothing_and_is_told_the_grant(client: Any, pve_sec
 
 def test_an_api_that_is_gone_is_told_within_the_bound(pve_secrets: Path) -> None:
     token = parse_token("a@pve!b=5e3a9f10-0000-4000-8000-7c0ffee00002")
-    api = ProxmoxApi({"pve1": "127.0.0.1"}, token=token, ca=pve_secrets / "ca.crt", port=1)
-    facts = ProxmoxSnapshotReader(api, SystemClock(), deadline_s=10)()
+    api = ProxmoxApiClient({"pve1": "127.0.0.1"}, token=token, ca=pve_secrets / "ca.crt", port=1)
+    facts = ProxmoxFactsReader(api, SystemClock(), deadline_s=10)()
     assert "refused" in str(facts.guests.error)
     api.close()

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.copies.rehearsal.model import ArchivedGuest
-from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
-from blackstart.drivers.proxmox.backups import ProxmoxBackupConfigReader, ProxmoxBackups
+from blackstart.copies.rehearsal.model import BackedUpGuest
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, parse_token
+from blackstart.drivers.proxmox.backups import ProxmoxBackupConfigReader, ProxmoxBackupLister
 from blackstart.drivers.time import SystemClock
 from blackstart.practice.rack.standins.pve.shipping import FULL_TOKEN
 from tests.support.servers.app_server import Served
@@ -35,26 +35,26 @@ def archives(site: SiteNode) -> dict[str, str]:
 
 
 @pytest.fixture
-def ours(server: Served, pve_secrets: Path) -> Iterator[ProxmoxApi]:
+def ours(server: Served, pve_secrets: Path) -> Iterator[ProxmoxApiClient]:
     """Our client, connected to the node."""
     token = parse_token(f"{FULL_TOKEN}={(pve_secrets / 'pve-token').read_text().strip()}")
     ca = pve_secrets / "ca.crt"
-    ours = ProxmoxApi({"pve1": "127.0.0.1"}, token=token, ca=ca, port=server.port)
+    ours = ProxmoxApiClient({"pve1": "127.0.0.1"}, token=token, ca=ca, port=server.port)
     yield ours
     ours.close()
 
 
 @pytest.fixture
-def look(ours: ProxmoxApi) -> ProxmoxBackupConfigReader:
+def look(ours: ProxmoxApiClient) -> ProxmoxBackupConfigReader:
     return ProxmoxBackupConfigReader(ours)
 
 
 def test_every_backup_on_a_store_is_listed(
-    ours: ProxmoxApi, archives: dict[str, str], site: SiteNode
+    ours: ProxmoxApiClient, archives: dict[str, str], site: SiteNode
 ) -> None:
     site.put("corosync.conf", COROSYNC)
     site.put(".members", members_file({"pve1": True, "pve2": False}, "pve1"))
-    found = ProxmoxBackups(ours, SystemClock())()
+    found = ProxmoxBackupLister(ours, SystemClock())()
     assert "pve1/local" in found, found
     listed = found["pve1/local"].value or ()
     backups = {volume.volid: volume.vmid for volume in listed if volume.content == "backup"}
@@ -68,7 +68,7 @@ def test_each_backup_tells_what_its_copy_takes(
     web, dns2 = found["web"].value, found["dns2"].value
     assert web is not None
     assert dns2 is not None
-    web, dns2 = ArchivedGuest(**dict(web)), ArchivedGuest(**dict(dns2))
+    web, dns2 = BackedUpGuest(**dict(web)), BackedUpGuest(**dict(dns2))
     assert (web.drives, web.max_disk_bytes) == (("efidisk0", "scsi0"), GIB + 528 * 1024)
     assert (dns2.backed_up_disk_keys, dns2.max_disk_bytes, dns2.max_memory_bytes("lxc")) == (
         ("rootfs",),

@@ -18,10 +18,10 @@ from click.testing import CliRunner
 
 from blackstart.cli import discover
 from blackstart.drivers.hypervisor import DriverContext
-from blackstart.drivers.local import LocalRunner
+from blackstart.drivers.local import LocalCommandRunner
 from blackstart.drivers.proxmox import pvesh as client
 from blackstart.drivers.proxmox.driver import ProxmoxDriver
-from blackstart.drivers.proxmox.guests import ProxmoxGuests
+from blackstart.drivers.proxmox.guests import ProxmoxGuestDriver
 from blackstart.drivers.proxmox.pvesh import PveshClient
 from blackstart.drivers.time import SystemClock
 from blackstart.drivers.timeouts import gather
@@ -60,7 +60,7 @@ class Counting:
             raise Unreachable(f"{host}: no route to host")
         self.batches.append(stdin)
         line = f"PATH={self.directory}:$PATH PERL5LIB={self.directory}; export PERL5LIB; {command}"
-        return LocalRunner([host], self).run(host, line, timeout_s=timeout_s, stdin=stdin)
+        return LocalCommandRunner([host], self).run(host, line, timeout_s=timeout_s, stdin=stdin)
 
 
 def install(directory, text):
@@ -143,7 +143,7 @@ def test_the_facts_of_all_guests_take_two_round_trips(pvesh, runner, monkeypatch
         name: Guest(vmid=vmid, kind="qemu", node="pve1", address="192.0.2.9", mac=MAC)
         for name, vmid in (("web", 100), ("wiki", 101))
     }
-    facts = ProxmoxGuests(pvesh, declared, SystemClock()).observe()
+    facts = ProxmoxGuestDriver(pvesh, declared, SystemClock()).observe()
     assert [(it.status.value, it.booted.value) for it in facts.values()] == [("running", True)] * 2
     assert [batch.count("\n") for batch in runner.batches] == [1, 6]
 
@@ -158,7 +158,7 @@ def test_a_prefetched_answer_expires(pvesh, node, monkeypatch):
 
 def test_a_task_decides_whether_a_change_succeeded(pvesh, node):
     web = Guest(vmid=100, kind="qemu", node="pve1", address="192.0.2.9", mac=MAC)
-    guests = ProxmoxGuests(pvesh, {"web": web}, SystemClock())
+    guests = ProxmoxGuestDriver(pvesh, {"web": web}, SystemClock())
     assert guests.status("web") == "running"
     with pytest.raises(Rejected, match="already running"):
         guests.start("web", timeout_s=30)

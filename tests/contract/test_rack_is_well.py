@@ -13,13 +13,13 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
-from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, parse_token
+from blackstart.drivers.proxmox.snapshot import ProxmoxFactsReader
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Found, Unproven
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.model.snapshots.facts import Mount, SiteFacts
-from blackstart.model.snapshots.readiness import HostFiles, HypervisorAndBmcFacts
+from blackstart.model.snapshots.readiness import HostPathFacts, HypervisorAndBmcFacts
 from blackstart.practice.rack.seed import datacenter, volumes
 from blackstart.practice.rack.standins.pve.shipping import FULL_TOKEN
 from blackstart.practice.rack.topology import PVE
@@ -87,9 +87,11 @@ def given(rack: SiteNode, pve_secrets: Path) -> Iterator[dict[str, Any]]:
     """What the checks ask for, as a look at it gives."""
     token = parse_token(f"{FULL_TOKEN}={(pve_secrets / 'pve-token').read_text().strip()}")
     port = int(rack.base_url.rsplit(":", 1)[1])
-    client = ProxmoxApi({"pve1": "127.0.0.1"}, token=token, ca=pve_secrets / "ca.crt", port=port)
-    proxmox = ProxmoxSnapshotReader(client, SystemClock())()
-    files = {"pve1": seen(HostFiles(exists={}, arc_least=0), "ssh pve1")}
+    client = ProxmoxApiClient(
+        {"pve1": "127.0.0.1"}, token=token, ca=pve_secrets / "ca.crt", port=port
+    )
+    proxmox = ProxmoxFactsReader(client, SystemClock())()
+    files = {"pve1": seen(HostPathFacts(exists={}, arc_least=0), "ssh pve1")}
     ready = HypervisorAndBmcFacts(proxmox=proxmox, host_paths_of_guests=files)
     yield {
         "facts": _facts(proxmox),

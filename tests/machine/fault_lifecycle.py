@@ -11,13 +11,19 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from unittest.mock import patch
 
-from blackstart.drills.faults.base import PLAN, Confirmation, Fault, FaultPlan, poll_until_proven
+from blackstart.drills.faults.base import (
+    PLAN,
+    Fault,
+    FaultConfirmation,
+    FaultPlan,
+    poll_until_proven,
+)
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.drills.safety import deadman
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import SystemClock
 from blackstart.model.faults.deadman import DeadManTimer
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.programs import cache
 from tests.support.drills.fault_families import shared_site
 from tests.support.machines.machine import Machine, machine
@@ -73,11 +79,11 @@ class Bench:
         """Let the lease lapse, and wait until the dead-man has undone the fault and is gone."""
         self.run(f"echo 'another-boot 1' >{plan.deadman.run}/lease")
 
-        def gone() -> Confirmation:
+        def gone() -> FaultConfirmation:
             traces = self.site.deadmen.traces(plan.target)
-            return Confirmation(not traces, " ".join(traces))
+            return FaultConfirmation(not traces, " ".join(traces))
 
-        assert poll_until_proven(self.site, gone, bound_s=BOUND_S) == Confirmation(True, "")
+        assert poll_until_proven(self.site, gone, bound_s=BOUND_S) == FaultConfirmation(True, "")
         assert all(self.holds(action.proof()) for action in plan.undo)
 
 
@@ -91,5 +97,11 @@ def bench(directory: Path, *programs: str) -> Iterator[Bench]:
         booted.unit("service.d/often.conf", "[Unit]", "StartLimitBurst=0")
         for name in programs:
             booted.program(name, f'exec {shlex.quote(str(shutil.which(name)))} "$@"')
-        real = {"runner": booted, "clock": QuickClock(), "deadmen": deadman.DeadManTimers(booted)}
-        yield Bench(booted, replace(site_of(World(shared_site())), lists_services=True, **real))
+        real = {
+            "runner": booted,
+            "clock": QuickClock(),
+            "deadmen": deadman.DeadManTimerDriver(booted),
+        }
+        yield Bench(
+            booted, replace(site_of(SimulatedSiteState(shared_site())), lists_services=True, **real)
+        )

@@ -9,18 +9,18 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.safety import deadman as safety
-from blackstart.drills.safety.deadman import DeadManTimers
+from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.errors import Rejected
 from blackstart.model.faults import undo as model
 from blackstart.model.faults.deadman import FIRED, DeadManTimer
-from blackstart.model.faults.undo import RunCustomUndo, StartGuest, StartUnit
+from blackstart.model.faults.undo import RunCustomUndoStep, StartGuestStep, StartUnitStep
 from tests.support.machines.machine import Machine, machine
 
 HOST, LEASE_S, TICK_S = "one", 3, 1
 WITHIN_S = 60.0
-MAAS = StartUnit(unit="maas.service")
+MAAS = StartUnitStep(unit="maas.service")
 SERVICE = ("[Service]", "ExecStart=/bin/sleep infinity")
-GUEST = StartGuest(vmid=100, tool="qm")
+GUEST = StartGuestStep(vmid=100, tool="qm")
 # A guest is a process of its own, as with the vendor's: it stays when who started it has ended.
 QM = """\
 case $1 in
@@ -79,7 +79,7 @@ def looks_again(host: Machine, times: int = 3) -> None:
 
 
 def test_timer_reverts_the_fault_only_after_the_lease_expires(host: Machine) -> None:
-    men = DeadManTimers(host)
+    men = DeadManTimerDriver(host)
     up_s = int(float(Path("/proc/uptime").read_text().split()[0]))
     men.arm(deadman(lease_s=min(600, up_s // 2)), (MAAS,))
     looks_again(host)
@@ -97,23 +97,23 @@ def test_timer_reverts_the_fault_only_after_the_lease_expires(host: Machine) -> 
 def test_timer_retries_a_failing_undo_until_it_succeeds(host: Machine) -> None:
     unit = (*SERVICE, "ExecStartPre=/usr/bin/test -e /var/repaired")
     host.unit("maas.service", *unit)
-    DeadManTimers(host).arm(deadman(), (MAAS,))
+    DeadManTimerDriver(host).arm(deadman(), (MAAS,))
     assert becomes(lambda: holds(host, f"[ -e {deadman().run}/told ]"))
     looks_again(host)
-    assert DeadManTimers(host).traces(HOST, "drill-1")
+    assert DeadManTimerDriver(host).traces(HOST, "drill-1")
     assert holds(host, "touch /var/repaired")
     assert becomes(lambda: runs(host))
-    assert becomes(lambda: DeadManTimers(host).traces(HOST) == ())
+    assert becomes(lambda: DeadManTimerDriver(host).traces(HOST) == ())
 
 
 def test_timer_lets_a_slow_service_start_finish(host: Machine) -> None:
     host.unit("maas.service", *SERVICE, "ExecStartPre=/bin/sleep 6")
-    DeadManTimers(host).arm(deadman(), (MAAS,))
+    DeadManTimerDriver(host).arm(deadman(), (MAAS,))
     assert becomes(lambda: runs(host))
 
 
 def test_cancelled_timer_leaves_no_files_and_never_fires(host: Machine) -> None:
-    men = DeadManTimers(host)
+    men = DeadManTimerDriver(host)
     men.arm(deadman(), (MAAS,))
     assert {Path(path).name for path in men.traces(HOST)} == {
         *("drill-1", f"{deadman().unit}.service", f"{deadman().unit}.timer"),
@@ -127,17 +127,17 @@ def test_cancelled_timer_leaves_no_files_and_never_fires(host: Machine) -> None:
 
 
 def test_timer_reverts_the_fault_at_the_next_boot_after_a_power_cut(host: Machine) -> None:
-    DeadManTimers(host).arm(deadman(lease_s=600), (MAAS,))
+    DeadManTimerDriver(host).arm(deadman(lease_s=600), (MAAS,))
     host.power_cut()
     host.boot()
     assert becomes(lambda: runs(host))
-    assert becomes(lambda: DeadManTimers(host).traces(HOST) == ())
+    assert becomes(lambda: DeadManTimerDriver(host).traces(HOST) == ())
 
 
 def test_read_only_disk_prevents_neither_lease_renewal_nor_the_undo(
     host: Machine,
 ) -> None:
-    men = DeadManTimers(host)
+    men = DeadManTimerDriver(host)
     men.arm(deadman(), (MAAS,))
     assert holds(host, "mount -o remount,bind,ro /var")
     assert holds(host, "mount -o remount,bind,ro /etc/systemd/system")
@@ -150,7 +150,7 @@ def test_read_only_disk_prevents_neither_lease_renewal_nor_the_undo(
 
 
 def test_unwritable_lease_is_reported_and_prevents_fault_injection(host: Machine) -> None:
-    men = DeadManTimers(host)
+    men = DeadManTimerDriver(host)
     men.arm(deadman(lease_s=600), (MAAS,))
     assert holds(host, f"mount -t tmpfs -o ro none {deadman().run}")
     changed = host.run(HOST, deadman().guarding("touch /var/changed"), timeout_s=30)
@@ -165,17 +165,17 @@ def test_unwritable_lease_is_reported_and_prevents_fault_injection(host: Machine
 
 
 def test_timer_lets_a_slow_custom_undo_command_finish(host: Machine) -> None:
-    slow = RunCustomUndo(line="sleep 6 && touch /var/undone", proven_by="[ -e /var/undone ]")
-    DeadManTimers(host).arm(deadman(), (slow,))
+    slow = RunCustomUndoStep(line="sleep 6 && touch /var/undone", proven_by="[ -e /var/undone ]")
+    DeadManTimerDriver(host).arm(deadman(), (slow,))
     assert becomes(lambda: holds(host, slow.proof()))
-    assert becomes(lambda: DeadManTimers(host).traces(HOST) == ())
+    assert becomes(lambda: DeadManTimerDriver(host).traces(HOST) == ())
 
 
 def test_running_revert_unit_is_listed_as_leftover_even_without_its_files(host: Machine) -> None:
     """As after they were removed by hand while it runs."""
-    assert DeadManTimers(host).traces(HOST) == ()
+    assert DeadManTimerDriver(host).traces(HOST) == ()
     assert holds(host, f"systemd-run --quiet --unit={deadman().unit} sleep infinity")
-    assert f"{deadman().unit}.service" in DeadManTimers(host).traces(HOST)
+    assert f"{deadman().unit}.service" in DeadManTimerDriver(host).traces(HOST)
 
 
 def test_timer_files_are_synced_to_disk_during_setup(host: Machine) -> None:
@@ -184,7 +184,7 @@ def test_timer_files_are_synced_to_disk_during_setup(host: Machine) -> None:
     host.program(
         "sync", f'ls {deadman().persistent_directory} {wants} >/var/synced; exec /usr/bin/sync "$@"'
     )
-    DeadManTimers(host).arm(deadman(lease_s=600), (MAAS,))
+    DeadManTimerDriver(host).arm(deadman(lease_s=600), (MAAS,))
     synced = host.run(HOST, "cat /var/synced", timeout_s=30).stdout.split()
     assert {"undo.sh", "check.sh", f"{deadman().unit}.timer"} <= {*synced}
 
@@ -192,7 +192,7 @@ def test_timer_files_are_synced_to_disk_during_setup(host: Machine) -> None:
 def test_timer_setup_is_rejected_on_a_read_only_disk(host: Machine) -> None:
     assert holds(host, "mount -o remount,bind,ro /etc/systemd/system")
     with pytest.raises(Rejected, match=r"could not be armed: .*Read-only"):
-        DeadManTimers(host).arm(deadman(), (MAAS,))
+        DeadManTimerDriver(host).arm(deadman(), (MAAS,))
 
 
 class TestGuest:
@@ -205,16 +205,16 @@ class TestGuest:
 
     def test_timer_neither_interrupts_nor_repeats_a_slow_guest_start(self, host: Machine) -> None:
         host.program("qm", QM.format(slow=16))
-        DeadManTimers(host).arm(deadman(), (GUEST,))
+        DeadManTimerDriver(host).arm(deadman(), (GUEST,))
         assert becomes(lambda: holds(host, GUEST.proof()))
-        assert becomes(lambda: DeadManTimers(host).traces(HOST) == ())
+        assert becomes(lambda: DeadManTimerDriver(host).traces(HOST) == ())
         assert host.run(HOST, "wc -l </var/starts", timeout_s=30).stdout.strip() == "1"
 
     def test_guest_started_by_the_timer_has_the_default_oom_score_adjustment(
         self, host: Machine
     ) -> None:
         host.program("qm", QM.format(slow=0))
-        DeadManTimers(host).arm(deadman(), (GUEST,))
+        DeadManTimerDriver(host).arm(deadman(), (GUEST,))
         assert becomes(lambda: holds(host, "[ -s /var/guest ]"))
         assert host.run(HOST, "cat /var/guest", timeout_s=30).stdout.strip() == "0"
 
@@ -227,4 +227,4 @@ class TestGuest:
         assert becomes(lambda: holds(host, GUEST.under_way()))
         assert holds(host, GUEST.command())
         assert not holds(host, "[ -e /var/starts ]")
-        assert not holds(host, StartGuest(vmid=1000, tool="qm").under_way())
+        assert not holds(host, StartGuestStep(vmid=1000, tool="qm").under_way())

@@ -13,11 +13,11 @@ from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drills.safety import deadman as safety
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.incus.driver import IncusDriver
-from blackstart.drivers.incus.guests import IncusGuests
+from blackstart.drivers.incus.guests import IncusGuestDriver
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Found, Rejected
 from blackstart.model.faults.deadman import DeadManTimer
-from blackstart.model.faults.undo import StartGuest
+from blackstart.model.faults.undo import StartGuestStep
 from blackstart.model.hypervisors.incus_guests import NOT_RUNNING
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.observe.collect.rescue import collect_rescue_notes
@@ -102,7 +102,7 @@ class TestRead:
     def test_status_addresses_and_config_of_declared_guests_are_read(
         self, host: CommandRunner
     ) -> None:
-        facts = IncusGuests(host, declared()).observe()
+        facts = IncusGuestDriver(host, declared()).observe()
         states = {
             name: (it.status.value, it.onboot.value, it.booted.value) for name, it in facts.items()
         }
@@ -124,7 +124,7 @@ class TestRead:
     def test_status_and_uptime_distinguish_running_from_stopped_instances(
         self, host: CommandRunner
     ) -> None:
-        guests = IncusGuests(host, declared())
+        guests = IncusGuestDriver(host, declared())
         assert (guests.uptime_and_memory("db").running, guests.status("db")) == (True, "running")
         assert (guests.uptime_and_memory("old").uptime_s, guests.status("old")) == (0, "stopped")
 
@@ -167,7 +167,7 @@ class TestChanged:
         assert succeeds(genuine, stop.command())
         assert fault.prove_active(drivers, plan).holds
         assert not succeeds(genuine, plan.undo[0].proof())
-        deadman, deadmen = DeadManTimer("drill-1", NODE, 3), safety.DeadManTimers(genuine)
+        deadman, deadmen = DeadManTimer("drill-1", NODE, 3), safety.DeadManTimerDriver(genuine)
         deadmen.arm(deadman, plan.undo)
         eventually(lambda: "media_db" in running(genuine))
         assert fault.prove_reverted(drivers, plan).holds
@@ -177,8 +177,10 @@ class TestChanged:
     def test_undo_does_not_start_an_instance_with_the_same_name_but_another_mac(
         self, genuine: Machine
     ) -> None:
-        assert not succeeds(genuine, StartGuest(vmid="old", tool="incus", mac=mac("web")).command())
-        deleted = StartGuest(vmid="old", tool="incus", mac="10:66:6a:00:00:99")
+        assert not succeeds(
+            genuine, StartGuestStep(vmid="old", tool="incus", mac=mac("web")).command()
+        )
+        deleted = StartGuestStep(vmid="old", tool="incus", mac="10:66:6a:00:00:99")
         assert succeeds(genuine, deleted.command())
         assert "old" not in running(genuine)
 
@@ -186,7 +188,7 @@ class TestChanged:
         self, genuine: Machine
     ) -> None:
         guests, process = (
-            IncusGuests(genuine, declared()),
+            IncusGuestDriver(genuine, declared()),
             "incus list db --project media -fcsv -cp",
         )
         eventually(lambda: guests.observe()["db"].booted.value)
@@ -211,7 +213,7 @@ def test_checks_predict_which_instances_stay_off_after_a_power_cut_and_the_fixes
         )
         sh(host, failed["instances_start_with_their_host"].fix)
         sh(host, "incus config set manual boot.autostart=false")
-        guests = IncusGuests(host, declared())
+        guests = IncusGuestDriver(host, declared())
         host.power_cut()
         host.boot()
         assert NOT_RUNNING in str(guests.observe()["web"].status.error)

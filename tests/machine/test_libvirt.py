@@ -13,13 +13,13 @@ from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.libvirt.domains import TIMEOUT_S as DOMAINS_S
 from blackstart.drivers.libvirt.domains import collect_domains, list_domains, survey_domains
-from blackstart.drivers.libvirt.guests import LibvirtGuests
+from blackstart.drivers.libvirt.guests import LibvirtGuestDriver
 from blackstart.drivers.libvirt.hooks import require_guests_survive_restart
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.faults.changes import StopGuest
-from blackstart.model.faults.undo import StartGuest
+from blackstart.model.faults.changes import StopGuestStep
+from blackstart.model.faults.undo import StartGuestStep
 from blackstart.model.hypervisors.libvirt_guests import QEMU
-from blackstart.model.snapshots.readiness import DomainDisk
+from blackstart.model.snapshots.readiness import LibvirtDomainDisk
 from tests.support.machines.libvirt_guests import IMAGES, ask, domain, mac, set_scene, uuid
 from tests.support.machines.libvirtd import libvirt_host, start, virsh
 from tests.support.machines.machine import Machine
@@ -65,9 +65,9 @@ class TestSeen:
         }
 
     def test_disk_paths_of_all_domains_are_collected(self, host: CommandRunner) -> None:
-        def disk(number: int, path: str, there: bool = True, **more: str) -> DomainDisk:
+        def disk(number: int, path: str, there: bool = True, **more: str) -> LibvirtDomainDisk:
             whole = {"domain": uuid(number), "kind": "file", "device": "disk", "target": "vda"}
-            return DomainDisk(**{**whole, **more}, path=path, exists=there)
+            return LibvirtDomainDisk(**{**whole, **more}, path=path, exists=there)
 
         disks = set(collect_domains(host, "kvm1").disks.value or ())
         on_images = {it.model_copy(update={"exists": True}) for it in disks}
@@ -105,7 +105,7 @@ class TestSeen:
         assert seen["12"].booted.value is None
 
     def test_guest_status_is_looked_up_by_domain_name_or_uuid(self, host: CommandRunner) -> None:
-        guests = LibvirtGuests(host, declared())
+        guests = LibvirtGuestDriver(host, declared())
         states = {name: guests.status(name) for name in declared().guests}
         assert states == {
             **dict.fromkeys(("web", "twelve", "fleeting"), "running"),
@@ -131,16 +131,16 @@ class TestSeen:
         with pytest.raises(Rejected, match="no persistent definition of fleeting"):
             stop_guest("fleeting").changes(site(host))
         with pytest.raises(Rejected, match="the guest is transient"):
-            LibvirtGuests(host, declared()).reboot("fleeting", timeout_s=20)
+            LibvirtGuestDriver(host, declared()).reboot("fleeting", timeout_s=20)
         assert stop_guest("web").changes(site(host)) == (
-            StopGuest(vmid="web", tool="virsh", mac=mac(1)),
+            StopGuestStep(vmid="web", tool="virsh", mac=mac(1)),
         )
 
 
 class TestChanged:
     """Stopped, started and rebooted, by the commands of faults and their undo."""
 
-    STOP = StopGuest(vmid="web", tool="virsh", mac=mac(1))
+    STOP = StopGuestStep(vmid="web", tool="virsh", mac=mac(1))
 
     def ok(self, host: Machine, line: str) -> bool:
         return host.run("any", line, timeout_s=60).ok
@@ -154,20 +154,22 @@ class TestChanged:
         assert self.ok(genuine, undo.proof())
 
     def test_failed_domain_start_reports_the_libvirt_error(self, genuine: Machine) -> None:
-        undone = genuine.run("any", StartGuest(vmid="lost", tool="virsh").command(), timeout_s=60)
+        undone = genuine.run(
+            "any", StartGuestStep(vmid="lost", tool="virsh").command(), timeout_s=60
+        )
         assert not undone.ok
         assert f"Cannot access storage file '{IMAGES}/gone.qcow2'" in undone.stderr
 
     def test_reboot_starts_the_domain_again_after_it_shuts_down(self, genuine: Machine) -> None:
         """No system is in the guest that could shut down, so its power is cut meanwhile."""
-        guests = LibvirtGuests(genuine, declared())
+        guests = LibvirtGuestDriver(genuine, declared())
         genuine.run("any", f"(sleep 2; {QEMU.virsh} destroy web) >/dev/null 2>&1 &", timeout_s=20)
         assert guests.reboot("web", timeout_s=60) == "OK"
         assert guests.uptime_and_memory("web").uptime_s < 60
 
     def test_guest_is_reported_as_stopped_after_qemu_is_killed(self, genuine: Machine) -> None:
         assert self.ok(genuine, "kill -KILL $(cat /run/libvirt/qemu/web.pid); sleep 1")
-        assert LibvirtGuests(genuine, declared()).status("web") == "stopped"
+        assert LibvirtGuestDriver(genuine, declared()).status("web") == "stopped"
         ask(genuine, "start web")
 
 
@@ -180,7 +182,7 @@ class TestDaemon:
         facts = collect_domains(host, "kvm1")
         for seen in (facts.domains, facts.disks, facts.needed):
             assert why in str(seen.error)
-        guests = LibvirtGuests(host, declared())
+        guests = LibvirtGuestDriver(host, declared())
         assert guests.observe()["web"].status.value is None
         assert guests.has_finished_autostart("kvm1", 0.0) is False
 
@@ -200,7 +202,7 @@ class TestDaemon:
         assert genuine.run("any", "systemctl stop libvirtd.socket libvirtd", timeout_s=60).ok
         self.unknown(genuine, "failed to connect to the hypervisor")
         assert genuine.run("any", "systemctl start libvirtd", timeout_s=60).ok
-        assert LibvirtGuests(genuine, declared()).status("web") == "running"
+        assert LibvirtGuestDriver(genuine, declared()).status("web") == "running"
 
     def test_only_autostart_domains_run_after_a_host_boot(self, genuine: Machine) -> None:
         """By itself: a question before that must not wake it."""
@@ -209,7 +211,7 @@ class TestDaemon:
         start(genuine, daemon="libvirtd.socket")
         self.unknown(genuine, "has not started its guests yet")
         assert genuine.run("any", "systemctl start libvirtd", timeout_s=60).ok
-        guests = LibvirtGuests(genuine, declared())
+        guests = LibvirtGuestDriver(genuine, declared())
         assert guests.has_finished_autostart("kvm1", 0.0) is True
         assert (guests.status("web"), guests.status("held")) == ("running", "stopped")
 
@@ -233,7 +235,7 @@ class TestHooks:
         try:
             (seen,) = collect_domains(genuine, "kvm1").hooks.value or ()
             if state == "broken":
-                assert LibvirtGuests(genuine, declared()).status("web") == "stopped"
+                assert LibvirtGuestDriver(genuine, declared()).status("web") == "stopped"
                 with pytest.raises(Rejected, match="would stop every guest"):
                     require_guests_survive_restart(genuine, "kvm1")
             began = virsh(genuine, "create /dev/stdin", stdin=domain("hooked", 20))

@@ -11,10 +11,10 @@ import pytest
 from blackstart.drills.faults.guest_stop import stop_guest
 from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.libvirt.domains import collect_domains, list_domains
-from blackstart.drivers.libvirt.guests import LibvirtGuests
+from blackstart.drivers.libvirt.guests import LibvirtGuestDriver
 from blackstart.errors import Rejected
-from blackstart.model.faults.changes import StopGuest
-from blackstart.model.faults.undo import StartGuest
+from blackstart.model.faults.changes import StopGuestStep
+from blackstart.model.faults.undo import StartGuestStep
 from blackstart.model.hypervisors.libvirt_guests import LXC
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import GuestFacts
@@ -48,11 +48,11 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
 
 
 @pytest.fixture
-def guests(host: Machine) -> LibvirtGuests:
-    return LibvirtGuests(host, declared())
+def guests(host: Machine) -> LibvirtGuestDriver:
+    return LibvirtGuestDriver(host, declared())
 
 
-def booted(guests: LibvirtGuests, name: str = "web") -> GuestFacts:
+def booted(guests: LibvirtGuestDriver, name: str = "web") -> GuestFacts:
     """Its facts, once its systemd has started everything."""
     deadline = time.monotonic() + BOOT_S
     while True:
@@ -66,7 +66,7 @@ class TestSeen:
     """What is read of them."""
 
     def test_running_container_is_reported_as_booted_with_address_and_rootfs(
-        self, host: Machine, guests: LibvirtGuests
+        self, host: Machine, guests: LibvirtGuestDriver
     ) -> None:
         first = "$(pgrep --parent $(cat /run/libvirt/lxc/web.pid))"
         line = f"nsenter --net --target {first} ip address add 192.0.2.61/24 dev eth0"
@@ -78,7 +78,7 @@ class TestSeen:
         assert facts.interfaces.value == {mac(1): ("192.0.2.61",)}
         assert (facts.config.value or {}).get("rootfs") == f"{IMAGES}/web"
 
-    def test_stopped_container_is_reported_as_not_booted(self, guests: LibvirtGuests) -> None:
+    def test_stopped_container_is_reported_as_not_booted(self, guests: LibvirtGuestDriver) -> None:
         facts = guests.observe()["off"]
         assert (facts.status.value, facts.onboot.value, facts.booted.value) == (
             *("stopped", False, False),
@@ -86,7 +86,7 @@ class TestSeen:
         assert "not running" in str(facts.interfaces.error)
 
     def test_boot_state_is_unknown_for_a_container_without_systemd(
-        self, host: Machine, guests: LibvirtGuests
+        self, host: Machine, guests: LibvirtGuestDriver
     ) -> None:
         shell = "<init>/bin/sleep</init><initarg>600</initarg>"
         text = ask(host, "dumpxml --inactive off")
@@ -111,7 +111,9 @@ class TestSeen:
             (uuid(3), f"{IMAGES}/lost", False),
         }
 
-    def test_running_container_reports_plausible_memory_usage(self, guests: LibvirtGuests) -> None:
+    def test_running_container_reports_plausible_memory_usage(
+        self, guests: LibvirtGuestDriver
+    ) -> None:
         vitals = guests.uptime_and_memory("web")
         assert vitals.running
         assert 1 << 20 < vitals.memory < 64 << 20
@@ -128,9 +130,11 @@ class TestSeen:
 class TestChanged:
     """Stopped, started and rebooted, by the commands of faults and their undo."""
 
-    STOP = StopGuest(vmid="web", tool="virsh-lxc", mac=mac(1))
+    STOP = StopGuestStep(vmid="web", tool="virsh-lxc", mac=mac(1))
 
-    def test_undo_restarts_a_stopped_container(self, host: Machine, guests: LibvirtGuests) -> None:
+    def test_undo_restarts_a_stopped_container(
+        self, host: Machine, guests: LibvirtGuestDriver
+    ) -> None:
         def ok(line: str) -> bool:
             return host.run("any", line, timeout_s=60).ok
 
@@ -144,13 +148,13 @@ class TestChanged:
         assert ok(undo.proof())
 
     def test_failed_container_start_reports_the_libvirt_error(self, host: Machine) -> None:
-        line = StartGuest(vmid="lost", tool="virsh-lxc").command()
+        line = StartGuestStep(vmid="lost", tool="virsh-lxc").command()
         undone = host.run("any", line, timeout_s=60)
         assert not undone.ok
         # Then libvirt's own reason: no init path, or what failed in taking it away again.
         assert "Failed to start domain 'lost'" in undone.stderr
 
-    def test_reboot_resets_the_container_uptime(self, guests: LibvirtGuests) -> None:
+    def test_reboot_resets_the_container_uptime(self, guests: LibvirtGuestDriver) -> None:
         booted(guests)
         time.sleep(2)
         before = guests.uptime_and_memory("web").uptime_s
@@ -158,12 +162,12 @@ class TestChanged:
         assert guests.uptime_and_memory("web").uptime_s < before
         assert booted(guests).booted.value
 
-    def test_rebooting_a_stopped_container_is_rejected(self, guests: LibvirtGuests) -> None:
+    def test_rebooting_a_stopped_container_is_rejected(self, guests: LibvirtGuestDriver) -> None:
         with pytest.raises(Rejected, match="reboot failed"):
             guests.reboot("off", timeout_s=30)
 
     def test_only_autostart_containers_run_after_a_host_boot(
-        self, host: Machine, guests: LibvirtGuests
+        self, host: Machine, guests: LibvirtGuestDriver
     ) -> None:
         """By itself: a question before that must not wake libvirt."""
         host.power_cut()

@@ -11,10 +11,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.engine.monitors import DrillMonitors
-from blackstart.drills.engine.silences import AlertSilences, end_silences
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.monitors import DrillMonitoringReader
+from blackstart.drills.engine.silences import AlertSilencer, end_silences
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drivers.time import SystemClock, every
 from blackstart.observe.monitors.alerting import OutageScope
 from blackstart.observe.monitors.compare import OutageTimes
@@ -110,7 +110,9 @@ def test_outage_is_alerted_and_its_lasting_damage_is_found(tmp_path, monkeypatch
     }
     inventory, wiki = inventory_with(monitors={"servers": {"prometheus": entry}}), Wiki()
     site = SimpleNamespace(inventory=inventory, clock=SystemClock(), every=every)
-    log = DrillLog(Journal(tmp_path / "drill", site.clock), SimpleNamespace(note=print), tmp_path)
+    log = DrillLogWriter(
+        DrillJournal(tmp_path / "drill", site.clock), SimpleNamespace(note=print), tmp_path
+    )
     with web_server(wiki, APP) as address, start(tmp_path, address) as host:
         time.sleep(3)  # Prometheus lists its targets after 5 s
         undeclared, reader = MonitorReader(inventory_with(), host), MonitorReader(inventory, host)
@@ -125,14 +127,14 @@ def test_outage_is_alerted_and_its_lasting_damage_is_found(tmp_path, monkeypatch
             return {own.name: own.suppressed_by for own in reader.read([router])[0].routings}
 
         until(is_ready)
-        monitors = DrillMonitors(site, reader, log, OutageScope(["app"], ["app"]))
+        monitors = DrillMonitoringReader(site, reader, log, OutageScope(["app"], ["app"]))
         monitors.start({}, 60)
         wiki.is_up, wiki.broke_at = False, time.time()
         until(lambda: "HostDown" in routings())
         wiki.is_up, now = True, time.time()
         monitors.wait(OutageTimes(wiki.broke_at, wiki.broke_at, now, now + 4), {})
 
-        AlertSilences(reader, log).create(reader.read(reader.servers()), ["app"], time.time() + 60)
+        AlertSilencer(reader, log).create(reader.read(reader.servers()), ["app"], time.time() + 60)
         assert routings() == {"ProbeFailed": "a silence", "Elsewhere": ""}
         assert [has_ended for _, has_ended, _ in end_silences(reader, [router])] == [True]
         assert not routings()["ProbeFailed"]

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.drills.faults.nas_cut_off import BlockServerTraffic, cut_off_from_nas
+from blackstart.drills.faults.nas_cut_off import BlockServerTrafficStep, cut_off_from_nas
 from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
 from tests.programs import needs
 
@@ -56,6 +56,6 @@ def test_nas_cut_off_blocks_only_the_nfs_port_until_reverted(host: Bench, end) -
 
 
 def test_nftables_accepts_the_rules_for_ipv6(host: Bench) -> None:
-    change = BlockServerTraffic(table="blackstart_six", address="2001:db8::13", port=445)
+    change = BlockServerTrafficStep(table="blackstart_six", address="2001:db8::13", port=445)
     assert "ip6 daddr 2001:db8::13" in host.run(f"{change.command()} && nft list ruleset")
     host.run(change.undo()[0].command())

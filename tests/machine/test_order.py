@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from blackstart.drivers.sections import run
-from blackstart.model.hosts.units import LoadedUnit, units_ordered_before
+from blackstart.model.hosts.units import LoadedSystemdUnit, units_ordered_before
 from blackstart.observe.collect.host.units import UNITS, read_units
 from tests.support.machines.machine import Machine, machine
 
@@ -26,7 +26,7 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
         yield booted
 
 
-def seen(host: Machine) -> tuple[LoadedUnit, frozenset[str]]:
+def seen(host: Machine) -> tuple[LoadedSystemdUnit, frozenset[str]]:
     """The mount's unit, and all that Docker waits for."""
     section = next(item for item in UNITS.sections if item.name == "units")
     units = read_units(run(host, "any", [section], timeout_s=60)["units"].lines)

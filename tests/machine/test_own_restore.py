@@ -11,13 +11,13 @@ import pytest
 
 from blackstart.connect.wiring import SystemClock
 from blackstart.copies.rehearsal.file_invariants import files_restored
-from blackstart.copies.rehearsal.file_restore import FileRestore, FileRestoreMonitor
+from blackstart.copies.rehearsal.file_restore import FileRestoreFault, FileRestoreMonitor
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import Rejected
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.custom_restores import OwnRestore
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.invariants.drill_evidence import good
 from tests.support.machines.machine import Machine, machine
 from tests.support.sites.inventories import small_site
@@ -39,15 +39,15 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
 
 @pytest.fixture
 def site(host: Machine) -> SiteDrivers:
-    return replace(site_of(World(small_site())), runner=host, clock=SystemClock())
+    return replace(site_of(SimulatedSiteState(small_site())), runner=host, clock=SystemClock())
 
 
-def restore(command: str, share: float = SHARE, **declared: object) -> FileRestore:
+def restore(command: str, share: float = SHARE, **declared: object) -> FileRestoreFault:
     given = {"host": "box", "command": command, "sentinel": SENTINEL, **declared}
-    return FileRestore("box", "photos", OwnRestore.model_validate(given), share)
+    return FileRestoreFault("box", "photos", OwnRestore.model_validate(given), share)
 
 
-def judged(site: SiteDrivers, fault: FileRestore) -> Judgement:
+def judged(site: SiteDrivers, fault: FileRestoreFault) -> Judgement:
     """Restored, asked and removed; nothing is left on the host."""
     (change,) = fault.changes(site)
     assert site.runner.run("box", change.possible(), timeout_s=20).ok

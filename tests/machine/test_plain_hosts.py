@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.drills.faults.address_restore import RestoreAddress
+from blackstart.drills.faults.address_restore import RestoreAddressStep
 from blackstart.drills.faults.containers_lost import BOOT_JOBS, find_deployers
-from blackstart.drills.faults.oom_victims import StartKilledServices
-from blackstart.model.faults.undo import RedeployComposeProject
+from blackstart.drills.faults.oom_victims import StartKilledServicesStep
+from blackstart.model.faults.undo import RedeployComposeProjectStep
 from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
 from tests.programs import needs
 
@@ -26,7 +26,7 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bench]:
 
 
 def restore(boot_id):
-    return RestoreAddress(
+    return RestoreAddressStep(
         device="eno1", address="10.0.0.11/24", gateway="10.0.0.13", boot_id=boot_id
     )
 
@@ -48,7 +48,7 @@ def test_lost_address_and_route_are_restored_except_after_a_reboot(host):
 def test_undo_restarts_a_killed_service_but_not_a_cleanly_stopped_one(host):
     for name in ("killed", "ended"):
         host.machine.unit(f"{name}.service", "[Service]", "ExecStart=/bin/sleep 600")
-    undo = StartKilledServices(units=("ended.service", "killed.service"))
+    undo = StartKilledServicesStep(units=("ended.service", "killed.service"))
     host.run("systemctl start killed ended && systemctl stop ended")
     assert host.holds(undo.proof())
     host.run("systemctl kill -s KILL killed; until systemctl -q is-failed killed; do :; done")
@@ -63,5 +63,5 @@ def test_unit_that_deploys_a_compose_project_is_found(host):
     service = ("[Service]", "WorkingDirectory=/usr", "ExecStart=/bin/echo compose up -d")
     host.machine.unit("pics.service", *service, "[Install]", "WantedBy=all.target")
     host.run("systemctl enable pics")
-    project = RedeployComposeProject(guest="a1", directory="/usr", services=("web",))
+    project = RedeployComposeProjectStep(guest="a1", directory="/usr", services=("web",))
     assert find_deployers(host.run(BOOT_JOBS), project) == ["pics.service"]

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 import pytest
 
 from blackstart.copies.rehearsal.faults import restore_and_start_guests
-from blackstart.copies.rehearsal.steps import RestoreCopy
+from blackstart.copies.rehearsal.steps import RestoreGuestStep
 from blackstart.drills.faults.registry import changes_of
-from blackstart.drills.safety.deadman import DeadManTimers
+from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.drivers.base import SiteDrivers
 from blackstart.loader.inventory import load
 from blackstart.model.faults.deadman import DeadManTimer
@@ -138,13 +138,13 @@ def test_auto_revert_timer_removes_a_partly_restored_guest_if_blackstart_dies(
     rehearsal = restore_and_start_guests(turn(host, "k3s1"))
     plan, men, guard = (
         rehearsal.plan(site),
-        DeadManTimers(host),
+        DeadManTimerDriver(host),
         DeadManTimer("rehearsal", "pve1", 3),
     )
     men.arm(guard, plan.undo)
     for change in changes_of(plan)[:2]:
         assert host.run("pve1", change.command(), timeout_s=60).ok
-    assert isinstance(change, RestoreCopy)
+    assert isinstance(change, RestoreGuestStep)
     deadline = time.monotonic() + UNDO_S
     while said(host, LEFT) and time.monotonic() < deadline:
         time.sleep(1)

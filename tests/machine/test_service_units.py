@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from blackstart import ServiceTarget, kill_unit, restart_unit
-from blackstart.drills.faults.service_unit import UnitRestart
+from blackstart.drills.faults.service_unit import UnitRestartFault
 from blackstart.observe.services.choice import choose
 from blackstart.observe.services.collect import read_services
 from tests.machine.fault_lifecycle import Bench, bench
@@ -53,7 +53,7 @@ def test_all_omits_a_unit_whose_restart_would_start_a_stopped_one(host: Bench) -
 def test_dependent_that_stays_down_fails_the_restart_and_is_started_by_the_undo(
     host: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(UnitRestart, "_start_timeout_s", lambda *_: 0.3)
+    monkeypatch.setattr(UnitRestartFault, "_start_timeout_s", lambda *_: 0.3)
     fault = restart_unit(ServiceTarget("box", "base.service", "unit"))
     plan = host.inject(fault)
     assert fault.prove_active(host.site, plan).holds

@@ -16,7 +16,7 @@ import pytest
 
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.drivers.sudo import Privilege, SudoRefused, SudoSession
+from blackstart.drivers.sudo import RootAccessMode, SudoRefused, SudoSession
 from blackstart.errors import TimedOut
 from tests.support.machines.machine import WRITABLE_ETC, machine
 from tests.support.servers.sshd import SSHD, free_port, make_key
@@ -109,7 +109,7 @@ def test_wrong_sudo_password_is_tried_only_once(host, login, monkeypatch):
     runner = login("typed", "wrong")
     for _ in range(3):
         assert runner.run("nas", "id -un", timeout_s=60).stdout == "typed\n"
-    assert runner.privilege("nas", timeout_s=60) is Privilege.WRONG_PASSWORD
+    assert runner.privilege("nas", timeout_s=60) is RootAccessMode.WRONG_PASSWORD
     assert sudo_log(host).count("incorrect password") == before + 1
 
 

@@ -12,8 +12,8 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults import undo
 from blackstart.model.faults.changes import undo_of
-from blackstart.model.faults.undo import StartUnit
-from blackstart.practice.simulation.world import World
+from blackstart.model.faults.undo import StartUnitStep
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.machines.machine import Machine, machine
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -34,7 +34,7 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
 
 @pytest.fixture
 def site(host: Machine) -> SiteDrivers:
-    return replace(site_of(World(small_site())), runner=host)
+    return replace(site_of(SimulatedSiteState(small_site())), runner=host)
 
 
 def run(host: Machine, line: str) -> int:
@@ -68,7 +68,7 @@ def test_slow_unit_start_is_reported_as_in_progress_until_it_finishes(
 ) -> None:
     """The undo waits for a while, then leaves the start to systemd, which goes on with it."""
     monkeypatch.setattr(undo, "PATIENCE_S", 1)
-    start = StartUnit(unit="slow.service")
+    start = StartUnitStep(unit="slow.service")
     assert run(host, start.under_way()) == 1
     assert run(host, start.command()) == 0
     assert run(host, start.under_way()) == 0

@@ -14,7 +14,7 @@ import pytest
 
 from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.predict.upgrades.installed import InstalledPackages
-from blackstart.predict.upgrades.job_log import JobLogSummary
+from blackstart.predict.upgrades.job_log import UpgradeLogSummary
 from blackstart.predict.upgrades.jobs import SHELL
 from tests.support.machines.machine import Machine, machine
 
@@ -41,7 +41,7 @@ def run(copy: Machine, part: str, arguments: str = "") -> str:
     return done.stdout
 
 
-def installed(copy: Machine, postinst: str) -> tuple[str, JobLogSummary]:
+def installed(copy: Machine, postinst: str) -> tuple[str, UpgradeLogSummary]:
     """The state of the job once it has ended or reads, and what it said."""
     tree, place = copy.disk.with_name("app"), copy.disk / PLACE.lstrip("/")
     files = {
@@ -67,7 +67,7 @@ def installed(copy: Machine, postinst: str) -> tuple[str, JobLogSummary]:
         return None if state.startswith("running") else state
 
     state = wait_for(SystemClock(), decided, bound_s=300, poll_s=0.3)
-    return state or "running", JobLogSummary.read(run(copy, "report", "packages"))
+    return state or "running", UpgradeLogSummary.read(run(copy, "report", "packages"))
 
 
 def test_upgrade_keeps_an_edited_conffile_and_does_not_mistake_a_pipe_read_for_a_prompt(

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.observe.hoststate.changes import StateChanges
+from blackstart.observe.hoststate.changes import HostStateChanges
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import EVERYTHING, StateReader
+from blackstart.observe.hoststate.read import EVERYTHING, HostStateReader
 from tests.support.machines.machine import Machine, machine
 from tests.support.paths import ROOT
 
@@ -65,17 +65,19 @@ def host(tmp_path: Path) -> Iterator[Machine]:
         yield booted
 
 
-def since(before: HostState, host: Machine) -> StateChanges:
-    return compare(before, StateReader(host, "any", parts=EVERYTHING).read(before))
+def since(before: HostState, host: Machine) -> HostStateChanges:
+    return compare(before, HostStateReader(host, "any", parts=EVERYTHING).read(before))
 
 
 def test_harmless_upgrade_and_reboot_report_no_regression(host: Machine) -> None:
     shell(host, "echo 'password = hunter2' >>/etc/web.conf; systemd-run --unit=by-hand sleep 1d")
-    before = StateReader(host, "any", parts=EVERYTHING).read_baseline()
+    before = HostStateReader(host, "any", parts=EVERYTHING).read_baseline()
     assert before.unread == {}
     assert "hunter2" not in before.model_dump_json()
     no_journal = "web: its errors: the journal is empty or cannot be read"
-    unchanged = StateChanges(uncompared=("door: port 8080/tcp: it starts on demand", no_journal))
+    unchanged = HostStateChanges(
+        uncompared=("door: port 8080/tcp: it starts on demand", no_journal)
+    )
     assert since(before, host).model_copy(update={"compared": {}, "ages": {}}) == unchanged
 
     install(host, 2)
@@ -95,7 +97,7 @@ def test_harmless_upgrade_and_reboot_report_no_regression(host: Machine) -> None
 
 
 def test_unit_in_a_restart_loop_after_an_upgrade_is_reported_as_a_regression(host: Machine) -> None:
-    before = StateReader(host, "any", parts=EVERYTHING).read_baseline()
+    before = HostStateReader(host, "any", parts=EVERYTHING).read_baseline()
     install(host, 2, start="/bin/false\\nRestart=always\\nRestartSec=50ms\\nStartLimitInterval=0")
     end = time.monotonic() + BOUND_S
     while int(shell(host, "systemctl show -p NRestarts --value web")) < 5:

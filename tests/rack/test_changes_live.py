@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.drills.faults.nas import BlockTcpPort
+from blackstart.drills.faults.nas import BlockTcpPortStep
 from tests.support.rack.command import on, rack
 
 UNUSED_PORT = 9
-STEP = BlockTcpPort(table="blackstart_test", port=UNUSED_PORT)
+STEP = BlockTcpPortStep(table="blackstart_test", port=UNUSED_PORT)
 
 
 def holds(script: str) -> bool:

@@ -9,8 +9,8 @@ import pytest
 
 from blackstart.drivers.dhcp.client import (
     MAC,
-    ClientLease,
     DhcpClient,
+    DhcpClientLease,
     DhcpEndpoints,
     DhcpLeaseTester,
     DhcpOfferScanner,
@@ -42,7 +42,7 @@ def recorded(address: IPv4Address) -> str:
 def test_dhcp_lease_is_acquired_renewed_and_released() -> None:
     client = DhcpClient(DhcpEndpoints(BRIDGE))
 
-    async def through() -> tuple[ClientLease, ClientLease, str]:
+    async def through() -> tuple[DhcpClientLease, DhcpClientLease, str]:
         (offered,) = await client.discover_offers(ANSWER_S, until=SERVER)
         taken = await client.accept_offer(offered, ANSWER_S)
         try:

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
-from blackstart.drivers.proxmox.guests import ProxmoxGuests
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, parse_token
+from blackstart.drivers.proxmox.guests import ProxmoxGuestDriver
 from blackstart.drivers.ssh.connection import LoginRefused, SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.testinfra_host import as_testinfra
@@ -111,8 +111,8 @@ def test_invalid_api_token_leaves_guest_status_unknown(site: SiteDrivers, secret
     token = (secrets / "pve-api-token").read_text()
     wrong = parse_token(token.replace("!drill=", "!nobody="))
     nodes = {name: str(node.address) for name, node in site.inventory.nodes.items() if node.api}
-    api = ProxmoxApi(nodes, token=wrong, ca=secrets / "ca.crt")
-    facts = ProxmoxGuests(api, site.inventory.guests, SystemClock()).observe()
+    api = ProxmoxApiClient(nodes, token=wrong, ca=secrets / "ca.crt")
+    facts = ProxmoxGuestDriver(api, site.inventory.guests, SystemClock()).observe()
     api.close()
     for guest in facts.values():
         assert guest.status.value is None
@@ -133,7 +133,7 @@ def test_dns_query_for_an_unknown_name_returns_nxdomain(site: SiteDrivers) -> No
 
 def test_guest_is_stopped_and_started_through_proxmox_tasks(site: SiteDrivers) -> None:
     guests = site.guests
-    assert isinstance(guests.control, ProxmoxGuests)
+    assert isinstance(guests.control, ProxmoxGuestDriver)
     assert guests.stop("app1", timeout_s=60) == "OK"
     try:
         assert guests.status("app1") == "stopped"

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.faults.reboot import power_cut
-from blackstart.drills.safety.guard import GUARDS, GuardContext, run_guards
+from blackstart.drills.safety.guard import GUARDS, SafetyGuardContext, run_guards
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.practice.rack import enter
@@ -27,25 +27,25 @@ HOLD = (
 pytestmark = pytest.mark.usefixtures("pristine_again")
 
 
-def request_for(site: SiteDrivers, root: Path) -> GuardContext:
+def request_for(site: SiteDrivers, root: Path) -> SafetyGuardContext:
     """May we cut the power of pve1?"""
     terms = DrillOptions("test", 300.0, site.inventory.site, root / "one", root, root / "leases")
-    return GuardContext(site, terms, power_cut("pve1").plan(site), site.facts())
+    return SafetyGuardContext(site, terms, power_cut("pve1").plan(site), site.facts())
 
 
-def refusal(name: str, request: GuardContext) -> str:
+def refusal(name: str, request: SafetyGuardContext) -> str:
     """What one guard objects to."""
     (given,) = run_guards(request, [guard for guard in GUARDS if guard.name == name])
     return given.refusal or ""
 
 
 @pytest.fixture
-def request_(site: SiteDrivers, tmp_path: Path) -> GuardContext:
+def request_(site: SiteDrivers, tmp_path: Path) -> SafetyGuardContext:
     """A request on the rack as it is."""
     return request_for(site, tmp_path)
 
 
-def test_healthy_rack_passes_every_pre_drill_safety_check(request_: GuardContext) -> None:
+def test_healthy_rack_passes_every_pre_drill_safety_check(request_: SafetyGuardContext) -> None:
     began = time.monotonic()
     given = run_guards(request_)
     took_s = time.monotonic() - began
@@ -67,13 +67,15 @@ def transient(host: str, unit: str, command: str) -> Iterator[None]:
 
 
 @pytest.mark.parametrize("host", ["pve2", "nas1"])
-def test_drill_guard_detects_a_held_package_manager_lock(request_: GuardContext, host: str) -> None:
+def test_drill_guard_detects_a_held_package_manager_lock(
+    request_: SafetyGuardContext, host: str
+) -> None:
     with transient(host, "test-upgrade", HOLD):
         eventually(lambda: f"{host}: /var/lib/dpkg/lock is locked" in refusal("busy", request_), 20)
     assert refusal("busy", request_) == ""
 
 
-def test_drill_guard_detects_a_running_backup_on_the_nas(request_: GuardContext) -> None:
+def test_drill_guard_detects_a_running_backup_on_the_nas(request_: SafetyGuardContext) -> None:
     on("nas1", "install -m 755 /bin/sleep /root/restic")
     with transient("nas1", "test-backup", "/root/restic 300"):
         eventually(lambda: "nas1: restic is running" in refusal("busy", request_), 20)
@@ -92,7 +94,7 @@ def test_drill_guard_detects_a_locked_guest(site: SiteDrivers, tmp_path: Path) -
     assert f"guest docker1 is locked (backup); to unlock it, run {unlock}" in said
 
 
-def test_drill_guard_detects_missing_storage(request_: GuardContext) -> None:
+def test_drill_guard_detects_missing_storage(request_: SafetyGuardContext) -> None:
     on("pve2", "umount -l /mnt/nas/vms")
     try:
         eventually(
@@ -103,7 +105,7 @@ def test_drill_guard_detects_missing_storage(request_: GuardContext) -> None:
     eventually(lambda: refusal("storage", request_) == "", 60)
 
 
-def test_drill_guard_detects_outdated_backups(request_: GuardContext) -> None:
+def test_drill_guard_detects_outdated_backups(request_: SafetyGuardContext) -> None:
     on("nas1", "find /export/backups/etc-pve -type f -exec touch -d '9 days ago' {} +")
     try:
         assert "days old (limit: 8.0)" in refusal("etc-pve-backup", request_)

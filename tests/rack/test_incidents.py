@@ -15,10 +15,10 @@ from rich.console import Console
 
 from blackstart.cli.incidents import IncidentReplaySession, combine_scores
 from blackstart.model.results.verdict import Verdict
-from blackstart.practice.replay.loading import ReplayCase
+from blackstart.practice.replay.loading import IncidentReplayCase
 from blackstart.practice.replay.rack_control import DRILL_S, VERIFY_S
 from blackstart.practice.replay.report import print_score
-from blackstart.practice.replay.run import ReplayRunner
+from blackstart.practice.replay.run import IncidentReplayRunner
 from blackstart.reports.addresses import WIDE
 from tests.support.paths import ROOT
 from tests.support.rack.drills import INVENTORY
@@ -58,16 +58,16 @@ def replays(pytestconfig: pytest.Config) -> Iterator[IncidentReplaySession]:
 
 
 @pytest.fixture(scope="module")
-def replay(replays: IncidentReplaySession) -> Iterator[ReplayRunner]:
+def replay(replays: IncidentReplaySession) -> Iterator[IncidentReplayRunner]:
     """The rack is as new and verified before, and nobody else replays on it meanwhile."""
     with replays.locked_replay() as replay:
         yield replay
 
 
 def test_replayed_incident_is_predicted_by_checks_fails_its_drill_and_passes_once_fixed(
-    case: ReplayCase,
+    case: IncidentReplayCase,
     replays: IncidentReplaySession,
-    replay: ReplayRunner,
+    replay: IncidentReplayRunner,
     request: pytest.FixtureRequest,
 ) -> None:
     """Named checks red before, named promises broken by the drill, all green after the fix."""

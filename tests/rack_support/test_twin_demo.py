@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.practice.rack import host
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.phases import PhaseProgress
+from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.twin_demo import image, tour
 from blackstart.practice.rack.twin_demo.tour import require_detection
 
@@ -46,4 +46,4 @@ def test_demo_under_sudo_finds_its_disk_in_the_cache_of_the_caller(tmp_path, mon
     monkeypatch.setattr(os, "environ", sudo | of_root)
     monkeypatch.setattr(host, "require_root", lambda: pytest.fail("the disk is built again"))
     monkeypatch.setattr(tour.emulator, "find", lambda _: None)
-    assert tour.prepare(PhaseProgress())[0] == built
+    assert tour.prepare(PhaseProgressDisplay())[0] == built

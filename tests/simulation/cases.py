@@ -31,10 +31,10 @@ from unittest.mock import patch
 from ruamel.yaml import YAML
 
 from blackstart.drills.safety.halt import halt, resume
-from blackstart.drills.safety.journal import Journal, JournalEntry
+from blackstart.drills.safety.journal import DrillJournal, DrillJournalEntry
 from blackstart.errors import Refusal
 from blackstart.loader.inventory import load
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.simulation.journal_text import Telling
 from tests.support.drills.fault_families import CASES, fault_of
 from tests.support.drills.harness import Harness
@@ -51,7 +51,7 @@ class Story:
 
     folder: Path
     root: Path
-    world: World = field(init=False)
+    world: SimulatedSiteState = field(init=False)
     harness: Harness = field(init=False)
     lines: list[str] = field(default_factory=list)
     drills: int = 0
@@ -61,7 +61,7 @@ class Story:
         own, lies = self.folder / "inventory.yaml", self.folder / "world.yaml"
         inventory = load(own if own.exists() else CASES / "inventory.yaml")
         told = YAML(typ="safe", pure=True).load(lies.read_text()) if lies.exists() else {}
-        self.world = World(inventory, SimulatedFailures.model_validate(told or {}))
+        self.world = SimulatedSiteState(inventory, SimulatedFailures.model_validate(told or {}))
         self.harness = Harness(self.root, self.world)
 
     def tell(self) -> str:
@@ -111,9 +111,9 @@ class Story:
     def _meanwhile(
         self, during: list[list[str]], rest: list[list[str]], name: str
     ) -> Iterator[None]:
-        original = Journal.write
+        original = DrillJournal.write
 
-        def write(journal: Journal, step: str, **data: Any) -> JournalEntry:
+        def write(journal: DrillJournal, step: str, **data: Any) -> DrillJournalEntry:
             entry = original(journal, step, **data)
             for verb, _, at in tuple(during):
                 if at == step and verb == "halt":
@@ -122,7 +122,7 @@ class Story:
                     self._die(name, step, during, rest)
             return entry
 
-        with patch.object(Journal, "write", write):
+        with patch.object(DrillJournal, "write", write):
             yield
 
     def _die(self, name: str, step: str, during: list[list[str]], rest: list[list[str]]) -> None:

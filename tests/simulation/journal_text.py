@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.drills.safety.journal import JournalEntry
+from blackstart.drills.safety.journal import DrillJournalEntry
 from blackstart.practice.simulation.clock import BEGAN_AT
 
 TELLS = {
@@ -49,7 +49,7 @@ class Telling:
 
     root: Path
 
-    def lines(self, entries: Iterable[JournalEntry]) -> Iterator[str]:
+    def lines(self, entries: Iterable[DrillJournalEntry]) -> Iterator[str]:
         """Line by line; many passes are one line, and so are guards without objection."""
         passed: Counter[str] = Counter()
         guards = 0
@@ -71,7 +71,7 @@ class Telling:
                 yield self._line(entry, f"pass: {names}")
             yield self._line(entry, f"{entry.step}{self._data(entry)}")
 
-    def _data(self, entry: JournalEntry) -> str:
+    def _data(self, entry: DrillJournalEntry) -> str:
         told = (
             f" {name}={entry.data[name]}"
             for name in TELLS.get(entry.step, ())
@@ -79,6 +79,6 @@ class Telling:
         )
         return "".join(told)
 
-    def _line(self, entry: JournalEntry, text: str) -> str:
+    def _line(self, entry: DrillJournalEntry, text: str) -> str:
         text = _HALTED.sub("halted by SOMEBODY at THEN: ", text.replace(str(self.root), "ROOT"))
         return f"{entry.at - BEGAN_AT:7.1f}  {text}"

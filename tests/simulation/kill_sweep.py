@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from pathlib import Path
 from unittest.mock import patch
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan
-from blackstart.drills.faults.planned_undo import PlannedUndoReverter
-from blackstart.drills.safety.open_faults import OpenFaultScan
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
+from blackstart.drills.faults.planned_undo import UndoStepReverter
+from blackstart.drills.safety.open_faults import UnrevertedFaultScan
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.table import kind_of
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site, site_for
 from tests.support.drills.harness import Harness, promises
 from tests.support.drills.kill_points import AGAIN, Kill, Reaper, Swept, fingerprint
@@ -43,15 +43,17 @@ def sweep(
         recovers(kill, family, admitted)
         return None
 
-    def act(root: Path, world: World, site: SiteDrivers) -> None:
+    def act(root: Path, world: SimulatedSiteState, site: SiteDrivers) -> None:
         others = [fault_of(*it) for it in then]
         verdict = Harness(root, world, site).run(fault_of(family), then=others, hold_s=2.0)
         assert verdict == "pass"
 
-    return Reaper(World(site_for(family), lies), root, aftermath, RECOVER_AT_ONCE, TORN).sweep(act)
+    return Reaper(
+        SimulatedSiteState(site_for(family), lies), root, aftermath, RECOVER_AT_ONCE, TORN
+    ).sweep(act)
 
 
-def heals_without_harness(world: World, family: str) -> None:
+def heals_without_harness(world: SimulatedSiteState, family: str) -> None:
     """The target is as it was, nobody having helped, in the lease and 10 s, and the boot."""
     leases = [armed.lease_s for armed in world.deadmen.values()]
     lease_s = max(leases, default=world.inventory.dead_man)
@@ -105,7 +107,7 @@ def killed_while_recovering(kill: Kill, family: str, admitted: set[str]) -> Swep
     def aftermath(again: Kill) -> None:
         recovers(again, family, admitted)
 
-    def act(root: Path, world: World, site: SiteDrivers) -> None:
+    def act(root: Path, world: SimulatedSiteState, site: SiteDrivers) -> None:
         assert all(item.proof.holds for item in Harness(root, world, site).recover())
         assert not world.drill_leftovers(), f"left to the dead-man: {world.drill_leftovers()}"
 
@@ -117,30 +119,31 @@ def killed_while_recovering(kill: Kill, family: str, admitted: set[str]) -> Swep
 def sweep_proving_nothing(root: Path) -> Swept:
     """Where ``recover`` sends nothing, and says that all is well."""
 
-    def trusting(self: PlannedUndoReverter, site: object, plan: FaultPlan) -> Confirmation:
-        return Confirmation(True, "trust me")
+    def trusting(self: UndoStepReverter, site: object, plan: FaultPlan) -> FaultConfirmation:
+        return FaultConfirmation(True, "trust me")
 
-    def idle(self: PlannedUndoReverter, site: object, plan: FaultPlan) -> None:
+    def idle(self: UndoStepReverter, site: object, plan: FaultPlan) -> None:
         """Sends nothing."""
 
     admitted: set[str] = set()
 
     def aftermath(kill: Kill) -> None:
         with (
-            patch.object(PlannedUndoReverter, "revert", idle),
-            patch.object(PlannedUndoReverter, "prove_reverted", trusting),
+            patch.object(UndoStepReverter, "revert", idle),
+            patch.object(UndoStepReverter, "prove_reverted", trusting),
         ):
             recovers(kill, "nas-block", admitted)
 
-    def act(root: Path, world: World, site: SiteDrivers) -> None:
+    def act(root: Path, world: SimulatedSiteState, site: SiteDrivers) -> None:
         Harness(root, world, site).run(fault_of("nas-block"))
 
-    return Reaper(World(shared_site()), root, aftermath).sweep(act)
+    return Reaper(SimulatedSiteState(shared_site()), root, aftermath).sweep(act)
 
 
 def sweep_forgetting(root: Path) -> Swept:
     """Where ``recover`` finds no open fault."""
     with patch(
-        "blackstart.drills.engine.recover.find_open_faults", lambda *_, **__: OpenFaultScan((), ())
+        "blackstart.drills.engine.recover.find_open_faults",
+        lambda *_, **__: UnrevertedFaultScan((), ()),
     ):
         return sweep(root, "nas-block")

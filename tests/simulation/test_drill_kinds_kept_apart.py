@@ -19,7 +19,7 @@ from blackstart.model.site.site_kind import SiteKind
 from blackstart.practice.simulation.clock import EPOCH
 from blackstart.practice.simulation.drivers import simulated_site
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.previous_times import boot_recovery_history, past_drills
@@ -53,7 +53,7 @@ SITES = {SiteKind.REAL: site_of, SiteKind.TWIN: twins_of, SiteKind.SIMULATED: si
 
 def drill(root: Path, kind: SiteKind, *, left_open: bool) -> Path:
     """One that passed, or one that left its fault open."""
-    world = World(
+    world = SimulatedSiteState(
         SITE, SimulatedFailures(undo_swallowed=frozenset({"start-unit"}), deadman_idle=True)
     )
     harness = Harness(root, world, SITES[kind](world))

@@ -23,7 +23,7 @@ from blackstart.plugin.drill_forecast import BOOTS, PAST_BOOTS, DrillForecaster,
 from blackstart.practice.simulation.clock import EPOCH
 from blackstart.practice.simulation.drivers import simulated_site
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.predict.forecast.collect import calculate_expectation, read_boots
 from blackstart.predict.forecast.expectation import NOT_MADE, SCORED, ExplainedForecast
 from blackstart.predict.forecast.model import STEP, ForecastOperation
@@ -49,7 +49,7 @@ SLOW = SimulatedFailures(slow={"dns1": 50.0, "box": 50.0})
 def harness_at(
     root: Path, lies: SimulatedFailures | None = None, *, simulated: bool = False
 ) -> Harness:
-    world = World(SITE, lies)
+    world = SimulatedSiteState(SITE, lies)
     site = simulated_site(world) if simulated else site_of(world)
     return Harness(root, world, site, forecaster=DrillForecaster(site))
 
@@ -148,7 +148,7 @@ def test_simulated_drill_forecast_ignores_real_drills(made: Path, tmp_path: Path
 
 def test_recovery_time_forecast_is_unknown_for_the_first_service_restart_on_a_node() -> None:
     inventory = small_site(services={"ui": {"http": "http://10.0.0.11/"}})
-    given = inputs_of_a_drill(inventory, site_of(World(inventory)).facts())
+    given = inputs_of_a_drill(inventory, site_of(SimulatedSiteState(inventory)).facts())
     expected = calculate_expectation(
         given, ForecastOperation(fault="service-restart", target="a1"), tuple, {}
     )
@@ -213,7 +213,7 @@ def test_forecast_does_not_query_an_unreachable_host_for_its_past_boot_times(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("blackstart.predict.forecast.collect.past_boots", defect)
-    site = site_of(World(SITE))
+    site = site_of(SimulatedSiteState(SITE))
     facts = site.facts()
     silent = facts.hosts["a1"].model_copy(update={"boot_id": Observed(source="ssh", error="away")})
     facts = facts.model_copy(update={"hosts": {**facts.hosts, "a1": silent}})

@@ -11,7 +11,7 @@ import pytest
 from blackstart.errors import Refusal
 from blackstart.loader.inventory import parse
 from blackstart.model.site.inventory import Inventory
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import CASES, fault_of
 from tests.support.drills.harness import Harness
 
@@ -29,7 +29,7 @@ def incus_site() -> Inventory:
 
 @pytest.mark.parametrize("family", ["reboot", "cold-start", "guest-stop", "guest-reboot"])
 def test_drills_pass_on_a_healthy_incus_site(tmp_path: Path, family: str) -> None:
-    world = World(incus_site())
+    world = SimulatedSiteState(incus_site())
     assert Harness(tmp_path, world).run(fault_of(family)) == "pass"
     assert world.bitten
     assert world.drill_leftovers() == ()
@@ -37,12 +37,12 @@ def test_drills_pass_on_a_healthy_incus_site(tmp_path: Path, family: str) -> Non
 
 @pytest.mark.parametrize("family", ["reboot", "guest-reboot"])
 def test_drill_fails_when_an_incus_instance_stays_off(tmp_path: Path, family: str) -> None:
-    world = World(incus_site(), SimulatedFailures(never_returns=frozenset({"box"})))
+    world = SimulatedSiteState(incus_site(), SimulatedFailures(never_returns=frozenset({"box"})))
     assert Harness(tmp_path, world).run(fault_of(family)) == "fail"
 
 
 def test_drill_is_refused_when_another_incus_instance_has_the_guest_name(tmp_path: Path) -> None:
-    world = World(incus_site(), SimulatedFailures(replaced={"box": 0.0}))
+    world = SimulatedSiteState(incus_site(), SimulatedFailures(replaced={"box": 0.0}))
     with pytest.raises(Refusal, match="media_box is not box"):
         Harness(tmp_path, world).run(fault_of("guest-stop"))
     assert world.bitten == []

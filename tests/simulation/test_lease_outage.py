@@ -13,7 +13,7 @@ from blackstart.drills.engine import DrillFailed, DrillUnproven
 from blackstart.errors import Refusal, Rejected
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.allure_steps import html_description
 from blackstart.reports.drill.summary import DrillSummary, stored_summary
 from blackstart.reports.drill.terminal import brief_result_lines
@@ -37,7 +37,7 @@ def with_max_duration(seconds: float) -> Inventory:
 
 
 def run(root: Path, inventory: Inventory, **lies: Any) -> tuple[Harness, str]:
-    harness = Harness(root, World(inventory, SimulatedFailures(**lies)))
+    harness = Harness(root, SimulatedSiteState(inventory, SimulatedFailures(**lies)))
     with suppress(DrillFailed, DrillUnproven):
         SCENARIOS[DHCP_OUTAGE](harness.drill(), "dns2")
     directory = harness.drills / "one"
@@ -47,7 +47,7 @@ def run(root: Path, inventory: Inventory, **lies: Any) -> tuple[Harness, str]:
 def plan(
     root: Path, inventory: Inventory, name: str = DHCP_OUTAGE, target: str = "dns2", **terms: Any
 ) -> DrillSummary:
-    harness = Harness(root, World(inventory, SimulatedFailures()))
+    harness = Harness(root, SimulatedSiteState(inventory, SimulatedFailures()))
     drill = harness.drill(plan_only=True)
     drill.options = replace(drill.options, **terms)
     SCENARIOS[name](drill, target)
@@ -96,7 +96,7 @@ def test_lease_of_more_than_an_hour_is_refused_before_the_fault(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("blackstart.practice.simulation.snapshot.LEASE_S", 86_400.0)
-    harness = Harness(tmp_path, World(site(), SimulatedFailures()))
+    harness = Harness(tmp_path, SimulatedSiteState(site(), SimulatedFailures()))
     with pytest.raises(Rejected, match="a DHCP lease lasts 24h00m"):
         SCENARIOS[DHCP_OUTAGE](harness.drill(), "dns2")
     assert "fault.injecting" not in harness.steps()
@@ -142,6 +142,6 @@ def test_lease_outage_runs_if_a_member_keeps_answering(tmp_path, members, second
 
 
 def test_plan_has_the_clients_in_its_blast_radius(tmp_path):
-    harness = Harness(tmp_path, World(site(), SimulatedFailures()))
+    harness = Harness(tmp_path, SimulatedSiteState(site(), SimulatedFailures()))
     SCENARIOS[DHCP_OUTAGE](harness.drill(plan_only=True), "dns2")
     assert "blast radius: dns2, box, k1" in harness.watcher.notes

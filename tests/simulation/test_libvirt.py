@@ -14,9 +14,9 @@ from blackstart.errors import Refusal
 from blackstart.loader.inventory import parse
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.practice.simulation.drivers import SimulatedProbes
+from blackstart.practice.simulation.drivers import SimulatedProbeRunner
 from blackstart.practice.simulation.snapshot import snapshot
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import CASES, fault_of, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.sites.simulated import site_of
@@ -36,7 +36,7 @@ def libvirt_site() -> Inventory:
 def test_drill_verdicts_on_libvirt_match_those_on_proxmox(tmp_path: Path, family: str) -> None:
     verdicts = {}
     for name, site in (("pve", shared_site()), ("kvm", libvirt_site())):
-        world = World(site)
+        world = SimulatedSiteState(site)
         harness = Harness(tmp_path / name, world)
         verdicts[name] = harness.run(fault_of(family))
         assert world.drill_leftovers() == ()
@@ -46,18 +46,18 @@ def test_drill_verdicts_on_libvirt_match_those_on_proxmox(tmp_path: Path, family
 
 @pytest.mark.parametrize("family", ["reboot", "guest-reboot"])
 def test_drill_fails_when_a_libvirt_guest_stays_off(tmp_path: Path, family: str) -> None:
-    world = World(libvirt_site(), SimulatedFailures(never_returns=frozenset({"box"})))
+    world = SimulatedSiteState(libvirt_site(), SimulatedFailures(never_returns=frozenset({"box"})))
     assert Harness(tmp_path, world).run(fault_of(family)) == "fail"
 
 
 def test_drill_is_refused_when_another_libvirt_domain_has_the_guest_name(tmp_path: Path) -> None:
-    world = World(libvirt_site(), SimulatedFailures(replaced={"box": 0.0}))
+    world = SimulatedSiteState(libvirt_site(), SimulatedFailures(replaced={"box": 0.0}))
     with pytest.raises(Refusal, match=r"qemu box is not box"):
         Harness(tmp_path, world).run(fault_of("guest-stop"))
     assert world.bitten == []
 
 
-def without_k1(world: World) -> SiteDrivers:
+def without_k1(world: SimulatedSiteState) -> SiteDrivers:
     """Its owner has not written down one of the domains."""
     whole = libvirt_site()
     assert whole.dns is not None
@@ -73,14 +73,14 @@ def without_k1(world: World) -> SiteDrivers:
         return seen.model_copy(update={"guests": known, "dns_answers": asked})
 
     site = replace(site_of(world), inventory=inventory, facts=facts)
-    return replace(site, probes=lambda: SimulatedProbes(world, frozenset({"guest/k1"})))
+    return replace(site, probes=lambda: SimulatedProbeRunner(world, frozenset({"guest/k1"})))
 
 
 @pytest.mark.parametrize("returns", [True, False])
 def test_drill_fails_when_an_undeclared_libvirt_domain_does_not_restart(
     tmp_path: Path, *, returns: bool
 ) -> None:
-    world = World(
+    world = SimulatedSiteState(
         libvirt_site(), SimulatedFailures(never_returns=frozenset() if returns else {"k1"})
     )
     harness = Harness(tmp_path, world, without_k1(world))

@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.errors import DriverError, Refusal
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import CASES, fault_of, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.invariants.drill_evidence import seen
@@ -56,7 +56,10 @@ def test_drill_fails_and_reverts_its_fault_when_maas_stops_responding(
 @pytest.mark.parametrize("reason", REASONS.values(), ids=REASONS)
 def test_drill_is_refused_while_maas_does_not_answer(reason: str, tmp_path: Path) -> None:
     harness = Harness(
-        tmp_path, World(shared_site(), SimulatedFailures(maas_refuses={reason: (0.0, FOR_EVER)}))
+        tmp_path,
+        SimulatedSiteState(
+            shared_site(), SimulatedFailures(maas_refuses={reason: (0.0, FOR_EVER)})
+        ),
     )
     with pytest.raises(Refusal, match=re.escape(reason)):
         harness.run(fault_of("service-restart"))
@@ -69,7 +72,7 @@ def test_drill_is_refused_while_maas_reports_dhcpd_as_dead(
     dead = WELL.model_copy(update={"racks": seen((rack("dead"),))})
     monkeypatch.setattr("blackstart.practice.simulation.snapshot.QUIET_MAAS", dead)
     with pytest.raises(Refusal, match="MAAS reports dhcpd on maas as dead"):
-        Harness(tmp_path, World(shared_site())).run(fault_of("service-restart"))
+        Harness(tmp_path, SimulatedSiteState(shared_site())).run(fault_of("service-restart"))
 
 
 def test_drill_passes_when_maas_recovers_in_time(tmp_path: Path) -> None:
@@ -99,7 +102,10 @@ def test_image_import_fault_is_reverted_even_when_maas_stops_answering(
 @pytest.mark.parametrize("reason", REASONS.values(), ids=REASONS)
 def test_image_import_is_not_started_when_maas_does_not_answer(reason: str, tmp_path: Path) -> None:
     harness = Harness(
-        tmp_path, World(shared_site(), SimulatedFailures(maas_refuses={reason: (0.0, FOR_EVER)}))
+        tmp_path,
+        SimulatedSiteState(
+            shared_site(), SimulatedFailures(maas_refuses={reason: (0.0, FOR_EVER)})
+        ),
     )
     with pytest.raises(DriverError, match=re.escape(reason)):
         harness.run(fault_of("image-sync"))

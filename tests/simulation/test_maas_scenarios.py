@@ -11,7 +11,7 @@ import pytest
 from blackstart.drills.engine import DrillFailed, DrillUnproven
 from blackstart.plugin.targets import SERVING
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.harness import Harness
 from tests.support.drills.maas_scenarios import (
     MAAS_OUTAGE,
@@ -34,7 +34,7 @@ TARGETS = {
 
 def run(root: Path, name: str, target: str, **lies: Any) -> Harness:
     """One scenario on one target; what it says is in the harness's journal."""
-    harness = Harness(root, World(site(), SimulatedFailures(**lies)))
+    harness = Harness(root, SimulatedSiteState(site(), SimulatedFailures(**lies)))
     with suppress(DrillFailed, DrillUnproven):
         SCENARIOS[name](harness.drill(budget_s=900.0), target)
     return harness
@@ -148,6 +148,8 @@ def test_additional_maas_controller_gets_maas_drills_but_no_dhcp_drills() -> Non
 
 def test_dns_outage_passes_on_a_site_with_one_name_server(tmp_path: Path) -> None:
     dns = site().dns.model_copy(update={"servers": {"dns1": site().dns.servers["dns1"]}})
-    harness = Harness(tmp_path, World(site().model_copy(update={"dns": dns, "never_down": {}})))
+    harness = Harness(
+        tmp_path, SimulatedSiteState(site().model_copy(update={"dns": dns, "never_down": {}}))
+    )
     SCENARIOS["test_name_server_away"](harness.drill(budget_s=900.0), "dns1")
     assert harness.verdict() == "pass"

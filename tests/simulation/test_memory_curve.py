@@ -7,8 +7,8 @@ from xml.etree.ElementTree import fromstring
 
 from blackstart import fill_memory
 from blackstart.drills.engine.memory_watch import PERIOD_S, MemorySampler
-from blackstart.drills.faults.base import FaultPlan, Reversibility
-from blackstart.drills.faults.memory_fill import UnmountMemoryFiller
+from blackstart.drills.faults.base import FaultPlan, FaultReversibility
+from blackstart.drills.faults.memory_fill import UnmountMemoryFillerStep
 from blackstart.errors import TimedOut
 from blackstart.model.outages.memory_samples import MemorySample, MemorySeries
 from blackstart.model.outages.samples import ProbeSample, ProbeSeries
@@ -19,7 +19,7 @@ from blackstart.reports.drill.terminal import lines
 from tests.support.drills.service_drills import drill, run_to_end
 from tests.support.hosts.scripted_runner import scripted
 
-PLAN = FaultPlan("memory", "a1", Reversibility.REVERSIBLE, (), ())
+PLAN = FaultPlan("memory", "a1", FaultReversibility.REVERSIBLE, (), ())
 
 
 class Entries(list):
@@ -88,7 +88,7 @@ def test_pressure_is_the_stalled_share_of_the_time_since_the_last_answer():
     site, _ = scripted({"pressure": lambda: next(answers)})
     entries = Entries()
     watch = MemorySampler(
-        site, replace(PLAN, undo=(UnmountMemoryFiller(path="/run/blackstart/a"),)), entries
+        site, replace(PLAN, undo=(UnmountMemoryFillerStep(path="/run/blackstart/a"),)), entries
     )
     watch.start()
     site.clock.sleep(2.2 * PERIOD_S)

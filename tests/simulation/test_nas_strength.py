@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.engine import DrillUnproven
-from blackstart.drills.engine.strength import FaultBlockDuration, TunedFault, tune
+from blackstart.drills.engine.strength import FaultBlockDuration, ParameterizedFault, tune
 from blackstart.drills.faults.base import Fault
 from blackstart.drills.faults.nas import (
     block_ports_on_nas,
@@ -24,8 +24,8 @@ from blackstart.model.site.consent_entry import Consent
 from blackstart.model.site.inventory import Inventory
 from blackstart.plugin.targets import SERVING
 from blackstart.practice.simulation import world as simulation
-from blackstart.practice.simulation.host import SimulatedUnit
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.host import SimulatedSystemdUnit
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.summary import write_summary
 from tests.support.drills.fault_families import CASES, promises
 from tests.support.drills.harness import Harness
@@ -47,7 +47,7 @@ def site_with(*protocols: str, **keys: object) -> Inventory:
     return site.model_copy(update={"mounts": mounts, "nodes": {**site.nodes, "nas1": nas}})
 
 
-def tuned(harness: Harness, fault: Fault, **settings: Value) -> TunedFault:
+def tuned(harness: Harness, fault: Fault, **settings: Value) -> ParameterizedFault:
     terms = replace(harness.drill().options, duration="auto", settings=settings)
     return tune(harness.site, terms, fault, FaultBlockDuration(open_ended=False))
 
@@ -89,25 +89,28 @@ def test_default_outage_is_realistic_within_the_consent(
     tmp_path: Path, keys: dict, strength: str, untested: tuple[str, ...]
 ) -> None:
     fault = tuned(
-        Harness(tmp_path, World(site_with("nfs", "smb", **keys))), stop_nas_file_server("nas1")
+        Harness(tmp_path, SimulatedSiteState(site_with("nfs", "smb", **keys))),
+        stop_nas_file_server("nas1"),
     )
     assert (fault.strength.describe(), fault.strength.untested) == (strength, untested)
 
 
 def test_suggested_consent_covers_the_timeout_of_the_protocol_that_it_adds(tmp_path: Path) -> None:
-    fault = tuned(Harness(tmp_path, World(site_with("nfs", "smb"))), stop_nas_file_server("nas1"))
+    fault = tuned(
+        Harness(tmp_path, SimulatedSiteState(site_with("nfs", "smb"))), stop_nas_file_server("nas1")
+    )
     assert fault.unconsented == {"protocols": ("nfs", "smb"), "duration": 240}
 
 
 def test_twin_gets_every_protocol_for_the_full_length(tmp_path: Path) -> None:
-    harness = Harness(tmp_path, World(site_with("nfs", "smb")))
+    harness = Harness(tmp_path, SimulatedSiteState(site_with("nfs", "smb")))
     harness.site = replace(harness.site, twin=True)
     fault = tuned(harness, stop_nas_file_server("nas1"))
     assert (fault.strength.describe(), fault.unconsented) == ("duration=4m protocols=nfs,smb", {})
 
 
 def test_default_outage_outlasts_the_last_reboot_drill(tmp_path: Path) -> None:
-    harness = Harness(tmp_path, World(site_with("nfs", **BOTH)))
+    harness = Harness(tmp_path, SimulatedSiteState(site_with("nfs", **BOTH)))
     assert tuned(harness, stop_nas_file_server("nas1")).strength.context == ""
     assert harness.run(reboot("nas1"), name="reboot") == "pass"
     write_summary(harness.drills / "reboot")
@@ -117,7 +120,7 @@ def test_default_outage_outlasts_the_last_reboot_drill(tmp_path: Path) -> None:
 
 
 def test_nas_stop_stops_both_protocols_and_is_observed_on_each(tmp_path: Path) -> None:
-    world = World(site_with("nfs", "smb", **BOTH))
+    world = SimulatedSiteState(site_with("nfs", "smb", **BOTH))
     harness = Harness(tmp_path, world)
     assert run(harness, stop_nas_file_server("nas1"), duration=5.0) == "pass"
     (active,) = harness.journal().of("fault.active")
@@ -129,22 +132,22 @@ def test_nas_stop_stops_both_protocols_and_is_observed_on_each(tmp_path: Path) -
 def test_nas_stop_is_unproven_if_smb_sessions_survive(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    world = World(site_with("nfs", "smb", **BOTH))
-    world.hosts["nas1"].units["survivor.service"] = SimulatedUnit()
+    world = SimulatedSiteState(site_with("nfs", "smb", **BOTH))
+    world.hosts["nas1"].units["survivor.service"] = SimulatedSystemdUnit()
     monkeypatch.setitem(simulation.SERVING, "smb", ("survivor.service",))
     with pytest.raises(DrillUnproven, match="mount/smb on a2 still answers"):
         run(Harness(tmp_path, world), stop_nas_file_server("nas1"))
 
 
 def test_setting_selects_one_protocol(tmp_path: Path) -> None:
-    harness = Harness(tmp_path, World(site_with("nfs", "smb", **BOTH)))
+    harness = Harness(tmp_path, SimulatedSiteState(site_with("nfs", "smb", **BOTH)))
     plan = tuned(harness, block_ports_on_nas("nas1"), protocols=("smb",)).fault.plan(harness.site)
     assert [change.port for change in changes_of(plan)] == [445, 139]
     assert plan.blast_radius == ("mount/smb",)
 
 
 def test_plain_consent_refuses_a_setting_for_smb(tmp_path: Path) -> None:
-    world = World(site_with("nfs", "smb"))
+    world = SimulatedSiteState(site_with("nfs", "smb"))
     with pytest.raises(Refusal, match="does not allow protocols=smb"):
         run(Harness(tmp_path, world), stop_nas_file_server("nas1"), protocols=("smb",))
     assert world.bitten == []
@@ -160,7 +163,7 @@ def test_plain_consent_refuses_a_setting_for_smb(tmp_path: Path) -> None:
 def test_protocol_without_a_mount_is_rejected(
     tmp_path: Path, protocol: str, settings: dict, error: str
 ) -> None:
-    harness = Harness(tmp_path, World(site_with(protocol)))
+    harness = Harness(tmp_path, SimulatedSiteState(site_with(protocol)))
     with pytest.raises(Rejected, match=error):
         tuned(harness, stop_nas_file_server("nas1"), **settings).fault.plan(harness.site)
 
@@ -178,7 +181,7 @@ def test_released_rack_inventory_plans_the_same_nas_faults(
     tmp_path: Path, file: str, consented: set[str]
 ) -> None:
     site = load(ROOT / "tests/released/524ef6c2" / file)
-    harness = Harness(tmp_path, World(site))
+    harness = Harness(tmp_path, SimulatedSiteState(site))
     assert SERVING["nas"](site) == SERVING["nfs"](site) == ["nas1"]
     assert {name for name in site.may_break("nas1") if name.startswith("nas-")} == consented
     expected = {
@@ -199,14 +202,15 @@ def test_rack_outage_lasts_two_minutes_and_leaves_nothing_untested(
     tmp_path: Path, file: str
 ) -> None:
     fault = tuned(
-        Harness(tmp_path, World(load(ROOT / "inventory" / file))), stop_nas_file_server("nas1")
+        Harness(tmp_path, SimulatedSiteState(load(ROOT / "inventory" / file))),
+        stop_nas_file_server("nas1"),
     )
     assert (fault.hold_s, fault.strength.untested) == (120, ())
 
 
 @pytest.mark.parametrize("protocol", ["smb", "nfs"])
 def test_plan_shows_the_stall_and_warns_only_of_a_mount_that_fails(tmp_path, protocol):
-    harness = Harness(tmp_path, World(site_with(protocol, protocols=[protocol])))
+    harness = Harness(tmp_path, SimulatedSiteState(site_with(protocol, protocols=[protocol])))
     drill, fault = harness.drill(plan_only=True), block_ports_on_nas("nas1")
     drill.options = replace(drill.options, duration="auto")
     with drill.fault(fault):

@@ -11,7 +11,7 @@ import pytest
 from blackstart.errors import BlackstartError, Refusal
 from blackstart.loader.inventory import parse
 from blackstart.model.site.inventory import Inventory
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import CASES, fault_of
 from tests.support.drills.harness import Harness
 from tests.support.sites.nas_without_ssh import site
@@ -25,7 +25,7 @@ def closed_site() -> Inventory:
     return parse(text.replace("role: nas", "role: nas\n    ssh: none"), "closed.yaml")
 
 
-def harness(root: Path, world: World) -> Harness:
+def harness(root: Path, world: SimulatedSiteState) -> Harness:
     return Harness(root, world, site(world))
 
 
@@ -33,7 +33,7 @@ def harness(root: Path, world: World) -> Harness:
 def test_drill_on_a_site_whose_nas_has_no_ssh_passes_and_lists_what_was_not_checked(
     tmp_path: Path, family: str
 ) -> None:
-    world = World(closed_site())
+    world = SimulatedSiteState(closed_site())
     here = harness(tmp_path, world)
     assert here.run(fault_of(family)) == "pass"
     assert world.bitten
@@ -54,7 +54,7 @@ def test_drill_on_a_site_whose_nas_has_no_ssh_passes_and_lists_what_was_not_chec
 
 
 def test_drill_is_refused_when_a_nas_without_ssh_does_not_serve_its_mounts(tmp_path: Path) -> None:
-    world = World(closed_site())
+    world = SimulatedSiteState(closed_site())
     world.hosts["nas1"].exported = set()
     with pytest.raises(Refusal, match="these mounts from nas1 do not respond: /mnt/media on a2"):
         harness(tmp_path, world).run(fault_of("reboot"))
@@ -63,7 +63,7 @@ def test_drill_is_refused_when_a_nas_without_ssh_does_not_serve_its_mounts(tmp_p
 
 @pytest.mark.parametrize("family", ["nas-stop", "nas-stale", "cold-start"])
 def test_faults_are_never_injected_on_a_nas_without_ssh(tmp_path: Path, family: str) -> None:
-    world = World(closed_site())
+    world = SimulatedSiteState(closed_site())
     with pytest.raises(BlackstartError, match="nas1"):
         harness(tmp_path, world).run(fault_of(family))
     assert world.bitten == []

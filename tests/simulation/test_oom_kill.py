@@ -11,7 +11,7 @@ from blackstart.drills.engine import DrillFailed
 from blackstart.errors import ScenarioError
 from blackstart.loader.inventory import load
 from blackstart.model.faults.service_target import ServiceTarget
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import lines
 from tests.support.drills.harness import Harness
@@ -22,7 +22,7 @@ STAYS_DOWN = frozenset({SERVICE.name})
 
 
 def drill(tmp_path, fault, lies=None):
-    harness = Harness(tmp_path, World(load(FILE), lies))
+    harness = Harness(tmp_path, SimulatedSiteState(load(FILE), lies))
     made = harness.drill()
     made.site = replace(made.site, simulated=True)
     return harness, made, made.fault(fault)
@@ -54,7 +54,7 @@ def test_oom_kill_fails_and_starts_the_service_when_it_stays_down(tmp_path):
 @pytest.mark.parametrize("by_dead_man", [True, False], ids=["dead-man", "recover"])
 def test_killed_service_is_started_when_blackstart_dies(tmp_path, by_dead_man):
     lies = SimulatedFailures(stays_down=STAYS_DOWN, deadman_idle=not by_dead_man)
-    harness = Harness(tmp_path, World(load(FILE), lies))
+    harness = Harness(tmp_path, SimulatedSiteState(load(FILE), lies))
     plan = run_to_open_fault(harness, oom_kill(SERVICE))
     assert harness.world.differences_from_initial_state()
     if by_dead_man:

@@ -16,7 +16,7 @@ from blackstart.drills.engine import DrillFailed
 from blackstart.errors import InventoryError, Refusal
 from blackstart.loader.inventory import load, parse
 from blackstart.model.outages.subjects import subjects_of
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.command_line import run
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
@@ -174,7 +174,7 @@ def test_deadman_timer_or_recover_restores_a_node_when_blackstart_dies_after_inj
         stays_down=frozenset({"docker.service"} if make is fill_memory_until_oom else ()),
         deadman_idle=not by_dead_man,
     )
-    harness = Harness(tmp_path, World(load(FILE), lies))
+    harness = Harness(tmp_path, SimulatedSiteState(load(FILE), lies))
     plan = run_to_open_fault(harness, make("box"))
     assert harness.world.differences_from_initial_state()
     if by_dead_man:

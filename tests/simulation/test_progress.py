@@ -10,7 +10,7 @@ import pytest
 from blackstart.drills.engine import DrillFailed
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.copies.rehearsal_scenario import SCENARIO, TURN
 from tests.support.copies.upgrade_scenario import (
     Told,
@@ -25,7 +25,7 @@ def test_restore_test_progress_names_the_restored_guest_and_the_service_it_waits
     tmp_path: Path,
 ) -> None:
     lies = LiesOfCopies(never_answers=frozenset({"dns1"}))
-    harness = Harness(tmp_path, World(shared_site(), lies))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site(), lies))
     with suppress(DrillFailed):
         SCENARIO["test_restore"](harness.drill(budget_s=900.0), TURN)
     notes = harness.watcher.notes
@@ -54,7 +54,7 @@ def test_long_drill_wait_repeatedly_prints_the_awaited_condition_and_the_recover
         return False
 
     monkeypatch.setattr("blackstart.drills.engine.reminder.EVERY_S", 2.0)
-    harness = Harness(tmp_path, World(shared_site()))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
     drill = harness.drill()
     with drill.fault(reboot("a1")):
         drill.recovers(guests_boot("a1"))

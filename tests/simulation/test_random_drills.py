@@ -14,10 +14,10 @@ import pytest
 
 from blackstart.drills.engine import Drill
 from blackstart.drills.safety.halt import halt, resume
-from blackstart.drills.safety.journal import Journal, JournalEntry
+from blackstart.drills.safety.journal import DrillJournal, DrillJournalEntry
 from blackstart.errors import BlackstartError
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.drills.kill_points import scratch
@@ -40,15 +40,15 @@ def root() -> Iterator[Path]:
 @contextmanager
 def halting(harness: Harness, step: str | None) -> Iterator[None]:
     """Somebody halts once a step has been written."""
-    original = Journal.write
+    original = DrillJournal.write
 
-    def write(journal: Journal, written: str, **data: Any) -> JournalEntry:
+    def write(journal: DrillJournal, written: str, **data: Any) -> DrillJournalEntry:
         entry = original(journal, written, **data)
         if written == step:
             halt(harness.leases, "lab", "drawn")
         return entry
 
-    with patch.object(Journal, "write", write):
+    with patch.object(DrillJournal, "write", write):
         yield
     resume(harness.leases, "lab")
 
@@ -69,7 +69,7 @@ def run(harness: Harness, drawn: Drawn) -> str:
         return "refused"
 
 
-def no_false_pass(world: World, drawn: Drawn, harness: Harness) -> None:
+def no_false_pass(world: SimulatedSiteState, drawn: Drawn, harness: Harness) -> None:
     """What must be so in the world itself when a drill says pass."""
     assert world.bitten, "nothing was broken"
     assert not world.differences_from_initial_state(), (
@@ -81,7 +81,7 @@ def no_false_pass(world: World, drawn: Drawn, harness: Harness) -> None:
     assert not harness.open()
 
 
-def no_loose_end(world: World, harness: Harness) -> None:
+def no_loose_end(world: SimulatedSiteState, harness: Harness) -> None:
     """Nothing is left, or it is in a journal, and ``recover`` closes it or says that it cannot."""
     if not harness.open():
         assert not world.drill_leftovers(), f"left, and nothing is open: {world.drill_leftovers()}"
@@ -110,7 +110,7 @@ def no_loose_end(world: World, harness: Harness) -> None:
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_random_drill_never_passes_falsely_and_leaves_nothing_behind(seed: int, root: Path) -> None:
     drawn = draw(seed)
-    world = World(shared_site(), drawn.lies)
+    world = SimulatedSiteState(shared_site(), drawn.lies)
     harness = Harness(root, world)
     verdict = run(harness, drawn)
     VERDICTS[verdict] += 1

@@ -17,8 +17,8 @@ from blackstart.drills.faults.registry import changes_of
 from blackstart.drills.safety.journal import FILE_NAME
 from blackstart.errors import JournalError
 from blackstart.loader.inventory import load
-from blackstart.model.faults.undo import RedeployComposeProject
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.model.faults.undo import RedeployComposeProjectStep
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, site_for
 from tests.support.drills.harness import Harness
 from tests.support.drills.released_faults import leave_open
@@ -36,7 +36,7 @@ def released_plans(version):
 def accept_redeploy_without_project_name(world, plan):
     """5f579ac named only the directory. Simulated Docker knows the project by its name."""
     for old in plan.undo:
-        if isinstance(old, RedeployComposeProject) and old.project is None:
+        if isinstance(old, RedeployComposeProjectStep) and old.project is None:
             assert old.command() in plan.manual_undo_commands[-1], (
                 "not the command that this release printed"
             )
@@ -60,7 +60,7 @@ def test_fixtures_hold_a_stored_fault_plan_for_every_fault_type_of_every_release
 )
 def test_recover_reverts_a_fault_from_a_plan_stored_by_an_earlier_release(family, stored, tmp_path):
     # Only recover may undo the fault, and no release held a unit down.
-    world = World(
+    world = SimulatedSiteState(
         site_for(family), SimulatedFailures(deadman_idle=True, swallowed=frozenset({"hold-unit"}))
     )
     harness, plan = Harness(tmp_path, world), PLAN.validate_python(stored)
@@ -85,7 +85,7 @@ def test_recover_reverts_a_fault_from_a_plan_stored_by_an_earlier_release(family
 
 def test_recover_does_not_mark_a_fault_as_reverted_when_its_undo_step_is_unknown(tmp_path):
     stored = next(row["plan"] for row in released_plans("5f579ac") if row["family"] == "nas-block")
-    harness = Harness(tmp_path, World(site_for("nas-block")))
+    harness = Harness(tmp_path, SimulatedSiteState(site_for("nas-block")))
     leave_open(harness, {**stored, "undo": [{"kind": "of-a-later-version"}]})
     assert harness.recover() == ()
     with pytest.raises(JournalError, match="plan cannot be read"):
@@ -103,7 +103,7 @@ def test_recover_reverts_the_fault_in_an_earlier_releases_journal_that_ends_at_i
         steps = [json.loads(line)["step"] for line in lines]
         if "fault.injecting" not in steps:
             continue
-        harness = Harness(tmp_path / journal.parent.name, World(inventory))
+        harness = Harness(tmp_path / journal.parent.name, SimulatedSiteState(inventory))
         (harness.drills / "killed").mkdir(parents=True)
         kept = lines[: steps.index("fault.injecting") + 1]
         (harness.drills / "killed" / FILE_NAME).write_text("".join(kept))

@@ -17,7 +17,7 @@ from blackstart.copies.rehearsal.model import RestoreBatch
 from blackstart.drills.engine import DrillFailed, DrillUnproven
 from blackstart.drills.engine.forecasting import describe_drill_for_forecast
 from blackstart.drills.faults.reboot import reboot
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.copies.rehearsal_scenario import SCENARIO, SCENARIOS, TURN
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.guest_copies import CUT_OFF, LiesOfCopies
@@ -33,7 +33,7 @@ def rehearsed(
     site = shared_site()
     backups = site.backups.model_copy(update={"restore_budget": budget_s})
     harness = Harness(
-        root, World(site.model_copy(update={"backups": backups}), LiesOfCopies(**lies))
+        root, SimulatedSiteState(site.model_copy(update={"backups": backups}), LiesOfCopies(**lies))
     )
     scenario = SCENARIO["test_restore"] if turn.lost is None else LOST["test_node_lost"]
     with suppress(DrillFailed, DrillUnproven):
@@ -59,7 +59,7 @@ def test_restore_test_passes_when_the_restored_guests_boot_and_serve(tmp_path: P
 def test_forecast_input_lists_the_restored_guests_for_a_restore_test_and_none_for_a_reboot(
     tmp_path: Path,
 ) -> None:
-    harness = Harness(tmp_path, World(shared_site(), LiesOfCopies()))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site(), LiesOfCopies()))
     for fault, guests in ((restore_and_start_guests(TURN), ("box", "dns1")), (reboot("a1"), ())):
         plan = fault.plan(harness.site)
         assert describe_drill_for_forecast(harness.drill().options, [fault], plan).copies == guests

@@ -19,8 +19,8 @@ import pytest
 from blackstart.drills.engine import DrillFailed, DrillUnproven
 from blackstart.drills.engine.clock import DrillAborted
 from blackstart.drills.faults.base import Fault
-from blackstart.drills.safety.journal import Journal
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.drills.safety.journal import DrillJournal
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, promises, shared_site
 from tests.support.drills.harness import Harness, Watcher
 from tests.support.drills.kill_points import scratch
@@ -104,7 +104,7 @@ class Run:
     disk: Disk = field(default_factory=Disk)
 
     def __post_init__(self) -> None:
-        world = World(
+        world = SimulatedSiteState(
             shared_site(), SimulatedFailures(deadman_idle=True, back_on_by=dict(BY_COMMAND))
         )
         self.harness = Harness(self.root, world, watcher=self.terminal)
@@ -189,16 +189,16 @@ def test_sighup_during_a_cold_start_leaves_no_machine_off(
 def test_fault_undo_is_sent_before_the_end_of_the_fault_is_logged_or_printed(root: Path) -> None:
     """A journal on a mount that hangs with the fault would otherwise never let it be sent."""
     run = Run(root, DRILLS["nas-block"]())
-    real, seen = Journal.write, []
+    real, seen = DrillJournal.write, []
 
-    def write(journal: Journal, step: str, **data: object) -> object:
+    def write(journal: DrillJournal, step: str, **data: object) -> object:
         seen.append((step, run.harness.world.hosts["nas1"].drops(None, 2049)))
         return real(journal, step, **data)
 
     def shown(terminal: Terminal, text: str) -> None:
         seen.append((text, run.harness.world.hosts["nas1"].drops(None, 2049)))
 
-    with patch.object(Journal, "write", write), patch.object(Terminal, "note", shown):
+    with patch.object(DrillJournal, "write", write), patch.object(Terminal, "note", shown):
         assert run.passes()
     steps = [step for step, _ in seen]
     held = steps.index("fault.held")
@@ -239,13 +239,13 @@ def test_error_while_writing_the_report_fails_the_run_but_the_journal_still_says
 def test_briefly_full_disk_leaves_a_valid_journal_and_an_unproven_drill(root: Path) -> None:
     """Only the lines that had no room are missing, and the drill says so."""
     run = Run(root, DRILLS["nas-block"]())
-    real = Journal.write
+    real = DrillJournal.write
 
-    def write(journal: Journal, step: str, **data: object) -> object:
+    def write(journal: DrillJournal, step: str, **data: object) -> object:
         run.disk.breaks_at = run.disk.written if step == "fault.held" else float("inf")
         return real(journal, step, **data)
 
-    with patch.object(Journal, "write", write):
+    with patch.object(DrillJournal, "write", write):
         assert not run.passes()
     assert "fault.held" not in run.harness.steps()
     assert run.harness.steps()[-1] == "drill.end"

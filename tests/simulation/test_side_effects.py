@@ -6,10 +6,10 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from blackstart.drills.faults.base import Confirmation, Reversibility
+from blackstart.drills.faults.base import FaultConfirmation, FaultReversibility
 from blackstart.drills.faults.service_base import ServiceFault
-from blackstart.model.faults.changes import StopUnit
-from blackstart.practice.simulation.world import World
+from blackstart.model.faults.changes import StopUnitStep
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
 from tests.support.hosts.fake_docker import EngineHost
@@ -27,7 +27,7 @@ class EngineStop(ServiceFault):
     name: str = "service-stop"
 
     def changes(self, site):
-        return (StopUnit(unit="docker.service"),)
+        return (StopUnitStep(unit="docker.service"),)
 
     def plan(self, site):
         plan = super().plan(self.engine.site)
@@ -38,16 +38,16 @@ class EngineStop(ServiceFault):
         self.engine.stop(*self.stops)
 
     def prove_active(self, site, plan):
-        return Confirmation(True, "stopped")
+        return FaultConfirmation(True, "stopped")
 
 
 @dataclass(frozen=True)
 class EngineRestart(EngineStop):
     name: str = "service-restart"
-    reversibility: Reversibility = Reversibility.SELF_HEALING
+    reversibility: FaultReversibility = FaultReversibility.SELF_HEALING
 
     def prove_healed(self, site, plan):
-        return Confirmation(True, "the engine runs")
+        return FaultConfirmation(True, "the engine runs")
 
 
 @pytest.fixture
@@ -57,7 +57,7 @@ def engine(tmp_path):
 
 @pytest.fixture
 def harness(tmp_path, engine):
-    simulated = Harness(tmp_path, World(shared_site()))
+    simulated = Harness(tmp_path, SimulatedSiteState(shared_site()))
     runner = simulated.site.runner
 
     class Runner:

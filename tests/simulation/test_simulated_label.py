@@ -11,7 +11,7 @@ import pytest
 from blackstart.drills.faults.reboot import reboot
 from blackstart.errors import Unproven, UsageError
 from blackstart.practice.simulation.drivers import simulated_site
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.allure_results import environment, write_result
 from blackstart.reports.drill.directory import RecordedDrill, read_directory
 from blackstart.reports.drill.files import write_files
@@ -27,7 +27,7 @@ from tests.support.sites.simulated import site_of
 
 
 def drill(root: Path, *, simulated: bool) -> RecordedDrill:
-    world = World(shared_site())
+    world = SimulatedSiteState(shared_site())
     harness = Harness(root, world, simulated_site(world) if simulated else site_of(world))
     assert harness.run(reboot("a1")) == "pass"
     write_files(harness.drills / "one", pictures=False)

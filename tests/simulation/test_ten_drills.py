@@ -37,12 +37,12 @@ from pathlib import Path
 import pytest
 sys.path.insert(0, {str(ROOT)!r})
 from blackstart.reports.drill import files
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.journal import DrillJournal
 from tests.support.sites.simulated import site_of
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 
 told = json.loads(Path("world.json").read_text())
-write = Journal.write
+write = DrillJournal.write
 
 def dying(journal, step, **data):
     entry = write(journal, step, **data)
@@ -50,12 +50,12 @@ def dying(journal, step, **data):
         os.kill(os.getpid(), signal.SIGKILL)
     return entry
 
-Journal.write = dying
+DrillJournal.write = dying
 files._draw = lambda *_: None
 
 @pytest.fixture(scope="session")
 def site(inventory):
-    world = World(inventory, SimulatedFailures(slow=told["slow"]))
+    world = SimulatedSiteState(inventory, SimulatedFailures(slow=told["slow"]))
     world.clock.epoch += told["day"] * 86400
     return site_of(world)
 """

@@ -19,7 +19,7 @@ from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.errors import Refusal
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.key_points import key_points_of
 from blackstart.reports.drill.summary import summarise
@@ -39,7 +39,7 @@ KEPT_GUARDS = {
 
 
 def on_twins(root: Path, lies: SimulatedFailures | None = None) -> Harness:
-    world = World(SITE, lies)
+    world = SimulatedSiteState(SITE, lies)
     return Harness(root, world, twins_of(world))
 
 
@@ -71,7 +71,7 @@ def test_open_fault_on_twins_blocks_neither_real_drills_nor_drills_on_new_twins(
 ) -> None:
     assert on_twins(tmp_path, NO_UNDO).run(STOP) == "fail"
     assert summarise(tmp_path / "drills/one").open_faults
-    real = Harness(tmp_path, World(SITE))
+    real = Harness(tmp_path, SimulatedSiteState(SITE))
     assert not list(real.leases.glob("*.open"))
     assert real.recover() == ()
     assert real.run(STOP, name="real") == "pass"
@@ -90,11 +90,11 @@ def test_drill_is_refused_on_twins_that_still_have_an_open_fault(tmp_path: Path)
 def test_twin_drill_ignores_the_real_sites_halt_and_lock_and_keeps_its_open_faults(
     tmp_path: Path,
 ) -> None:
-    real = Harness(tmp_path, World(SITE, NO_UNDO))
+    real = Harness(tmp_path, SimulatedSiteState(SITE, NO_UNDO))
     real.run(STOP, name="real")
     halt(real.leases, "lab", "guests are coming")
     registered = list(real.leases.glob("*.open"))
-    world = World(SITE)
+    world = SimulatedSiteState(SITE)
     newer_than_every_drill = replace(twins_of(world), made_at=4e9)
     with hold_site_lock("lab", "a real drill", real.site.clock, real.leases):
         assert Harness(tmp_path, world, newer_than_every_drill).run(STOP) == "pass"
@@ -105,7 +105,7 @@ def test_twin_drill_ignores_the_real_sites_halt_and_lock_and_keeps_its_open_faul
 def test_failed_undo_prints_recovery_commands_for_a_real_drill_but_not_for_a_twin_drill(
     twin: bool, tmp_path: Path
 ) -> None:
-    world = World(SITE, NO_UNDO)
+    world = SimulatedSiteState(SITE, NO_UNDO)
     harness = Harness(tmp_path, world, (twins_of if twin else site_of)(world))
     harness.run(STOP)
     shown = everything_shown(harness)
@@ -130,7 +130,7 @@ def test_twin_drill_whose_samples_cannot_be_saved_is_unproven_and_does_not_sugge
 
 
 def test_twin_drill_makes_no_forecast_and_writes_no_configuration_backup(tmp_path: Path) -> None:
-    world = World(SITE.model_copy(update={"backups": type(SITE.backups)()}))
+    world = SimulatedSiteState(SITE.model_copy(update={"backups": type(SITE.backups)()}))
     forecaster = Mock()
     twins = Harness(tmp_path, world, twins_of(world), forecaster=forecaster)
     assert twins.run(reboot("a1")) == "pass"

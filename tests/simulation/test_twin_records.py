@@ -21,7 +21,7 @@ from blackstart.errors import Unproven
 from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.practice.simulation.clock import EPOCH
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.allure_results import environment, write_result
 from blackstart.reports.drill.contents import load_report_contents
@@ -68,7 +68,7 @@ def drill(
     asserted: bool = True,
 ) -> Path:
     """Reboot a1 on the given day, and return the drill's directory."""
-    world = World(SITE, lies)
+    world = SimulatedSiteState(SITE, lies)
     world.reset_to_initial_state(EPOCH + day * 86400)
     harness = Harness(Path.cwd(), world, (twins_of if twin else site_of)(world))
     made, drills = harness.drill(SCENARIO, budget_s=1200), Path.cwd() / (into if twin else REAL)
@@ -234,7 +234,7 @@ def test_status_shows_a_failed_first_boot_of_twins_until_a_cold_start_drill_pass
     write_result(directory, Path("results"))
     assert packing.verify_pack(packing.pack(directory, made_at="", made_by="")).chain == ()
 
-    world = World(SITE)
+    world = SimulatedSiteState(SITE)
     world.reset_to_initial_state(time.time() + 60)
     harness, fault = Harness(Path.cwd(), world, twins_of(world)), cold_start("lab")
     made, drills = harness.drill("test_cold_start[lab]", budget_s=1200), Path.cwd() / TWINS

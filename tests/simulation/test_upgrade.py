@@ -17,7 +17,7 @@ from blackstart.copies.rehearsal.report import GuestUpgradeOutcome
 from blackstart.copies.rehearsal.steps import NOT_STARTED
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected, Unproven
-from blackstart.predict.upgrades.model import ContainerImage, Package
+from blackstart.predict.upgrades.model import ContainerImage, DebianPackage
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.evidence.page import page
@@ -250,7 +250,7 @@ def test_failing_guest_copy_is_unproven_when_its_dependency_failed_the_test_upgr
 def test_upgrade_rehearsal_restores_nothing_when_a_download_fails(
     tried: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    def refuse(_: Package) -> None:
+    def refuse(_: DebianPackage) -> None:
         raise Unproven("app has another digest")
 
     monkeypatch.setattr(upgrade_transfer, "fetch_package", refuse)

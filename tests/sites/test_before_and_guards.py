@@ -14,9 +14,9 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.connect import wiring
-from blackstart.drills.faults.base import FaultPlan, Reversibility
-from blackstart.drills.safety.guard import GUARDS, GuardContext, run_guards
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drills.faults.base import FaultPlan, FaultReversibility
+from blackstart.drills.safety.guard import GUARDS, SafetyGuardContext, run_guards
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.verify.verification import checks
 from tests.support.sites.ceph_site import ceph
 from tests.support.sites.editable_site import Lab
@@ -95,8 +95,10 @@ ROWS = {
 def refusals():
     """Return what the guards have against a reboot of pve1, on the site of ``before_reboot``."""
     with wiring.connect() as site:
-        plan = FaultPlan("reboot", "pve1", Reversibility.SELF_HEALING, (), (), nodes_down=("pve1",))
-        request = GuardContext(site, SimpleNamespace(waive={}), plan, site.facts())
+        plan = FaultPlan(
+            "reboot", "pve1", FaultReversibility.SELF_HEALING, (), (), nodes_down=("pve1",)
+        )
+        request = SafetyGuardContext(site, SimpleNamespace(waive={}), plan, site.facts())
         answers = run_guards(request, [guard for guard in GUARDS if guard.name in SHARED])
     return {answer.guard: answer.refusal for answer in answers if answer.blocks_drill}
 
@@ -131,7 +133,7 @@ def test_the_command_blocks_for_a_backup(tmp_path, monkeypatch):
         return subprocess.CompletedProcess(arguments, code, output.getvalue(), "")
 
     lab = Lab("proxmox-9-zfs", tmp_path, monkeypatch)
-    lab.hosts["pve1"]["programs"] = SectionOutput(("restic",))
+    lab.hosts["pve1"]["programs"] = ScriptSectionOutput(("restic",))
     monkeypatch.setattr(checks, "_run_pytest", run_pytest)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "lab.yaml").write_text(yaml.safe_dump(lab.document))

@@ -24,12 +24,12 @@ from blackstart.drills.engine.undeclared import (
     with_undeclared_guests_after,
     with_undeclared_guests_before,
 )
-from blackstart.drills.faults.base import FaultPlan, Reversibility
+from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.nothing_else_changed import nothing_else_changed
-from blackstart.drills.safety.guard import GuardContext, run_guards
+from blackstart.drills.safety.guard import SafetyGuardContext, run_guards
 from blackstart.drivers.proxmox import pvesh
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Rejected
 from tests.support.sites import site_loader
@@ -109,10 +109,12 @@ def drill(document, node, meanwhile=lambda: None):
     """Ask the guards of a reboot, and compare the facts around ``meanwhile``."""
     with wiring.connect(inventory_of(document), purpose="drills") as site:
         radius = (node, *site.inventory.guests_of(node))
-        plan = FaultPlan("reboot", node, Reversibility.SELF_HEALING, radius, (), nodes_down=(node,))
+        plan = FaultPlan(
+            "reboot", node, FaultReversibility.SELF_HEALING, radius, (), nodes_down=(node,)
+        )
         plan = add_running_guests_to_plan(site, plan)
         before = with_undeclared_guests_before(site.inventory, site.facts(), [plan])
-        request = GuardContext(site, SimpleNamespace(waive={}), plan, before)
+        request = SafetyGuardContext(site, SimpleNamespace(waive={}), plan, before)
         if refusals := [it.refusal for it in run_guards(request, ASKED_GUARDS) if it.blocks_drill]:
             return "refused", "; ".join(refusals)
         meanwhile()
@@ -289,7 +291,7 @@ def test_containers_outside_compose_must_run_again(monkeypatch, returns):
     document = yaml.safe_load((path / "inventory.yaml").read_text())
     document.pop("compose", None)
     said = site_loader.host("docker1", "192.0.2.21", path / "docker1.look") | {
-        "kinds": SectionOutput()
+        "kinds": ScriptSectionOutput()
     }
     runner = site_loader.Runner({"docker1": said})
     monkeypatch.setattr(SshRunner, "run", lambda _, *given, **more: runner.run(*given, **more))
@@ -297,7 +299,7 @@ def test_containers_outside_compose_must_run_again(monkeypatch, returns):
     def reboot():
         if not returns:
             lines = (it.replace('db-1","running', 'db-1","exited') for it in said["docker"].lines)
-            said["docker"] = SectionOutput(tuple(lines))
+            said["docker"] = ScriptSectionOutput(tuple(lines))
 
     verdict, reason = drill(document, "docker1", reboot)
     assert verdict == ("pass" if returns else "fail"), reason

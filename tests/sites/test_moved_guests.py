@@ -7,9 +7,9 @@ import pytest
 from blackstart.connect import wiring
 from blackstart.drills.engine.preflight import with_present_placement
 from blackstart.drills.engine.undeclared import add_running_guests_to_plan
-from blackstart.drills.faults.base import FaultPlan, Reversibility
+from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.drills.faults.guest_stop import stop_guest
-from blackstart.drills.safety.guard import GuardContext, run_guards
+from blackstart.drills.safety.guard import SafetyGuardContext, run_guards
 from blackstart.model.outages.impact import impact
 from blackstart.model.outages.operation import parse_act
 from blackstart.predict.forecast.collect import calculate_expectation
@@ -40,7 +40,9 @@ def migrate(lab, **config):
 
 def plan_reboot(site, node):
     radius = (node, *site.inventory.guests_of(node))
-    plan = FaultPlan("reboot", node, Reversibility.SELF_HEALING, radius, (), nodes_down=(node,))
+    plan = FaultPlan(
+        "reboot", node, FaultReversibility.SELF_HEALING, radius, (), nodes_down=(node,)
+    )
     return add_running_guests_to_plan(site, plan)
 
 
@@ -68,7 +70,7 @@ def test_locked_guest_blocks_the_reboot_of_its_present_node(lab, pytester):
     }
     assert "guest_is_not_locked" in blockers["pve1"] - blockers["pve2"]
     with wiring.connect(inventory_of(lab.declared), purpose="drills") as site:
-        request = GuardContext(
+        request = SafetyGuardContext(
             site, SimpleNamespace(waive={}), plan_reboot(site, "pve1"), site.facts()
         )
         (refusal,) = (

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.connect import wiring
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.loader.inventory import load
 from blackstart.model.outages.operation import parse_act
 from blackstart.model.results.applicability import apply_not_applicable
@@ -80,10 +80,10 @@ def test_a_reboot_is_warned_of_a_mount_that_hangs(
 ) -> None:
     path, healthy = site_loader.HERE / "truenas", site_loader.host
 
-    def without_its_nas(name: str, address: str, file: Path) -> dict[str, SectionOutput]:
+    def without_its_nas(name: str, address: str, file: Path) -> dict[str, ScriptSectionOutput]:
         said = healthy(name, address, file)
         lines = (line.replace(". /mnt/", "lost /mnt/") for line in said["content"].lines)
-        return said | {"content": SectionOutput(tuple(lines))}
+        return said | {"content": ScriptSectionOutput(tuple(lines))}
 
     monkeypatch.setattr(site_loader, "host", without_its_nas)
     monkeypatch.setattr(wiring, "connect", lambda *_, **__: site_loader.connect(path))

@@ -9,14 +9,14 @@ from pathlib import Path
 
 from blackstart.cli.twins.options import TwinOptions
 from blackstart.cli.twins.progress import TwinProgressDisplay, TwinStatus
-from blackstart.cli.twins.trials import TrialThreads, new_settings, trial_factory
+from blackstart.cli.twins.trials import TwinTrialThreads, new_settings, trial_factory
 from blackstart.connect.access import ssh_runner, ssh_targets
 from blackstart.copies.twin import shell
 from blackstart.copies.twin.loss import TwinRegression
 from blackstart.copies.twin.trial import READING, TwinRunSettings, TwinTrial
-from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
+from blackstart.copies.twin.upgrade.modifying import ModifyingTwinTrial
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.suites.model import Suite
+from blackstart.observe.suites.model import PytestSuite
 
 POLL_S = 0.5
 
@@ -29,7 +29,7 @@ def run_trials(  # noqa: PLR0913
     here: Collection[str],
     records: Path,
     run_checks: Callable[[], Inventory],
-) -> list[ModifyingTrial]:
+) -> list[ModifyingTwinTrial]:
     """Run a trial for each host in a thread, and meanwhile call ``run_checks``.
 
     The checks stay in the calling thread, which gets Ctrl-C. Their exception is raised at once.
@@ -45,9 +45,9 @@ def run_trials(  # noqa: PLR0913
         new = trial_factory(options, display.echo)
         trials = [new(name, targets[name], runner, settings) for name in names]
         for trial in trials:
-            trial.suites = [Suite((path,)) for path in options.suites]
+            trial.suites = [PytestSuite((path,)) for path in options.suites]
         with display.showing(lambda: [*map(TwinStatus.of, trials)]):
-            threads = TrialThreads(trials)
+            threads = TwinTrialThreads(trials)
             # On a small host, the checks would time out while its state is read.
             time.sleep(POLL_S)
             while any(it.stage == READING for it in trials):

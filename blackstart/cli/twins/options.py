@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 import click
 
 from blackstart.cli import verify_change
-from blackstart.copies.twin.change.model import ChangeCommand
+from blackstart.copies.twin.change.model import TwinChangeCommand
 from blackstart.errors import UsageError
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -31,7 +31,7 @@ class TwinOptions:
     cache: Path | None
     upgrade: bool = False
     release: str = ""
-    change: ChangeCommand | None = None
+    change: TwinChangeCommand | None = None
     suites: tuple[Path, ...] = ()
     engine: str | None = None
     races: bool = False

@@ -13,7 +13,7 @@ from blackstart.cli.twins.options import TwinOptions
 from blackstart.copies.twin import emulator, findings
 from blackstart.copies.twin.change import findings as change_findings
 from blackstart.copies.twin.change import suites
-from blackstart.copies.twin.change.trial import ChangeTrial
+from blackstart.copies.twin.change.trial import TwinChangeTrial
 from blackstart.copies.twin.coverage import assess_twin, coverage_document
 from blackstart.copies.twin.guests.trials import boot_guests
 from blackstart.copies.twin.loss import BOOTS, CLAIMS
@@ -21,8 +21,8 @@ from blackstart.copies.twin.races.report import summary_lines
 from blackstart.copies.twin.races.trial import find_races
 from blackstart.copies.twin.trial import TwinRunSettings, TwinTrial
 from blackstart.copies.twin.upgrade import findings as upgrade_findings
-from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
-from blackstart.copies.twin.upgrade.trial import UpgradeTrial
+from blackstart.copies.twin.upgrade.modifying import ModifyingTwinTrial
+from blackstart.copies.twin.upgrade.trial import TwinUpgradeTrial
 from blackstart.model.outages.operation import UPGRADE
 from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity
 from blackstart.model.results.verdict import Verdict
@@ -61,14 +61,18 @@ def new_settings(
     )
 
 
-def trial_factory(options: TwinOptions, echo: Echo) -> Callable[..., ModifyingTrial]:
+def trial_factory(options: TwinOptions, echo: Echo) -> Callable[..., ModifyingTwinTrial]:
     """Return the class of the trials that the options ask for."""
     if options.change is not None:
-        return partial(ChangeTrial, change=options.change, echo=echo)
-    return partial(UpgradeTrial, release=options.release) if options.upgrade else ModifyingTrial
+        return partial(TwinChangeTrial, change=options.change, echo=echo)
+    return (
+        partial(TwinUpgradeTrial, release=options.release)
+        if options.upgrade
+        else ModifyingTwinTrial
+    )
 
 
-class TrialThreads:
+class TwinTrialThreads:
     """Starts a thread for each trial. Their QEMUs die with this process."""
 
     def __init__(self, trials: Sequence[TwinTrial]) -> None:
@@ -95,15 +99,17 @@ class TrialThreads:
         return True
 
 
-def result_of(trials: Sequence[ModifyingTrial], options: TwinOptions, command: str) -> TwinResults:
+def result_of(
+    trials: Sequence[ModifyingTwinTrial], options: TwinOptions, command: str
+) -> TwinResults:
     """Return the result of finished trials; ``command`` verifies their hosts without ``--twin``."""
-    upgraded = [trial for trial in trials if isinstance(trial, UpgradeTrial)]
+    upgraded = [trial for trial in trials if isinstance(trial, TwinUpgradeTrial)]
     before = ("--before", UPGRADE) * options.upgrade
     again = f"{command} {shlex.join([*before, *options.arguments])}"
     documents = {trial.name: _document(trial) for trial in trials}
     for trial in upgraded:
         documents[trial.name]["upgrade"] = upgrade_findings.document(trial)
-    changed = [trial for trial in trials if isinstance(trial, ChangeTrial)]
+    changed = [trial for trial in trials if isinstance(trial, TwinChangeTrial)]
     for each in changed:
         documents[each.name]["change"] = change_findings.document(each)
     races = tuple(trial.races for trial in trials if trial.races is not None)

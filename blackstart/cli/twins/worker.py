@@ -17,7 +17,7 @@ from pathlib import Path
 
 from blackstart.cli.twins.options import TwinOptions
 from blackstart.cli.twins.progress import TwinStatus
-from blackstart.cli.twins.trials import TrialThreads, new_settings, result_of, trial_factory
+from blackstart.cli.twins.trials import TwinTrialThreads, new_settings, result_of, trial_factory
 from blackstart.connect.access import ssh_targets
 from blackstart.copies.twin.host import describe
 from blackstart.copies.twin.resources import OVERHEAD_MIB, TwinResourceLimiter, available_mib
@@ -77,7 +77,7 @@ def boot(job: TwinJob, report: Report) -> TwinJobResult:
     )
     with closing(SshRunner(targets)) as runner:
         trial = trial_factory(job.options, print)(job.name, targets[job.name], runner, settings)
-        threads = TrialThreads([trial])
+        threads = TwinTrialThreads([trial])
         while not threads.wait(REPORT_S):
             report(TwinStatus.of(trial))
     screenshots = _take_screenshots(trial, job.records)

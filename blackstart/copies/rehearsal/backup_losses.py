@@ -10,15 +10,15 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from blackstart.copies.rehearsal.copy_facts import CopyComparison
-from blackstart.model.results.host_comparison import HostComparison
+from blackstart.copies.rehearsal.copy_facts import RestoredGuestDiff
+from blackstart.model.results.host_comparison import HostStateDiff
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.compare_options import Comparing
 from blackstart.observe.hoststate.agent.web import SETUP_PATH
 from blackstart.observe.hoststate.assessment import (
-    ItemResult,
+    CauseWithRegressions,
     RecoveryAssessment,
-    RootCauseProblems,
+    RecoveryItemResult,
 )
 from blackstart.observe.hoststate.behaviour import connections
 from blackstart.observe.hoststate.behaviour.blame import blame
@@ -26,7 +26,7 @@ from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
 from blackstart.observe.hoststate.logs import best_line
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.recovery import PendingReason
+from blackstart.observe.hoststate.recovery import RecoveryPendingReason
 from blackstart.observe.hoststate.subjects.ports import lasting_listeners
 from blackstart.predict.upgrades.job_log import NO_NETWORK
 
@@ -62,10 +62,10 @@ class RestoredStateEvaluator:
     missing_disks: tuple[str, ...] = ()
     limitation: str = ""
 
-    def judge(self, result: RecoveryAssessment, options: Comparing) -> CopyComparison:
+    def judge(self, result: RecoveryAssessment, options: Comparing) -> RestoredGuestDiff:
         """Sort the losses into failures, doubts, and differences that have another explanation."""
         texts: dict[Verdict, list[str]] = {verdict: [] for verdict in Verdict}
-        excused: dict[ItemResult, str] = {}
+        excused: dict[RecoveryItemResult, str] = {}
         evidence: list[str] = []
         for loss, item in zip(result.losses, result.results(), strict=False):
             verdict, why = self._classify(loss)
@@ -78,7 +78,7 @@ class RestoredStateEvaluator:
         if excused:
             names = join_first_names((item.item for item in excused), 3)
             summary += f", except what is newer or needs the site ({names})"
-        return CopyComparison(
+        return RestoredGuestDiff(
             failed=tuple(f"in the copy, {it}" for it in texts[Verdict.FAIL]),
             unproven=(
                 *(f"in the copy, {it}" for it in texts[Verdict.UNPROVEN]),
@@ -93,18 +93,18 @@ class RestoredStateEvaluator:
                 *(f"{'warning' if it.fix else 'changed'}: {it.text}" for it in result.warnings),
                 *result.coverage.describe_gaps(everything=True),
             ),
-            is_final={*self.awaited(result).values()} <= {PendingReason.FINAL},
+            is_final={*self.awaited(result).values()} <= {RecoveryPendingReason.FINAL},
         )
 
-    def awaited(self, result: RecoveryAssessment) -> dict[str, PendingReason]:
+    def awaited(self, result: RecoveryAssessment) -> dict[str, RecoveryPendingReason]:
         """Return the problems that have no excuse. Data that a backup lacks cannot return."""
-        problems = {it.key: PendingReason.UNREAD for it in result.unread if not it.final}
+        problems = {it.key: RecoveryPendingReason.UNREAD for it in result.unread if not it.final}
         if self._describe_unread_directories(result):
-            problems["directories"] = PendingReason.FINAL
+            problems["directories"] = RecoveryPendingReason.FINAL
         for loss in result.losses:
             if self._classify(loss)[0] is not Verdict.PASS:
                 is_gone = _is_data(loss.problem) and not loss.is_pending
-                problems[loss.problem.key] = PendingReason.FINAL if is_gone else loss.status
+                problems[loss.problem.key] = RecoveryPendingReason.FINAL if is_gone else loss.status
         return problems
 
     def _describe_unread_directories(self, result: RecoveryAssessment) -> list[str]:
@@ -119,7 +119,7 @@ class RestoredStateEvaluator:
         names = join_first_names(sorted({it.owner for it in old.values() if it.files} - lost))
         return [f"the files of {names} could not be read in the copy"] if names else []
 
-    def _classify(self, loss: RootCauseProblems) -> tuple[Verdict, str]:
+    def _classify(self, loss: CauseWithRegressions) -> tuple[Verdict, str]:
         """Return what a loss means for the backup, and the reason unless it is obvious."""
         cause, problems = loss.problem, (loss.problem, *loss.consequences)
         mounts = [it for it in problems if it.part == "mounts" and not it.after]
@@ -245,7 +245,7 @@ def _is_emptied_database(problem: StateRegression) -> bool:
     return bool(problem.before) and (problem.part == "databases" or problem.kind == "database")
 
 
-def _table(result: RecoveryAssessment, excused: Mapping[ItemResult, str]) -> HostComparison:
+def _table(result: RecoveryAssessment, excused: Mapping[RecoveryItemResult, str]) -> HostStateDiff:
     """Return a copy's differences for the reports, with the excused losses as tolerated."""
     reasons = {item.problem: why for item, why in excused.items()}
     losses = tuple(loss for loss in result.losses if loss.problem not in reasons)
@@ -256,7 +256,7 @@ def _waits_for_network(problem: StateRegression) -> bool:
     return problem.part == "units" and _WAITS_FOR_NETWORK.fullmatch(problem.subject) is not None
 
 
-def logs_network_error(loss: RootCauseProblems, before: HostState, after: HostState) -> bool:
+def logs_network_error(loss: CauseWithRegressions, before: HostState, after: HostState) -> bool:
     """Return whether the log line that explains a loss reports an unreachable network."""
     line = blame(loss.problem, before, after).line or best_line(loss.log) or "".join(loss.log[-1:])
     return NO_NETWORK.search(line) is not None

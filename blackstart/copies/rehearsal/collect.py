@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from blackstart.checking.guests import find_proxmox_guest, guest_backups
-from blackstart.copies.rehearsal.model import ArchivedGuest, RefusedGuest, RestorePoint
+from blackstart.copies.rehearsal.model import BackedUpGuest, RestorePoint, UnrestorableGuest
 from blackstart.drivers.base import BackupConfigReader
 from blackstart.errors import Unproven
-from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, ProxmoxGuest, Volume
-from blackstart.model.hypervisors.restore_points import ArchivedConfig, restorable_backups
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, ProxmoxGuest, ProxmoxVolume
+from blackstart.model.hypervisors.restore_points import BackedUpGuestConfig, restorable_backups
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed
 from blackstart.runtime.invocation import blackstart_command
@@ -21,16 +21,16 @@ def _doctor_hint() -> str:
 
 def points_to_restore(
     inventory: Inventory, proxmox: ProxmoxFacts, read: BackupConfigReader, guests: Iterable[str]
-) -> tuple[list[RestorePoint], list[RefusedGuest]]:
+) -> tuple[list[RestorePoint], list[UnrestorableGuest]]:
     """Return each guest's newest restorable backup, in order, and a refusal for those with none.
 
     Each backup is opened, and its stored configuration is used rather than the guest's current one.
     """
-    newest: dict[str, tuple[ProxmoxGuest, Volume]] = {}
-    refused: list[RefusedGuest] = []
+    newest: dict[str, tuple[ProxmoxGuest, ProxmoxVolume]] = {}
+    refused: list[UnrestorableGuest] = []
     for name in guests:
         found = _newest_backup(inventory, proxmox, name)
-        if isinstance(found, RefusedGuest):
+        if isinstance(found, UnrestorableGuest):
             refused.append(found)
         else:
             newest[name] = found
@@ -39,7 +39,7 @@ def points_to_restore(
     points: list[RestorePoint] = []
     for name, (row, volume) in newest.items():
         point = _build_restore_point(name, row, volume, readers[name], opened)
-        if isinstance(point, RefusedGuest):
+        if isinstance(point, UnrestorableGuest):
             refused.append(point)
         else:
             points.append(point)
@@ -48,30 +48,34 @@ def points_to_restore(
 
 def _newest_backup(
     inventory: Inventory, proxmox: ProxmoxFacts, guest: str
-) -> tuple[ProxmoxGuest, Volume] | RefusedGuest:
+) -> tuple[ProxmoxGuest, ProxmoxVolume] | UnrestorableGuest:
     if inventory.guests[guest].vmid is None:
         why = "only Proxmox VE guests can be restored, and this guest is not on Proxmox VE"
-        return RefusedGuest(guest=guest, why=why, remedy="leave this guest out of the rehearsal")
+        return UnrestorableGuest(
+            guest=guest, why=why, remedy="leave this guest out of the rehearsal"
+        )
     try:
         row = find_proxmox_guest(proxmox, inventory, guest)
         found, sources = guest_backups(proxmox, row)
     except Unproven as error:
         remedy = error.because.fix if error.because is not None else ""
-        return RefusedGuest(
+        return UnrestorableGuest(
             guest=guest, why=str(error), remedy=remedy or _doctor_hint(), known=False
         )
     usable = restorable_backups(found)
     if usable:
         return row, usable[0]
     what = "none of the guest's backups can be restored" if found else "the guest has no backup"
-    return RefusedGuest(
+    return UnrestorableGuest(
         guest=guest,
         why=f"{what} ({'; '.join(sources)})",
         remedy=f"vzdump {row.vmid} --storage STORE --mode snapshot --remove 0",
     )
 
 
-def _nodes_with_backup(proxmox: ProxmoxFacts, row: ProxmoxGuest, volume: Volume) -> tuple[str, ...]:
+def _nodes_with_backup(
+    proxmox: ProxmoxFacts, row: ProxmoxGuest, volume: ProxmoxVolume
+) -> tuple[str, ...]:
     """Return the nodes whose storage has the backup, with the guest's own node first."""
     nodes = {
         place.partition("/")[0]
@@ -84,15 +88,15 @@ def _nodes_with_backup(proxmox: ProxmoxFacts, row: ProxmoxGuest, volume: Volume)
 def _build_restore_point(
     guest: str,
     row: ProxmoxGuest,
-    volume: Volume,
+    volume: ProxmoxVolume,
     readers: tuple[str, ...],
-    opened: Mapping[str, Observed[ArchivedConfig]],
-) -> RestorePoint | RefusedGuest:
+    opened: Mapping[str, Observed[BackedUpGuestConfig]],
+) -> RestorePoint | UnrestorableGuest:
     seen = opened[guest]
     if seen.value is None:
         why = f"{volume.volid} could not be opened: {seen.source}: {seen.error}"
-        return RefusedGuest(guest=guest, why=why, remedy=_doctor_hint(), known=False)
-    archived = ArchivedGuest(config=seen.value.config, drives=seen.value.drives)
+        return UnrestorableGuest(guest=guest, why=why, remedy=_doctor_hint(), known=False)
+    archived = BackedUpGuest(config=seen.value.config, drives=seen.value.drives)
     # A backup server reports the size of the disks; a backup file only reports its own size.
     size = volume.size if ":backup/vm/" in volume.volid or ":backup/ct/" in volume.volid else None
     disk = archived.max_disk_bytes if archived.max_disk_bytes is not None else size
@@ -100,7 +104,7 @@ def _build_restore_point(
         why = f"{volume.volid} does not record the disk sizes of {guest}"
         tool = "qm" if row.kind == "qemu" else "pct"
         remedy = f"{tool} rescan --vmid {row.vmid}, then make a new backup"
-        return RefusedGuest(guest=guest, why=why, remedy=remedy, known=False)
+        return UnrestorableGuest(guest=guest, why=why, remedy=remedy, known=False)
     return RestorePoint(
         guest=guest,
         kind=row.kind,

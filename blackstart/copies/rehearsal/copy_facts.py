@@ -10,7 +10,7 @@ from blackstart.copies.rehearsal.copy_options import MAY_BE_NEEDED
 from blackstart.copies.rehearsal.model import Copy, RestoreBatch
 from blackstart.copies.rehearsal.steps import NOT_STARTED
 from blackstart.model.hosts.stopped_boot import find_boot_stop_line, waits_for_login
-from blackstart.model.results.host_comparison import HostComparison
+from blackstart.model.results.host_comparison import HostStateDiff
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.ip_addresses import canonical_address, endpoint_parts
 from blackstart.model.values.observed import Observed, Record
@@ -86,7 +86,7 @@ def _extract_cause(log: list[str]) -> str:
     return log[-1] if log else "no output"
 
 
-class CopyListener(Record):
+class RestoredGuestSocket(Record):
     """A listening socket. ``address`` is the address that it is bound to, or ``None`` for all."""
 
     port: int
@@ -94,14 +94,14 @@ class CopyListener(Record):
     address: str | None = None
 
 
-class CopyRuntimeState(Record):
+class RestoredGuestState(Record):
     """A copy's externally reachable ``sockets``, and whether its root is unexpectedly read-only."""
 
-    sockets: tuple[CopyListener, ...]
+    sockets: tuple[RestoredGuestSocket, ...]
     read_only: bool = False
 
 
-class LeakCounters(Record):
+class NetworkLeakCounters(Record):
     """Frame counters that show whether traffic from the restored copies tried to leave the host.
 
     - ``sent``: frames that the copies sent on their own network.
@@ -116,7 +116,7 @@ class LeakCounters(Record):
     frames: tuple[str, ...] = ()
 
 
-class NetworkIsolation(Record):
+class NetworkIsolationFacts(Record):
     """The observed isolation of the network that the restored copies are on.
 
     - ``strangers``: bridge ports that belong to no copy.
@@ -126,7 +126,7 @@ class NetworkIsolation(Record):
 
     strangers: tuple[str, ...]
     refused: int | None
-    capture: LeakCounters | None
+    capture: NetworkLeakCounters | None
 
     @property
     def is_intact(self) -> bool:
@@ -136,7 +136,7 @@ class NetworkIsolation(Record):
         return not (self.strangers or self.capture.kept)
 
 
-class CopyComparison(Record):
+class RestoredGuestDiff(Record):
     """The result of comparing a copy with its original.
 
     It passes, with its ``summary``, if ``failed`` and ``unproven`` are empty. ``is_final`` means
@@ -148,10 +148,10 @@ class CopyComparison(Record):
     summary: str = ""
     notes: tuple[str, ...] = ()
     is_final: bool = False
-    table: HostComparison | None = None
+    table: HostStateDiff | None = None
 
 
-class CopyFacts(Record):
+class RestoredGuestFacts(Record):
     """What was read from a restored copy through its guest agent.
 
     - ``interfaces``: the addresses of each MAC address.
@@ -164,13 +164,13 @@ class CopyFacts(Record):
     """
 
     interfaces: Observed[dict[str, tuple[str, ...]]]
-    running: Observed[CopyRuntimeState]
+    running: Observed[RestoredGuestState]
     sentinels: Mapping[str, Observed[str]] = {}
     well_at: float | None = None
     stayed: bool = False
     console: str = ""
     never_ran: bool = False
-    comparison: CopyComparison | None = None
+    comparison: RestoredGuestDiff | None = None
 
     @property
     def has_no_agent(self) -> bool:
@@ -190,7 +190,7 @@ class DeclaredEndpoint(Record):
     port: int
     tcp: bool = True
 
-    def is_served_by(self, sockets: Iterable[CopyListener], own: Iterable[str]) -> bool:
+    def is_served_by(self, sockets: Iterable[RestoredGuestSocket], own: Iterable[str]) -> bool:
         """Return whether one of a copy's listening sockets serves this endpoint.
 
         ``own`` are the guest's addresses. A socket that is bound to another of them does not count:
@@ -240,7 +240,9 @@ def _endpoint_of_url(text: str) -> DeclaredEndpoint:
     return DeclaredEndpoint(address=url.hostname or "", port=url.port or _WEB.get(url.scheme, 80))
 
 
-def find_copy_problems(inventory: Inventory, guest: str, facts: CopyFacts) -> tuple[str, ...]:
+def find_copy_problems(
+    inventory: Inventory, guest: str, facts: RestoredGuestFacts
+) -> tuple[str, ...]:
     """Describe each way in which a copy differs from its declaration, using only known facts."""
     declared = inventory.guests[guest]
     found = []
@@ -262,7 +264,7 @@ def find_copy_problems(inventory: Inventory, guest: str, facts: CopyFacts) -> tu
 
 
 def explain_by_rehearsal(
-    inventory: Inventory, turn: RestoreBatch, copy: Copy, facts: CopyFacts
+    inventory: Inventory, turn: RestoreBatch, copy: Copy, facts: RestoredGuestFacts
 ) -> str | None:
     """Return what the rehearsal withholds from a copy that could explain its problems."""
     return explain_by_isolation(inventory, turn, copy, facts) or _describe_removed_options(copy)
@@ -280,7 +282,7 @@ def _describe_removed_options(copy: Copy) -> str | None:
 
 
 def explain_by_isolation(
-    inventory: Inventory, turn: RestoreBatch, copy: Copy, facts: CopyFacts
+    inventory: Inventory, turn: RestoreBatch, copy: Copy, facts: RestoredGuestFacts
 ) -> str | None:
     """Return how being isolated could explain a restored copy's problems, or ``None``.
 

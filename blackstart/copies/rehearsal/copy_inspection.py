@@ -14,19 +14,19 @@ from typing import Any, TypeVar
 from blackstart.copies.rehearsal.copy_facts import (
     AGENT_SILENT,
     NO_AGENT,
-    CopyFacts,
-    CopyListener,
-    CopyRuntimeState,
-    LeakCounters,
-    NetworkIsolation,
+    NetworkIsolationFacts,
+    NetworkLeakCounters,
+    RestoredGuestFacts,
+    RestoredGuestSocket,
+    RestoredGuestState,
     explain_by_isolation,
     explain_by_rehearsal,
     explain_restore_failure,
     find_copy_problems,
 )
 from blackstart.copies.rehearsal.copy_shell import RestoredGuestShell
-from blackstart.copies.rehearsal.copy_state import OriginalComparison
-from blackstart.copies.rehearsal.faults import RestoreRehearsal
+from blackstart.copies.rehearsal.copy_state import RestoredGuestComparer
+from blackstart.copies.rehearsal.faults import RestoreRehearsalFault
 from blackstart.copies.rehearsal.model import Copy
 from blackstart.copies.rehearsal.steps import failure_log_command, isolation_status_command
 from blackstart.copies.rehearsal.undo import has_mark_test
@@ -128,7 +128,7 @@ def parse_sha256(answer: Any) -> str:
     raise Rejected(output)
 
 
-def parse_sockets_and_root(answer: Any) -> CopyRuntimeState:
+def parse_sockets_and_root(answer: Any) -> RestoredGuestState:
     """Parse a guest's sockets and mounts. Raises ``Rejected`` if there is no socket table."""
     text = str(answer.get("out-data", ""))
     if "local_address" not in text:
@@ -139,9 +139,9 @@ def parse_sockets_and_root(answer: Any) -> CopyRuntimeState:
         for match in map(_OPEN.match, text.splitlines())
         if match is not None
     ]
-    return CopyRuntimeState(
+    return RestoredGuestState(
         sockets=tuple(
-            CopyListener(port=port, tcp=tcp, address=None if at.is_unspecified else str(at))
+            RestoredGuestSocket(port=port, tcp=tcp, address=None if at.is_unspecified else str(at))
             for at, port, tcp in found
             if not at.is_loopback  # unreachable from other machines
         ),
@@ -149,7 +149,7 @@ def parse_sockets_and_root(answer: Any) -> CopyRuntimeState:
     )
 
 
-def parse_isolation(text: str, copies: Iterable[int]) -> NetworkIsolation:
+def parse_isolation(text: str, copies: Iterable[int]) -> NetworkIsolationFacts:
     """Parse the ports and nftables counters of the copies' bridge.
 
     A port's name contains the id of its guest (``tap9000i0``, ``veth9000i0``).
@@ -160,10 +160,10 @@ def parse_isolation(text: str, copies: Iterable[int]) -> NetworkIsolation:
     counted = {name: int(number) for name, number in _COUNTED.findall(rules)}
     frames = (f"{kind} from {by} to {to} by {way}" for way, by, to, kind in _FRAME.findall(rules))
     whole = counted.keys() == {"sent", "left", "kept"}
-    return NetworkIsolation(
+    return NetworkIsolationFacts(
         strangers=tuple(it for it in ports.split() if not own & {*re.findall(r"\d+", it)}),
         refused=sum(refused) if len(refused) == HOOKS else None,
-        capture=LeakCounters(**counted, frames=tuple(frames)) if whole else None,
+        capture=NetworkLeakCounters(**counted, frames=tuple(frames)) if whole else None,
     )
 
 
@@ -190,12 +190,12 @@ class RestoredGuestMonitor:
     """
 
     site: SiteDrivers
-    rehearsal: RestoreRehearsal
-    facts: dict[str, CopyFacts] = field(default_factory=dict)
-    network: dict[str, Observed[NetworkIsolation]] = field(default_factory=dict)
+    rehearsal: RestoreRehearsalFault
+    facts: dict[str, RestoredGuestFacts] = field(default_factory=dict)
+    network: dict[str, Observed[NetworkIsolationFacts]] = field(default_factory=dict)
     guarded: bool = False
     runner: CommandRunner | None = None
-    _comparisons: dict[str, OriginalComparison] = field(default_factory=dict)
+    _comparisons: dict[str, RestoredGuestComparer] = field(default_factory=dict)
     _up_at: dict[str, float] = field(default_factory=dict)
 
     def settled(self) -> bool:
@@ -261,7 +261,7 @@ class RestoredGuestMonitor:
         if guest not in self._comparisons:
             runner = self.runner or self.site.runner
             shell = RestoredGuestShell(runner, rehearsal.target, copy, rehearsal.mark_of(copy))
-            self._comparisons[guest] = OriginalComparison(self.site, shell)
+            self._comparisons[guest] = RestoredGuestComparer(self.site, shell)
         comparison, facts = self._comparisons[guest], self.facts[guest]
         comparison.poll(
             explain_by_rehearsal(self.site.inventory, rehearsal.batch, copy, facts) or ""
@@ -326,7 +326,7 @@ class RestoredGuestMonitor:
         known = facts.interfaces.known and facts.running.known
         return known and not find_copy_problems(self.site.inventory, guest, facts)
 
-    def read_copy_facts(self, copy: Copy) -> CopyFacts:
+    def read_copy_facts(self, copy: Copy) -> RestoredGuestFacts:
         """Read the current facts of a copy."""
         kind = copy.point.kind
         found: Observed[dict[str, tuple[str, ...]]] = self._read_fact(
@@ -348,14 +348,14 @@ class RestoredGuestMonitor:
                 for name, project in projects
                 if project.host == copy.point.guest and project.sentinel is not None
             }
-            return CopyFacts(interfaces=found, running=inside, sentinels=sentinels)
+            return RestoredGuestFacts(interfaces=found, running=inside, sentinels=sentinels)
         # Either the agent is not running yet, or the restore or the start failed.
         why = self._try_run_on_host(failure_log_command(self.rehearsal.mark_of(copy)))
         if why is not None and why.ok:
             found = unknown_fact(found.source, explain_restore_failure(why.stdout))
         elif not copy.point.agent and AGENT_SILENT in (found.error or ""):
             found = unknown_fact(found.source, f"{NO_AGENT}: the agent is disabled in the backup")
-        facts = CopyFacts(
+        facts = RestoredGuestFacts(
             interfaces=found,
             running=unknown_fact(sockets_command(copy.vmid, kind), found.error or ""),
             never_ran=why is not None and why.ok,

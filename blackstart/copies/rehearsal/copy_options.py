@@ -20,7 +20,7 @@ def _names_pattern(names: str) -> str:
 
 
 @dataclass(frozen=True)
-class AllowedOptions:
+class GuestOptionAllowRule:
     """An allowlist entry: the options in ``names``, and the values that a copy may have for them.
 
     The value must match the pattern ``value``. If ``parts`` is set, the value is a comma-separated
@@ -57,76 +57,80 @@ DISKS: Mapping[CopyTool, str] = {"qm": _names_pattern(_DRIVES), "pct": _names_pa
 READ_ONLY_MEDIUM = "(file=|volume=)?(none|[^,:]+:iso/[^,]+),(.*,)?media=cdrom(,.*)?"
 """The value of a CD drive that is empty or holds an ISO image."""
 
-CARDS: Mapping[CopyTool, AllowedOptions] = {
-    "qm": AllowedOptions(
+CARDS: Mapping[CopyTool, GuestOptionAllowRule] = {
+    "qm": GuestOptionAllowRule(
         "net[n]",
         "bridge link_down macaddr model e1000 e1000-82540em e1000-82544gc e1000-82545em e1000e "
         "i82551 i82557b i82559er ne2k_isa ne2k_pci pcnet rtl8139 virtio vmxnet3",
     ),
-    "pct": AllowedOptions(
+    "pct": GuestOptionAllowRule(
         "net[n]", "bridge gw gw6 host-managed hwaddr ip ip6 link_down mtu name type"
     ),
 }
 _BOTH = (
     # Overridden by the restore.
-    AllowedOptions("description", value=_TEXT),
-    AllowedOptions("onboot protection", value="0"),
+    GuestOptionAllowRule("description", value=_TEXT),
+    GuestOptionAllowRule("onboot protection", value="0"),
     # Starting a guest does not open unused disks, and only a copy's own are destroyed with it.
-    AllowedOptions("unused[n]", "file volume"),
-    AllowedOptions("arch cores cpulimit cpuunits ostype"),
-    AllowedOptions("nameserver searchdomain tags", value=_TEXT),
-    AllowedOptions("startup", "order up down"),
+    GuestOptionAllowRule("unused[n]", "file volume"),
+    GuestOptionAllowRule("arch cores cpulimit cpuunits ostype"),
+    GuestOptionAllowRule("nameserver searchdomain tags", value=_TEXT),
+    GuestOptionAllowRule("startup", "order up down"),
 )
-ALLOWED: Mapping[CopyTool, tuple[AllowedOptions, ...]] = {
+ALLOWED: Mapping[CopyTool, tuple[GuestOptionAllowRule, ...]] = {
     "qm": (
         *_BOTH,
         CARDS["qm"],
-        AllowedOptions(
+        GuestOptionAllowRule(
             _DRIVES,
             "aio backup cache detect_zeroes discard efitype format iothread media model ms-cert "
             "pre-enrolled-keys product queues replicate rerror ro serial shared size ssd vendor "
             f"version werror wwn (m?bps|iops)(_rd|_wr)?(_max)?(_length)? (file|volume)={_VOLUME}",
             f"(file=|volume=)?none|{_VOLUME}",
         ),
-        AllowedOptions(
+        GuestOptionAllowRule(
             "acpi allow-ksm autostart balloon bios bootdisk citype ciupgrade keyboard kvm "
             "localtime migrate_downtime migrate_speed name numa reboot scsihw shares smp sockets "
             "startdate tablet tdf vcpus vmgenid vmstatestorage"
         ),
-        AllowedOptions("cipassword ciuser hotplug meta smbios1 sshkeys", value=_TEXT),
-        AllowedOptions(
+        GuestOptionAllowRule("cipassword ciuser hotplug meta smbios1 sshkeys", value=_TEXT),
+        GuestOptionAllowRule(
             "agent", "enabled freeze-fs freeze-fs-on-backup fstrim_cloned_disks guest-fsfreeze type"
         ),
-        AllowedOptions("audio[n]", "device driver=(spice|none)"),
-        AllowedOptions("boot", "legacy order"),
-        AllowedOptions("cicustom", "meta network user vendor"),  # snippets, which are only read
-        AllowedOptions(
+        GuestOptionAllowRule("audio[n]", "device driver=(spice|none)"),
+        GuestOptionAllowRule("boot", "legacy order"),
+        GuestOptionAllowRule(
+            "cicustom", "meta network user vendor"
+        ),  # snippets, which are only read
+        GuestOptionAllowRule(
             "cpu", "cputype flags guest-phys-bits hidden hv-vendor-id phys-bits reported-model"
         ),
-        AllowedOptions("ipconfig[n]", "gw gw6 ip ip6"),
-        AllowedOptions("machine", "aw-bits enable-s3 enable-s4 type viommu"),
-        AllowedOptions("memory", "current"),
-        AllowedOptions("numa[n]", "cpus memory"),
-        AllowedOptions("rng[n]", f"max_bytes period source={_RANDOM}", _RANDOM),
-        AllowedOptions("serial[n]", value="socket"),
-        AllowedOptions("spice_enhancements", "foldersharing videostreaming"),  # the viewer's folder
-        AllowedOptions("usb[n]", value="(usb3=[^,]*,)?(host=)?spice(,usb3=[^,]*)?"),
-        AllowedOptions("vga", "clipboard memory type"),
-        AllowedOptions("watchdog", "action model"),
+        GuestOptionAllowRule("ipconfig[n]", "gw gw6 ip ip6"),
+        GuestOptionAllowRule("machine", "aw-bits enable-s3 enable-s4 type viommu"),
+        GuestOptionAllowRule("memory", "current"),
+        GuestOptionAllowRule("numa[n]", "cpus memory"),
+        GuestOptionAllowRule("rng[n]", f"max_bytes period source={_RANDOM}", _RANDOM),
+        GuestOptionAllowRule("serial[n]", value="socket"),
+        GuestOptionAllowRule(
+            "spice_enhancements", "foldersharing videostreaming"
+        ),  # the viewer's folder
+        GuestOptionAllowRule("usb[n]", value="(usb3=[^,]*,)?(host=)?spice(,usb3=[^,]*)?"),
+        GuestOptionAllowRule("vga", "clipboard memory type"),
+        GuestOptionAllowRule("watchdog", "action model"),
     ),
     "pct": (
         *_BOTH,
         CARDS["pct"],
-        AllowedOptions(
+        GuestOptionAllowRule(
             _MOUNTS,
             "acl backup idmap keepattrs mountoptions mp quota replicate ro shared size "
             f"volume={_VOLUME}",
             _VOLUME,
         ),
-        AllowedOptions("cmode console debug hostname memory swap timezone tty unprivileged"),
-        AllowedOptions("features", "fuse keyctl nesting"),
+        GuestOptionAllowRule("cmode console debug hostname memory swap timezone tty unprivileged"),
+        GuestOptionAllowRule("features", "fuse keyctl nesting"),
         # The restored files have the owners of lxc.idmap; containers of OCI images need the rest.
-        AllowedOptions(
+        GuestOptionAllowRule(
             "entrypoint env lxc.idmap lxc.environment.runtime lxc.init.(cmd|cwd|gid|groups|uid) "
             "lxc.signal.(halt|reboot|stop) lxc.prlimit.nofile",
             value=_TEXT,

@@ -11,7 +11,11 @@ from dataclasses import dataclass
 
 from blackstart.copies.rehearsal.model import MIB, Copy
 from blackstart.copies.rehearsal.steps import NOT_STARTED
-from blackstart.copies.rehearsal.undo import DestroyCopy, claim_file_path, has_mark_test
+from blackstart.copies.rehearsal.undo import (
+    DestroyRestoredGuestStep,
+    claim_file_path,
+    has_mark_test,
+)
 from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.drivers.guest_shell import GuestCommandRunner
 from blackstart.errors import Rejected
@@ -29,7 +33,7 @@ class NotOurs(Rejected):
 
 
 @dataclass(frozen=True)
-class _GuardedRunner:
+class _GuardedCommandRunner:
     """A ``CommandRunner`` that runs each command only if the shell test ``proof`` succeeds."""
 
     inner: CommandRunner
@@ -114,11 +118,11 @@ class RestoredGuestShell:
 
     @property
     def _restore_unit(self) -> str:
-        return DestroyCopy(vmid=self.copy.vmid, mark=self.mark).restore_unit_name
+        return DestroyRestoredGuestStep(vmid=self.copy.vmid, mark=self.mark).restore_unit_name
 
     @property
     def _guarded_runner(self) -> CommandRunner:
-        return _GuardedRunner(self.runner, self._mark_test, self.copy.vmid)
+        return _GuardedCommandRunner(self.runner, self._mark_test, self.copy.vmid)
 
     def _run_on_host(self, line: str) -> CommandResult:
         return self._guarded_runner.run(self.host, line, timeout_s=ANSWER_S)

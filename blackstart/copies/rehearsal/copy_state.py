@@ -9,7 +9,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from blackstart.copies.rehearsal.backup_losses import RestoredStateEvaluator
-from blackstart.copies.rehearsal.copy_facts import CopyComparison
+from blackstart.copies.rehearsal.copy_facts import RestoredGuestDiff
 from blackstart.copies.rehearsal.copy_options import DISKS
 from blackstart.copies.rehearsal.copy_shell import RestoredGuestShell
 from blackstart.drivers.base import SiteDrivers
@@ -20,13 +20,13 @@ from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.comparison import rules_for
 from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import NEEDS_NETWORK, RUNNING, StateReader
+from blackstart.observe.hoststate.read import NEEDS_NETWORK, RUNNING, HostStateReader
 from blackstart.observe.hoststate.recovery import (
-    PendingReason,
-    PollAgain,
+    PollAgainDecision,
+    RecoveryPendingReason,
     RecoverySample,
     RecoveryWaitPolicy,
-    WaitFinished,
+    StopPollingDecision,
     next_step,
 )
 from blackstart.observe.hoststate.waiting import LOGIN
@@ -57,26 +57,26 @@ def unanswered_neighbours(text: str, original: HostState) -> list[str]:
     return [address for address, nic in silent if address not in usual and nic in routes.values()]
 
 
-class OriginalComparison:
+class RestoredGuestComparer:
     """Compares one copy with its original, until it has lost nothing or its time is up."""
 
     def __init__(self, site: SiteDrivers, shell: RestoredGuestShell) -> None:
         self._site, self._shell, self._guest = site, shell, shell.copy.point.guest
-        self._reader = StateReader(
+        self._reader = HostStateReader(
             shell.guest_runner, self._guest, site.inventory.compare, RUNNING - NEEDS_NETWORK
         )
         inventory = site.inventory
         deadline = site.clock.monotonic() + inventory.guests[self._guest].budget
         self._policy = RecoveryWaitPolicy(deadline, inventory.hold, inventory.settle)
         self._samples: list[RecoverySample] = []
-        self._step: PollAgain | WaitFinished = PollAgain(-math.inf, deadline)
+        self._step: PollAgainDecision | StopPollingDecision = PollAgainDecision(-math.inf, deadline)
         self._original: HostState | None = None
-        self.result = CopyComparison(unproven=("the copy was not compared with the original",))
+        self.result = RestoredGuestDiff(unproven=("the copy was not compared with the original",))
 
     @property
     def is_done(self) -> bool:
         """Return whether ``result`` is the last one."""
-        return isinstance(self._step, WaitFinished)
+        return isinstance(self._step, StopPollingDecision)
 
     def poll(self, limitation: str) -> None:
         """Read the copy if that is due, and update ``result``.
@@ -84,14 +84,16 @@ class OriginalComparison:
         See ``RestoredStateEvaluator.limitation``.
         """
         clock = self._site.clock
-        if isinstance(self._step, WaitFinished) or clock.monotonic() < self._step.at:
+        if isinstance(self._step, StopPollingDecision) or clock.monotonic() < self._step.at:
             return
         try:
             self._original = self._original or self._read_original()
         except DriverError as error:
             why = str(error).removeprefix(f"{self._guest}: ")
-            self.result = CopyComparison(summary=f"its answers and data were not compared: {why}")
-            self._step = WaitFinished()
+            self.result = RestoredGuestDiff(
+                summary=f"its answers and data were not compared: {why}"
+            )
+            self._step = StopPollingDecision()
             return
         began, retries = clock.monotonic(), self._step.retries
         try:
@@ -99,13 +101,16 @@ class OriginalComparison:
             sample = self._compare(self._original, state, limitation)
         except DriverError as error:
             unproven = (f"could not read the copy's state: {error}",)
-            self.result = CopyComparison(failed=self.result.failed, unproven=unproven)
-            state, sample = None, RecoverySample(began, began, {LOGIN: PendingReason.UNREAD})
+            self.result = RestoredGuestDiff(failed=self.result.failed, unproven=unproven)
+            state, sample = (
+                None,
+                RecoverySample(began, began, {LOGIN: RecoveryPendingReason.UNREAD}),
+            )
         self._samples.append(
             replace(sample, began=began, at=clock.monotonic(), has_retried=retries)
         )
         self._step = step = next_step(self._samples, self._policy)
-        if isinstance(step, WaitFinished) and step.restarting and state is not None:
+        if isinstance(step, StopPollingDecision) and step.restarting and state is not None:
             self._compare(self._original, state.with_restarting(step.restarting), limitation)
 
     def _read_original(self) -> HostState:

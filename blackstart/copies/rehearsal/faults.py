@@ -15,12 +15,12 @@ from typing import Any
 from blackstart.copies.rehearsal.model import Copy, RestoreBatch
 from blackstart.copies.rehearsal.steps import (
     RESTORE_BOUND_S,
-    IsolateNetwork,
-    RestoreCopy,
-    StartCopy,
+    IsolateNetworkStep,
+    RestoreGuestStep,
+    StartRestoredGuestStep,
     failure_log_command,
 )
-from blackstart.drills.faults.base import Confirmation, FaultPlan
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, LOOK_TIMEOUT_S, HostFault
 from blackstart.drills.faults.registry import changes_of
 from blackstart.drivers.base import SiteDrivers
@@ -34,7 +34,7 @@ START_S = round(CHANGE_TIMEOUT_S) - 10
 
 
 @dataclass(frozen=True)
-class RestoreRehearsal(HostFault):
+class RestoreRehearsalFault(HostFault):
     """The fault that restores and starts one batch of copies.
 
     ``run`` is a random id that makes the name of their bridge and their ownership marks unique.
@@ -63,12 +63,14 @@ class RestoreRehearsal(HostFault):
         """Return the steps: create the network, restore every copy, then start every copy."""
         bridge = self.bridge
         ids = tuple(copy.vmid for copy in self.batch.copies)
-        restored: list[FaultStep] = [IsolateNetwork(bridge=bridge, copies=ids, mtu=self.batch.mtu)]
+        restored: list[FaultStep] = [
+            IsolateNetworkStep(bridge=bridge, copies=ids, mtu=self.batch.mtu)
+        ]
         started: list[FaultStep] = []
         for copy in self.batch.copies:
             point, mark, tool = copy.point, self.mark_of(copy), copy.tool
             restored.append(
-                RestoreCopy(
+                RestoreGuestStep(
                     tool=tool,
                     vmid=copy.vmid,
                     mark=mark,
@@ -79,7 +81,7 @@ class RestoreRehearsal(HostFault):
                 )
             )
             started.append(
-                StartCopy(
+                StartRestoredGuestStep(
                     tool=tool,
                     vmid=copy.vmid,
                     mark=mark,
@@ -106,20 +108,20 @@ class RestoreRehearsal(HostFault):
         """
         steps = changes_of(plan)
         for change in steps:
-            if isinstance(change, StartCopy):
+            if isinstance(change, StartRestoredGuestStep):
                 self._wait_for_restores(site, steps)
                 if self._has_failed(site, change):
                     continue
             self.apply(site, plan, change)
 
-    def _has_failed(self, site: SiteDrivers, copy: StartCopy) -> bool:
+    def _has_failed(self, site: SiteDrivers, copy: StartRestoredGuestStep) -> bool:
         """Return whether a copy's restore or start has failed with a logged reason."""
         line = failure_log_command(copy.mark)
         return site.runner.run(self.target, line, timeout_s=LOOK_TIMEOUT_S).ok
 
     def _wait_for_restores(self, site: SiteDrivers, steps: tuple[FaultStep, ...]) -> None:
         """Wait until all restores have ended. Raises ``TimedOut`` after 12 hours."""
-        waiting = [step for step in steps if isinstance(step, RestoreCopy)]
+        waiting = [step for step in steps if isinstance(step, RestoreGuestStep)]
 
         def all_restores_ended() -> bool | None:
             while waiting:
@@ -136,10 +138,10 @@ class RestoreRehearsal(HostFault):
         ):
             raise TimedOut(f"{self.target}: timed out while restoring the copy {waiting[0].vmid}")
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Check that copies are running or have failed for a logged reason."""
         steps = changes_of(plan)
-        started = [step for step in steps if isinstance(step, StartCopy)]
+        started = [step for step in steps if isinstance(step, StartRestoredGuestStep)]
         off = [
             step
             for step in started
@@ -149,14 +151,14 @@ class RestoreRehearsal(HostFault):
         running = len(started) - len(off)
         if not started or (lost and not running):
             problem = f"copies not running: {', '.join(lost)}" if lost else "no copy was started"
-            return Confirmation(False, f"{self.target}: {problem}")
+            return FaultConfirmation(False, f"{self.target}: {problem}")
         others = f"; not running: {', '.join(str(step.vmid) for step in off)}" if off else ""
         copies = "1 copy is" if running == 1 else f"{running} copies are"
-        return Confirmation(
+        return FaultConfirmation(
             True, f"{self.target}: {copies} running, isolated from the site{others}"
         )
 
 
-def restore_and_start_guests(batch: RestoreBatch) -> RestoreRehearsal:
+def restore_and_start_guests(batch: RestoreBatch) -> RestoreRehearsalFault:
     """Restore and start one batch of a rehearsal plan on its host."""
-    return RestoreRehearsal(batch.host, batch)
+    return RestoreRehearsalFault(batch.host, batch)

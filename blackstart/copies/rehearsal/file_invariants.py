@@ -5,28 +5,28 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from blackstart.copies.rehearsal.file_steps import FULL, RestoredFiles
+from blackstart.copies.rehearsal.file_steps import FULL, FileRestoreResult
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import TargetFindings
+from blackstart.drills.invariants.findings import TargetFindingCollector
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.custom_restores import OwnRestore
 from blackstart.model.values.durations import format_duration
 
 
 @dataclass(frozen=True, slots=True)
-class FilesRestored:
+class FilesRestoredInvariant:
     """The invariant that the inventory's ``restores`` entry ``restore`` produced correct files.
 
     ``seen`` has the results of the restores, by name.
     """
 
     restore: str
-    seen: Mapping[str, RestoredFiles]
+    seen: Mapping[str, FileRestoreResult]
     name: str = "files-restored"
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
         """Return the judgement of this restore."""
-        findings = TargetFindings(self.name, self.restore)
+        findings = TargetFindingCollector(self.name, self.restore)
         declared, found = evidence.inventory.restores[self.restore], self.seen.get(self.restore)
         if found is None:
             findings.unproven("the restored files were not inspected")
@@ -49,7 +49,7 @@ class FilesRestored:
 
 
 def _check_restored_files(
-    findings: TargetFindings, declared: OwnRestore, found: RestoredFiles
+    findings: TargetFindingCollector, declared: OwnRestore, found: FileRestoreResult
 ) -> None:
     """Check the restored files against the declared ``sentinel``, ``written`` and ``proof``."""
     if declared.sentinel is not None:
@@ -76,6 +76,8 @@ def _check_restored_files(
             findings.failed(f"the `proof:` command failed: {output.splitlines()[-1]}")
 
 
-def files_restored(restore: str, results: Mapping[str, RestoredFiles]) -> FilesRestored:
+def files_restored(
+    restore: str, results: Mapping[str, FileRestoreResult]
+) -> FilesRestoredInvariant:
     """Require that an entry of the inventory's ``restores`` restored correct and recent files."""
-    return FilesRestored(restore, results)
+    return FilesRestoredInvariant(restore, results)

@@ -9,8 +9,8 @@ import secrets
 import shlex
 from dataclasses import dataclass, field
 
-from blackstart.copies.rehearsal.file_steps import RestoredFiles, RestoreFiles
-from blackstart.drills.faults.base import Confirmation, FaultPlan
+from blackstart.copies.rehearsal.file_steps import FileRestoreResult, RestoreFilesStep
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.disk import df_command
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S, HostFault
 from blackstart.drivers.base import SiteDrivers
@@ -30,7 +30,7 @@ LONGER_S = 60.0
 
 
 @dataclass(frozen=True)
-class FileRestore(HostFault):
+class FileRestoreFault(HostFault):
     """A fault that runs a declared restore into a new directory, whose name includes ``run``."""
 
     target: str
@@ -41,9 +41,9 @@ class FileRestore(HostFault):
     name: str = field(default="restore", init=False)
 
     @property
-    def step(self) -> RestoreFiles:
+    def step(self) -> RestoreFilesStep:
         """Return the step that runs the restore command."""
-        return RestoreFiles(
+        return RestoreFilesStep(
             directory=f"{self.declared.into.rstrip('/')}/.blackstart-restore-{self.run}",
             line=self.declared.command,
             writes=self.declared.writes,
@@ -70,17 +70,17 @@ class FileRestore(HostFault):
         """Return nothing, because a restore must not affect the running site."""
         return ()
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Check that the restore command is running or has finished."""
         seen = site.runner.run(
             self.target, self.step.exit_status_command(), timeout_s=LOOK_TIMEOUT_S
         )
         state = seen.stdout.strip()
         detail = f"{self.target}: status of the restore command: {state or 'not found'}"
-        return Confirmation(state not in ("", "lost"), detail)
+        return FaultConfirmation(state not in ("", "lost"), detail)
 
 
-def restore_files(inventory: Inventory, name: str) -> FileRestore:
+def restore_files(inventory: Inventory, name: str) -> FileRestoreFault:
     """Run the command of one of the inventory's ``restores``.
 
     Raises ``ScenarioError`` if no restore has this name.
@@ -91,7 +91,7 @@ def restore_files(inventory: Inventory, name: str) -> FileRestore:
             f"{name!r} is not under `restores:` in the inventory; declared: {known}"
         )
     declared = inventory.restores[name]
-    return FileRestore(declared.host, name, declared, inventory.rehearse.share)
+    return FileRestoreFault(declared.host, name, declared, inventory.rehearse.share)
 
 
 @dataclass
@@ -99,8 +99,8 @@ class FileRestoreMonitor:
     """Waits for a restore command to finish, and puts what it finds in ``results``."""
 
     site: SiteDrivers
-    restore: FileRestore
-    results: dict[str, RestoredFiles] = field(default_factory=dict)
+    restore: FileRestoreFault
+    results: dict[str, FileRestoreResult] = field(default_factory=dict)
     _began: float | None = None
 
     def settled(self) -> bool:
@@ -108,7 +108,7 @@ class FileRestoreMonitor:
         now = self.site.clock.monotonic()
         self._began = now if self._began is None else self._began
         ended = self._read_output(self.restore.step.exit_status_command())
-        found = RestoredFiles(ended=ended, took_s=now - self._began)
+        found = FileRestoreResult(ended=ended, took_s=now - self._began)
         self.results[self.restore.declared_as] = found
         if ended.value is None or ended.value == "running":
             return False
@@ -144,7 +144,7 @@ class FileRestoreMonitor:
         return Observed(source=source, value=result.stdout.strip())
 
 
-def verification_commands(restore: FileRestore) -> dict[str, str]:
+def verification_commands(restore: FileRestoreFault) -> dict[str, str]:
     """Return the shell command for each declared check of the restored files."""
     files, declared = restore.step.files, restore.declared
     found: dict[str, str] = {}

@@ -24,7 +24,7 @@ REMOVAL_BOUND_S = 3600
 SAID_LINES = 5
 
 
-class RemoveFiles(UndoStep):
+class RemoveRestoredFilesStep(UndoStep):
     """Stop a file restore and delete its directory, whose name shows that blackstart created it."""
 
     kind: Literal["remove-files"] = "remove-files"
@@ -66,7 +66,7 @@ class RemoveFiles(UndoStep):
         return f"systemctl is-active --quiet {self._removal_unit}"
 
 
-class RestoreFiles(FaultStep):
+class RestoreFilesStep(FaultStep):
     """Run the user's restore command in a new directory.
 
     The command is stopped when the file system is ``share`` percent full, or after ``within_s``
@@ -81,8 +81,8 @@ class RestoreFiles(FaultStep):
     within_s: Annotated[int, Field(ge=1)]
 
     @property
-    def _undo_step(self) -> RemoveFiles:
-        return RemoveFiles(directory=self.directory)
+    def _undo_step(self) -> RemoveRestoredFilesStep:
+        return RemoveRestoredFilesStep(directory=self.directory)
 
     @property
     def files(self) -> str:
@@ -140,11 +140,11 @@ class RestoreFiles(FaultStep):
         """Return a command that prints the last lines of the restore's output."""
         return f"tail -n {SAID_LINES} {self.directory}/said"
 
-    def undo(self) -> tuple[RemoveFiles, ...]:
+    def undo(self) -> tuple[RemoveRestoredFilesStep, ...]:
         return (self._undo_step,)
 
 
-class RestoredFiles(Record):
+class FileRestoreResult(Record):
     """The result of restoring files with the user's own command.
 
     - ``took_s``, ``said``: the command's duration and its last line of output.

@@ -7,20 +7,20 @@ from dataclasses import dataclass
 
 from blackstart.copies.rehearsal.copy_facts import (
     SAYS_NOTHING,
-    CopyComparison,
-    CopyFacts,
-    LeakCounters,
-    NetworkIsolation,
+    NetworkIsolationFacts,
+    NetworkLeakCounters,
+    RestoredGuestDiff,
+    RestoredGuestFacts,
     declared_ports,
     explain_by_rehearsal,
     find_copy_problems,
 )
 from blackstart.copies.rehearsal.model import Copy, RestoreBatch
-from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, CopyUpgradeResult
+from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, RestoredGuestUpgradeResult
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import TargetFindings, nothing_to_judge
+from blackstart.drills.invariants.findings import TargetFindingCollector, nothing_to_judge
 from blackstart.model.hosts.stopped_boot import find_boot_stop_line, waits_for_login
-from blackstart.model.results.host_comparison import COPY_OF, HostComparison
+from blackstart.model.results.host_comparison import COPY_OF, HostStateDiff
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.snapshots.facts import ABSENT
 from blackstart.model.values.durations import format_duration
@@ -34,13 +34,13 @@ SILENT = "not running"
 
 
 @dataclass(frozen=True, slots=True)
-class RestoredGuestsHealthy:
+class RestoreHealthInvariant:
     """The invariant that every copy in a batch is healthy; ``facts`` has the latest results by
     guest.
     """
 
     batch: RestoreBatch
-    facts: Mapping[str, CopyFacts]
+    facts: Mapping[str, RestoredGuestFacts]
     name: str = "copies-well"
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
@@ -50,7 +50,7 @@ class RestoredGuestsHealthy:
         return tuple(self._judge_copy(evidence, copy) for copy in self.batch.copies)
 
     @property
-    def comparisons(self) -> list[HostComparison]:
+    def comparisons(self) -> list[HostStateDiff]:
         """Return each copy's differences from its original, for the drill's reports."""
         return [
             facts.comparison.table.model_copy(update={"host": COPY_OF + guest})
@@ -60,7 +60,7 @@ class RestoredGuestsHealthy:
 
     def _judge_copy(self, evidence: DrillEvidence, copy: Copy) -> Judgement:
         guest, inventory = copy.point.guest, evidence.inventory
-        findings = TargetFindings(self.name, guest)
+        findings = TargetFindingCollector(self.name, guest)
         findings.seen(f"restored from {copy.point.archive} as {copy.vmid} on {self.batch.host}")
         age_s, allowed_s = evidence.before.taken_at - copy.point.made_at, inventory.rpo_of(guest)
         if age_s > allowed_s:
@@ -112,7 +112,7 @@ class RestoredGuestsHealthy:
         )
 
 
-def _add_comparison(findings: TargetFindings, comparison: CopyComparison | None) -> str:
+def _add_comparison(findings: TargetFindingCollector, comparison: RestoredGuestDiff | None) -> str:
     """Add the differences from the original, and return what to append to a passing verdict."""
     if comparison is None:
         return ""
@@ -126,7 +126,7 @@ def _add_comparison(findings: TargetFindings, comparison: CopyComparison | None)
 
 
 def _check_restore_time(
-    findings: TargetFindings, evidence: DrillEvidence, guest: str, facts: CopyFacts
+    findings: TargetFindingCollector, evidence: DrillEvidence, guest: str, facts: RestoredGuestFacts
 ) -> None:
     """Record the time from the start of the restore until the copy served, and check its budget."""
     if facts.well_at is None:
@@ -150,7 +150,9 @@ def _is_original_agent_down(evidence: DrillEvidence, guest: str) -> bool:
     )
 
 
-def _judge_by_console(findings: TargetFindings, console: str, promised: list[str]) -> Judgement:
+def _judge_by_console(
+    findings: TargetFindingCollector, console: str, promised: list[str]
+) -> Judgement:
     """Judge a copy without a guest agent by its console, which shows the boot but no services."""
     if stopped := find_boot_stop_line(console):
         findings.failed(f"the copy's boot is stuck; its console shows: {stopped}")
@@ -164,7 +166,9 @@ def _judge_by_console(findings: TargetFindings, console: str, promised: list[str
     )
 
 
-def _compare_sentinels(findings: TargetFindings, evidence: DrillEvidence, facts: CopyFacts) -> None:
+def _compare_sentinels(
+    findings: TargetFindingCollector, evidence: DrillEvidence, facts: RestoredGuestFacts
+) -> None:
     """Check that each sentinel file in the copy has the same content as in the running guest."""
     for name, seen in facts.sentinels.items():
         what, running = evidence.inventory.compose[name].sentinel, evidence.before.compose.get(name)
@@ -177,16 +181,16 @@ def _compare_sentinels(findings: TargetFindings, evidence: DrillEvidence, facts:
 
 
 @dataclass(frozen=True, slots=True)
-class RestoredGuestsIsolated:
+class RestoreIsolationInvariant:
     """The invariant that a batch's copies stay isolated; ``network`` is keyed by host."""
 
     batch: RestoreBatch
-    network: Mapping[str, Observed[NetworkIsolation]]
+    network: Mapping[str, Observed[NetworkIsolationFacts]]
     name: str = "copies-cut-off"
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
         """Return one judgement, for the host."""
-        findings = TargetFindings(self.name, self.batch.host)
+        findings = TargetFindingCollector(self.name, self.batch.host)
         seen = findings.after(self.network.get(self.batch.host), "the network of the copies")
         if seen is not None:
             if seen.strangers:
@@ -207,7 +211,9 @@ class RestoredGuestsIsolated:
             findings.judgement("only copies were on the isolated network, and no frame left it"),
         )
 
-    def _judge_capture(self, findings: TargetFindings, capture: LeakCounters | None) -> None:
+    def _judge_capture(
+        self, findings: TargetFindingCollector, capture: NetworkLeakCounters | None
+    ) -> None:
         """Judge the host's outgoing frames; a capture that saw no traffic proves nothing."""
         if capture is None:
             findings.unproven("outgoing frames were not recorded: the nftables table was gone")
@@ -230,11 +236,11 @@ class RestoredGuestsIsolated:
 
 
 @dataclass(frozen=True, slots=True)
-class RestoredGuestsSurviveUpgrade:
+class GuestUpgradeInvariant:
     """The invariant that each upgraded copy in a batch recovers; ``trials`` is keyed by guest."""
 
     batch: RestoreBatch
-    trials: Mapping[str, CopyUpgradeResult]
+    trials: Mapping[str, RestoredGuestUpgradeResult]
     name: str = JUDGEMENT
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
@@ -247,9 +253,9 @@ class RestoredGuestsSurviveUpgrade:
         return judged or nothing_to_judge(self.name, self.batch.host, "no copy was upgraded")
 
     def _judge_copy(self, guest: str, due: str) -> Judgement:
-        findings = TargetFindings(self.name, guest)
+        findings = TargetFindingCollector(self.name, guest)
         trial = self.trials.get(
-            guest, CopyUpgradeResult(unproven=("the upgrade did not finish in time",))
+            guest, RestoredGuestUpgradeResult(unproven=("the upgrade did not finish in time",))
         )
         for reason in trial.failed:
             findings.failed(reason)
@@ -263,21 +269,21 @@ class RestoredGuestsSurviveUpgrade:
 
 
 def restored_guests_survive_upgrade(
-    batch: RestoreBatch, trials: Mapping[str, CopyUpgradeResult]
-) -> RestoredGuestsSurviveUpgrade:
+    batch: RestoreBatch, trials: Mapping[str, RestoredGuestUpgradeResult]
+) -> GuestUpgradeInvariant:
     """Require that every upgraded copy is healthy after a reboot, with nothing broken."""
-    return RestoredGuestsSurviveUpgrade(batch, trials)
+    return GuestUpgradeInvariant(batch, trials)
 
 
 def restored_guests_isolated(
-    batch: RestoreBatch, network: Mapping[str, Observed[NetworkIsolation]]
-) -> RestoredGuestsIsolated:
+    batch: RestoreBatch, network: Mapping[str, Observed[NetworkIsolationFacts]]
+) -> RestoreIsolationInvariant:
     """Require that no copy in a batch could reach any other network, including the running site."""
-    return RestoredGuestsIsolated(batch, network)
+    return RestoreIsolationInvariant(batch, network)
 
 
 def restored_guests_healthy(
-    batch: RestoreBatch, facts: Mapping[str, CopyFacts]
-) -> RestoredGuestsHealthy:
+    batch: RestoreBatch, facts: Mapping[str, RestoredGuestFacts]
+) -> RestoreHealthInvariant:
     """Require that every copy in a batch boots, serves what is declared, and has its data."""
-    return RestoredGuestsHealthy(batch, facts)
+    return RestoreHealthInvariant(batch, facts)

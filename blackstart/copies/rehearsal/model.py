@@ -16,10 +16,10 @@ from blackstart.copies.rehearsal.copy_options import (
 )
 from blackstart.copies.rehearsal.undo import CopyTool
 from blackstart.model.hypervisors.guest_volumes import memory_range_mib, parse_property_string
-from blackstart.model.hypervisors.restore_points import ArchivedConfig
+from blackstart.model.hypervisors.restore_points import BackedUpGuestConfig
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
-from blackstart.predict.upgrades.model import GuestUpgrade
+from blackstart.predict.upgrades.model import PendingGuestUpgrade
 
 MIB = 1 << 20
 BRIDGE_MTU = 1500
@@ -31,7 +31,7 @@ _CLOUD_INIT = re.compile(r"[^,]*[:/](vm-[0-9]+-)?cloudinit(\.[a-z0-9]+)?(,.*)?")
 _TRUE = ("1", "on", "yes", "true")
 
 
-class ArchivedGuest(ArchivedConfig):
+class BackedUpGuest(BackedUpGuestConfig):
     """The guest that restoring a backup would create."""
 
     @property
@@ -126,7 +126,7 @@ class RestorePoint(Record):
     - ``readers``: the hosts that can read the backup.
     - ``made_at``: the backup's Unix time.
     - ``cards``, ``left_out``, ``agent``: the ``cards``, ``options_to_remove`` and
-      ``can_run_commands`` of ``ArchivedGuest``.
+      ``can_run_commands`` of ``BackedUpGuest``.
 
     Sizes are in bytes.
     """
@@ -177,7 +177,7 @@ class Copy(Record):
     store: str
     without: tuple[str, ...] = ()
     needed_by: tuple[str, ...] = ()
-    upgrade: GuestUpgrade | None = Field(default=None, repr=False)
+    upgrade: PendingGuestUpgrade | None = Field(default=None, repr=False)
     needs: tuple[str, ...] = ()
 
     @property
@@ -225,7 +225,7 @@ class RestoreBatch(Record):
         return found
 
 
-class RefusedGuest(Record):
+class UnrestorableGuest(Record):
     """A guest that cannot be rehearsed, with the reason and the remedy.
 
     ``known`` is false if the reason is that something could not be read.
@@ -241,7 +241,7 @@ class RehearsalPlan(Record):
     """The batches of a rehearsal in the order in which they run, and the refused guests."""
 
     turns: tuple[RestoreBatch, ...]
-    refused: tuple[RefusedGuest, ...] = ()
+    refused: tuple[UnrestorableGuest, ...] = ()
 
     @property
     def verdict(self) -> Verdict:

@@ -15,10 +15,10 @@ from types import MappingProxyType
 from blackstart.copies.rehearsal.model import (
     Capacity,
     Copy,
-    RefusedGuest,
     RehearsalPlan,
     RestoreBatch,
     RestorePoint,
+    UnrestorableGuest,
 )
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind
@@ -102,11 +102,11 @@ def possible_dependencies(graph: BootGraph, guests: Collection[str]) -> frozense
 
 def points_surviving_host_loss(
     points: Sequence[RestorePoint], host: str
-) -> tuple[list[RestorePoint], list[RefusedGuest]]:
+) -> tuple[list[RestorePoint], list[UnrestorableGuest]]:
     """Split restore points into those that survive the loss of ``host``, and refusals."""
     left = {point.guest: tuple(it for it in point.readers if it != host) for point in points}
     refused = [
-        RefusedGuest(
+        UnrestorableGuest(
             guest=point.guest,
             why=f"the newest backup, {point.archive}, can only be read by the lost host {host}",
             remedy="back the guest up to a storage that all hosts can read",
@@ -234,7 +234,7 @@ class _GuestDependencies:
 
 
 @dataclass
-class _CandidateBatch:
+class _CandidateRestoreBatch:
     """A candidate batch: a host's remaining capacity, and the storage chosen for each guest."""
 
     room: Capacity
@@ -279,10 +279,10 @@ def _fill_host(
     left: Mapping[str, RestorePoint],
     whole: Mapping[str, RestorePoint],
     group_of: Callable[[str], frozenset[str]],
-) -> _CandidateBatch:
+) -> _CandidateRestoreBatch:
     """Fill a host with as many guests as fit, each with its dependencies, in start order."""
     free = {name: size for stores in room.stores.values() for name, size in stores.items()}
-    filling = _CandidateBatch(room=room, memory=room.memory, free=free)
+    filling = _CandidateRestoreBatch(room=room, memory=room.memory, free=free)
     for guest in left:
         group = ({*group_of(guest), guest} & whole.keys()) - filling.stores.keys()
         filling.add_group_if_it_fits([whole[name] for name in sorted(group)])
@@ -290,7 +290,7 @@ def _fill_host(
 
 
 def _build_batch(
-    filling: _CandidateBatch,
+    filling: _CandidateRestoreBatch,
     whole: Mapping[str, RestorePoint],
     needs: _GuestDependencies,
     ids: Iterator[int],
@@ -315,13 +315,13 @@ def _build_batch(
 
 def _explain_no_capacity(
     point: RestorePoint, rooms: Sequence[Capacity], silent: Mapping[str, str]
-) -> RefusedGuest:
+) -> UnrestorableGuest:
     """Explain why a guest fits on no host, even alone."""
     reading = [room for room in rooms if room.host in point.readers]
     if not reading:
         hosts = ", ".join(point.readers)
         errors = [f" ({silent[host]})" for host in point.readers if host in silent]
-        return RefusedGuest(
+        return UnrestorableGuest(
             guest=point.guest,
             why=f"only {hosts} can read {point.archive}, and its free capacity could not be read"
             + "".join(errors[:1]),
@@ -331,7 +331,7 @@ def _explain_no_capacity(
     kind = CONTENT[point.kind]
     most = max(reading, key=lambda room: room.memory)
     if most.memory < point.memory:
-        return RefusedGuest(
+        return UnrestorableGuest(
             guest=point.guest,
             why=f"the guest needs {format_gib(point.memory)} of memory, but only "
             f"{format_gib(max(most.memory, 0))} is available for copies on {most.host}",
@@ -340,7 +340,7 @@ def _explain_no_capacity(
     stores = [item for room in reading for item in room.stores.get(kind, {}).items()]
     store, free = max(stores, key=lambda item: item[1], default=(None, 0))
     if store is None:
-        return RefusedGuest(
+        return UnrestorableGuest(
             guest=point.guest,
             why=f"no active storage on {', '.join(it.host for it in reading)} accepts {kind}",
             remedy=(
@@ -349,13 +349,13 @@ def _explain_no_capacity(
             ),
         )
     if free >= point.disk:
-        return RefusedGuest(
+        return UnrestorableGuest(
             guest=point.guest,
             why=f"no single host has {format_gib(point.memory)} of memory and "
             f"{format_gib(point.disk)} of disk",
             remedy="shut down unneeded guests, or raise `rehearse: {share: ...}`",
         )
-    return RefusedGuest(
+    return UnrestorableGuest(
         guest=point.guest,
         why=f"the guest's disks need {format_gib(point.disk)}, but only "
         f"{format_gib(max(free, 0))} is "

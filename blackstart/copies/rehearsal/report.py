@@ -10,7 +10,7 @@ from typing import Any
 from rich.console import Console
 
 from blackstart.copies.rehearsal.model import MIB, Copy, RehearsalPlan, RestoreBatch
-from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, CopyUpgradeResult
+from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, RestoredGuestUpgradeResult
 from blackstart.model.results.host_comparison import COPY_OF, STEP
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
@@ -18,7 +18,7 @@ from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count, format_gib
 from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import ExplainedForecast
-from blackstart.predict.upgrades.model import GuestUpgrade, summarise_upgrade_size
+from blackstart.predict.upgrades.model import PendingGuestUpgrade, summarise_upgrade_size
 from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.ui.terminal import print_line, print_lines
 
@@ -166,7 +166,7 @@ def _copy_remarks(copy: Copy) -> Iterator[str]:
         yield from _pending_upgrade_lines(copy.upgrade)
 
 
-def _pending_upgrade_lines(upgrade: GuestUpgrade) -> Iterator[str]:
+def _pending_upgrade_lines(upgrade: PendingGuestUpgrade) -> Iterator[str]:
     yield f"pending upgrade: {summarise_upgrade_size(upgrade)} ({upgrade.size / MIB:.1f} MiB)"
     for package in upgrade.packages:
         yield f"  {package.name} {package.replaces or '(new)'} -> {package.version}"
@@ -190,31 +190,35 @@ class GuestUpgradeOutcome:
 
     verdict: Verdict
     reason: str
-    trial: CopyUpgradeResult
+    trial: RestoredGuestUpgradeResult
 
 
 def upgrade_outcomes(
-    upgrades: Mapping[str, GuestUpgrade], drills: Iterable[RecordedDrill]
+    upgrades: Mapping[str, PendingGuestUpgrade], drills: Iterable[RecordedDrill]
 ) -> dict[str, GuestUpgradeOutcome]:
     """Return the result for each guest with a pending upgrade, from the drills' journals."""
     untried = GuestUpgradeOutcome(
-        Verdict.UNPROVEN, "the rehearsal ended before the upgrade finished", CopyUpgradeResult()
+        Verdict.UNPROVEN,
+        "the rehearsal ended before the upgrade finished",
+        RestoredGuestUpgradeResult(),
     )
     found = {guest: untried for guest, it in upgrades.items() if not it.is_empty}
     for drill in drills:
         began, ended = drill.time_of_step("fault.injecting"), drill.time_of_step("fault.injected")
         restore = {} if began is None or ended is None else {"restore": round(ended - began, 1)}
         notes = (entry.data for entry in drill.drill_entries if "trial" in entry.data)
-        trials = {it["guest"]: CopyUpgradeResult.model_validate(it["trial"]) for it in notes}
+        trials = {
+            it["guest"]: RestoredGuestUpgradeResult.model_validate(it["trial"]) for it in notes
+        }
         for judged in drill.judgements:
             if judged.name == JUDGEMENT and judged.target in found:
-                trial = trials.get(judged.target, CopyUpgradeResult())
+                trial = trials.get(judged.target, RestoredGuestUpgradeResult())
                 trial = trial.model_copy(update={"took": trial.took | restore})
                 found[judged.target] = GuestUpgradeOutcome(judged.verdict, judged.reason, trial)
     return found
 
 
-def show_up_to_date_guests(console: Console, upgrades: Mapping[str, GuestUpgrade]) -> None:
+def show_up_to_date_guests(console: Console, upgrades: Mapping[str, PendingGuestUpgrade]) -> None:
     """Print the guests that have no pending upgrade, with the notes on how that is known."""
     current = (it for it in upgrades.values() if it.is_empty)
     texts = ("; ".join([f"{it.guest}: no pending upgrades", *it.notes]) for it in current)
@@ -235,7 +239,7 @@ def show_outcomes(console: Console, ended: Mapping[str, GuestUpgradeOutcome]) ->
 
 
 def upgrades_document(
-    upgrades: Mapping[str, GuestUpgrade], ended: Mapping[str, GuestUpgradeOutcome]
+    upgrades: Mapping[str, PendingGuestUpgrade], ended: Mapping[str, GuestUpgradeOutcome]
 ) -> Mapping[str, Any]:
     """Return each guest's pending upgrade, and its result if tested, as JSON-compatible data."""
     guests = {}

@@ -17,10 +17,10 @@ from blackstart.copies.rehearsal.undo import (
     CLAIMS,
     DIRECTORIES,
     CopyTool,
-    DestroyCopy,
+    DestroyRestoredGuestStep,
     Mark,
     OwnBridge,
-    RemoveNetwork,
+    RemoveIsolatedBridgeStep,
     claim_file_path,
     has_mark_test,
     is_our_copy_test,
@@ -53,7 +53,7 @@ _WAYS_OUT = (
 """A script that prints an nftables egress chain for each host interface that is not a guest's."""
 
 
-class IsolateNetwork(FaultStep):
+class IsolateNetworkStep(FaultStep):
     """Create a bridge without an uplink, with which the host itself cannot exchange frames.
 
     ``copies`` are the guest ids that may use it. pct(1) refuses a NIC whose MTU is above the
@@ -66,8 +66,8 @@ class IsolateNetwork(FaultStep):
     mtu: Annotated[int, Field(ge=69, le=65535)] | None = None
 
     @property
-    def _undo_step(self) -> RemoveNetwork:
-        return RemoveNetwork(bridge=self.bridge)
+    def _undo_step(self) -> RemoveIsolatedBridgeStep:
+        return RemoveIsolatedBridgeStep(bridge=self.bridge)
 
     def cuts_network(self) -> bool:
         """Return false: the bridge is new, and only the copies' frames are dropped."""
@@ -110,18 +110,18 @@ class IsolateNetwork(FaultStep):
             f"nft -f - && ip link set dev {self.bridge}{mtu} up"
         )
 
-    def undo(self) -> tuple[RemoveNetwork, ...]:
+    def undo(self) -> tuple[RemoveIsolatedBridgeStep, ...]:
         return (self._undo_step,)
 
 
 def isolation_status_command(bridge: OwnBridge) -> str:
     """Return a command that prints the bridge's ports and its existing nftables tables."""
-    table = RemoveNetwork(bridge=bridge).table
+    table = RemoveIsolatedBridgeStep(bridge=bridge).table
     tables = "; ".join(f"nft list table {it} {table} 2>/dev/null" for it in ("netdev", "bridge"))
     return f"ls /sys/class/net/{bridge}/brif && {{ {tables}; nft list tables >/dev/null; }}"
 
 
-class RestoreCopy(FaultStep):
+class RestoreGuestStep(FaultStep):
     """Restore a guest under a new id, with its NICs on the isolated bridge."""
 
     kind: Literal["restore-copy"] = "restore-copy"
@@ -134,8 +134,8 @@ class RestoreCopy(FaultStep):
     cards: dict[Key, Card]
 
     @property
-    def _undo_step(self) -> DestroyCopy:
-        return DestroyCopy(vmid=self.vmid, mark=self.mark, tool=self.tool)
+    def _undo_step(self) -> DestroyRestoredGuestStep:
+        return DestroyRestoredGuestStep(vmid=self.vmid, mark=self.mark, tool=self.tool)
 
     def cuts_network(self) -> bool:
         return False
@@ -173,7 +173,7 @@ class RestoreCopy(FaultStep):
         """Return a shell test that succeeds while the restore is running."""
         return f"systemctl is-active --quiet {self._undo_step.restore_unit_name}"
 
-    def undo(self) -> tuple[DestroyCopy, ...]:
+    def undo(self) -> tuple[DestroyRestoredGuestStep, ...]:
         return (self._undo_step,)
 
 
@@ -184,7 +184,7 @@ def failure_log_command(mark: Mark) -> str:
     return f"tail -n 1 {log} | {failed} && tail -n {SAID_LINES} {log}"
 
 
-class StartCopy(FaultStep):
+class StartRestoredGuestStep(FaultStep):
     """Start a copy after checking that it is complete and shares nothing with the running site.
 
     The options in ``left_out`` are removed first. The start times out after ``within_s``, so that
@@ -318,6 +318,6 @@ class StartCopy(FaultStep):
         running = f"{self.tool} status {self.vmid} | grep -q 'status: running'"
         return f"{has_mark_test(self.vmid, self.mark, self.tool)} && {running}"
 
-    def undo(self) -> tuple[DestroyCopy, ...]:
+    def undo(self) -> tuple[DestroyRestoredGuestStep, ...]:
         """Return no undo steps, because destroying the copy also stops it."""
         return ()

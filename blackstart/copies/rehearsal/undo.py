@@ -50,7 +50,7 @@ def is_our_copy_test(vmid: Vmid, mark: Mark, tool: CopyTool) -> str:
     return f"{{ {has_mark_test(vmid, mark, tool)} || {{ {claimed} && {empty}; }}; }}"
 
 
-class DestroyCopy(UndoStep):
+class DestroyRestoredGuestStep(UndoStep):
     """Undo step: destroy a restored copy and its disks, even if the restore is incomplete.
 
     Disks that are not yet in its configuration are recognised by its vmid, which no volume had
@@ -124,7 +124,7 @@ class DestroyCopy(UndoStep):
         )
 
 
-class RemoveNetwork(UndoStep):
+class RemoveIsolatedBridgeStep(UndoStep):
     """Remove the copies' bridge, and the nftables tables that isolated it from the host."""
 
     kind: Literal["remove-network"] = "remove-network"

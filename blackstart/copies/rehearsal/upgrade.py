@@ -13,17 +13,17 @@ from dataclasses import dataclass, replace
 from typing import Protocol, Self
 
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
-from blackstart.copies.rehearsal.faults import RestoreRehearsal
+from blackstart.copies.rehearsal.faults import RestoreRehearsalFault
 from blackstart.copies.rehearsal.model import Copy, RestoreBatch
-from blackstart.copies.rehearsal.upgrade_install import CopyUpgrade
+from blackstart.copies.rehearsal.upgrade_install import GuestUpgradeRunner
 from blackstart.copies.rehearsal.upgrade_model import (
-    CopyUpgradeResult,
+    RestoredGuestUpgradeResult,
 )
 from blackstart.copies.rehearsal.upgrade_session import (
     SILENCE_S,
     Waiting,
 )
-from blackstart.drills.faults.base import Confirmation, FaultPlan
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.errors import BlackstartError, Unproven
 from blackstart.pace import paced
@@ -47,12 +47,12 @@ class DrillProtocol(Protocol):
 
 
 @dataclass(frozen=True)
-class UpgradeRehearsal(RestoreRehearsal):
+class UpgradeRehearsalFault(RestoreRehearsalFault):
     """A rehearsal in which the copies are rebooted, and so may be off at times."""
 
-    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Always succeed: a copy that stays off is reported as a failure of its upgrade instead."""
-        return Confirmation(
+        return FaultConfirmation(
             True, f"{self.target}: copies may be off here; each gets its own verdict"
         )
 
@@ -67,15 +67,15 @@ class RestoredGuestUpgrader:
     def __init__(self, drill: DrillProtocol, batch: RestoreBatch) -> None:
         self._drill, self.site = drill, drill.site
         self.note: Callable[..., None] = drill.note
-        self.rehearsal: RestoreRehearsal = UpgradeRehearsal(batch.host, batch)
+        self.rehearsal: RestoreRehearsalFault = UpgradeRehearsalFault(batch.host, batch)
         self.before = RestoredGuestMonitor(drill.site, self.rehearsal, guarded=True)
-        self.trials: dict[str, CopyUpgradeResult] = {}
+        self.trials: dict[str, RestoredGuestUpgradeResult] = {}
         self._upgrades = {
-            copy.point.guest: CopyUpgrade(self, copy, copy.upgrade)
+            copy.point.guest: GuestUpgradeRunner(self, copy, copy.upgrade)
             for copy in batch.copies
             if copy.upgrade is not None
         }
-        self._running: dict[str, Waiting[CopyUpgradeResult]] = {}
+        self._running: dict[str, Waiting[RestoredGuestUpgradeResult]] = {}
         self.started_at = math.inf
 
     def __enter__(self) -> Self:
@@ -90,7 +90,7 @@ class RestoredGuestUpgrader:
                     else ""
                 )
                 why = f"could not download the upgrade: {error}{room}"
-                self.trials[guest] = CopyUpgradeResult(unproven=(why,))
+                self.trials[guest] = RestoredGuestUpgradeResult(unproven=(why,))
             else:
                 self._running[guest] = upgrade.run()
         if not self._running:

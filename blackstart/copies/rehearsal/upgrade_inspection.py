@@ -15,14 +15,14 @@ from blackstart.copies.rehearsal.copy_shell import NotOurs
 from blackstart.copies.rehearsal.copy_state import assess_copy
 from blackstart.copies.rehearsal.upgrade_model import (
     CONTAINER_FIELDS,
-    ProjectContainer,
+    ComposeProjectContainer,
     describe_loss,
     is_permanent_loss,
     read_containers,
 )
 from blackstart.copies.rehearsal.upgrade_session import (
     SILENCE_S,
-    CopySession,
+    GuestUpgradeSession,
     Waiting,
     script_with_prologue,
 )
@@ -34,12 +34,12 @@ from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.compare import without_variation
 from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import EVERYTHING, NEEDS_NETWORK, StateReader
+from blackstart.observe.hoststate.read import EVERYTHING, NEEDS_NETWORK, HostStateReader
 from blackstart.observe.hoststate.recovery import (
-    PendingReason,
+    RecoveryPendingReason,
     RecoverySample,
     RecoveryWaitPolicy,
-    WaitFinished,
+    StopPollingDecision,
     next_step,
 )
 from blackstart.predict.upgrades.job_log import NO_NETWORK, join_last_lines
@@ -51,7 +51,7 @@ Causes = dict[str, bool]
 
 
 @dataclass
-class CopyInspectionResult:
+class GuestInspectionResult:
     """The result of one inspection of a copy. ``final`` means that waiting will not help."""
 
     problems: list[str] = field(default_factory=list)
@@ -60,7 +60,7 @@ class CopyInspectionResult:
     answers: bool = True
     state: HostState | None = None
     result: RecoveryAssessment | None = None
-    projects: dict[str, tuple[ProjectContainer, ...]] = field(default_factory=dict)
+    projects: dict[str, tuple[ComposeProjectContainer, ...]] = field(default_factory=dict)
     logs: dict[str, str] = field(default_factory=dict)
     """For each problem of a declared Compose service, the container whose log may explain it."""
 
@@ -72,23 +72,23 @@ class CopyInspectionResult:
 
     def sample(self, began: float, at: float, *, has_failed: bool) -> RecoverySample:
         """Return this as one read of a wait. If the upgrade ``has_failed``, waiting cannot help."""
-        problems = {"copy/its state": PendingReason.UNREAD} if self.unseen else {}
+        problems = {"copy/its state": RecoveryPendingReason.UNREAD} if self.unseen else {}
         is_hopeless = self.final or (has_failed and self.answers)
         if self.problems and is_hopeless and not self.booting:
-            problems = {"copy/a service": PendingReason.FINAL}
+            problems = {"copy/a service": RecoveryPendingReason.FINAL}
         elif self.problems or self.booting or not self.answers:
-            problems["copy/a service"] = PendingReason.MISSING
+            problems["copy/a service"] = RecoveryPendingReason.MISSING
         ages = self.result.sample(began, at, has_retried=True).ages if self.result else {}
         return RecoverySample(began, at, problems, ages, has_retried=True)
 
 
-class UpgradedCopyInspector:
+class UpgradedGuestInspector:
     """Inspects one copy, and compares it with its state ``before`` the upgrade.
 
     ``projects`` are its declared Compose projects, and ``result`` is the latest comparison.
     """
 
-    def __init__(self, session: CopySession) -> None:
+    def __init__(self, session: GuestUpgradeSession) -> None:
         self._session, self._batch, self._guest = session, session.batch, session.guest
         self._inventory = session.batch.site.inventory
         self.projects = {
@@ -96,19 +96,21 @@ class UpgradedCopyInspector:
             for name, project in self._inventory.compose.items()
             if project.guest == self._guest
         }
-        self.before = CopyInspectionResult()
+        self.before = GuestInspectionResult()
         self.result: RecoveryAssessment | None = None
         self._previous_state: HostState | None = None
-        self._containers: dict[str, ProjectContainer] = {}
+        self._containers: dict[str, ComposeProjectContainer] = {}
 
     @cached_property
-    def _reader(self) -> StateReader:
+    def _reader(self) -> HostStateReader:
         runner = self._session.shell.guest_runner
-        return StateReader(runner, self._guest, self._inventory.compare, EVERYTHING - NEEDS_NETWORK)
+        return HostStateReader(
+            runner, self._guest, self._inventory.compare, EVERYTHING - NEEDS_NETWORK
+        )
 
     def inspect_until_stable(
-        self, inspect: Callable[[], CopyInspectionResult]
-    ) -> Waiting[CopyInspectionResult]:
+        self, inspect: Callable[[], GuestInspectionResult]
+    ) -> Waiting[GuestInspectionResult]:
         """Inspect the copy until the waiting rule has a result, and return that."""
         deadline, hold = (
             self._session.now() + self._inventory.rehearse.boot_budget,
@@ -122,11 +124,11 @@ class UpgradedCopyInspector:
                 inspection.sample(began, self._session.now(), has_failed=bool(self._session.failed))
             )
             # Unreadable facts are retried for a while, but not for the whole budget.
-            is_unread = {*samples[-1].problems.values()} == {PendingReason.UNREAD}
+            is_unread = {*samples[-1].problems.values()} == {RecoveryPendingReason.UNREAD}
             step = next_step(
                 samples, replace(policy, patience_s=SILENCE_S) if is_unread else policy
             )
-            if isinstance(step, WaitFinished):
+            if isinstance(step, StopPollingDecision):
                 loops = (f"{key.partition('/')[2]} restarts in a loop" for key in step.restarting)
                 inspection.problems += loops
                 return inspection
@@ -135,23 +137,23 @@ class UpgradedCopyInspector:
             self._session.awaited = f"to be ready ({reasons})" if reasons else "to stay up"
             yield from self._session.pause(step.at - self._session.now())
 
-    def inspect(self) -> CopyInspectionResult:
+    def inspect(self) -> GuestInspectionResult:
         """Inspect the copy's containers and system state."""
         inspection = self.inspect_containers()
         self.read_state(inspection)
         return inspection
 
-    def inspect_after_reboot(self) -> CopyInspectionResult:
+    def inspect_after_reboot(self) -> GuestInspectionResult:
         """Inspect the rebooted copy for everything that is declared or that worked before."""
         facts = self._batch.before.read_copy_facts(self._session.copy)
         if not facts.interfaces.known:
             error = facts.interfaces.error or ""
             if "not running" in error:
                 off = AGENT_SILENT not in error
-                return CopyInspectionResult(
+                return GuestInspectionResult(
                     [f"the copy did not boot: {error}"], final=off, answers=False
                 )
-            return CopyInspectionResult(
+            return GuestInspectionResult(
                 unseen=[f"could not query the copy: {error}"], answers=False
             )
         inspection = self.inspect()
@@ -173,9 +175,9 @@ class UpgradedCopyInspector:
             inspection.unseen += [it.text for it in inspection.result.unread]
         return inspection
 
-    def inspect_containers(self) -> CopyInspectionResult:
+    def inspect_containers(self) -> GuestInspectionResult:
         """Inspect the copy's Compose services that are declared or that ran before the upgrade."""
-        inspection = CopyInspectionResult()
+        inspection = GuestInspectionResult()
         for name, project in self.projects.items():
             script = SHELL("prologue") + compose_inspect_script('"$1"', CONTAINER_FIELDS)
             try:
@@ -204,7 +206,7 @@ class UpgradedCopyInspector:
             self._containers |= {it.id: it for it in containers}
         return inspection
 
-    def read_state(self, inspection: CopyInspectionResult) -> None:
+    def read_state(self, inspection: GuestInspectionResult) -> None:
         """Add the copy's state to an inspection, and compare it if there is an earlier one."""
         try:
             # No ban in a copy outlives it, so a refused request is sent again.
@@ -222,7 +224,7 @@ class UpgradedCopyInspector:
             result = assess_copy(self._batch.site, self._guest, before, state, older=False)
             inspection.state, inspection.result, self.result = state, result, result
 
-    def problems_with_logs(self, inspection: CopyInspectionResult) -> tuple[Causes, list[str]]:
+    def problems_with_logs(self, inspection: GuestInspectionResult) -> tuple[Causes, list[str]]:
         """Return the problems that the state or a log explains, and all others."""
         causes = {}
         for problem, container in list(inspection.logs.items())[:MOST_LOGS]:

@@ -15,21 +15,21 @@ from blackstart.copies.rehearsal.model import Copy
 from blackstart.copies.rehearsal.steps import NOT_STARTED
 from blackstart.copies.rehearsal.upgrade_inspection import (
     Causes,
-    CopyInspectionResult,
-    UpgradedCopyInspector,
+    GuestInspectionResult,
+    UpgradedGuestInspector,
 )
 from blackstart.copies.rehearsal.upgrade_model import (
-    CopyUpgradeResult,
+    RestoredGuestUpgradeResult,
     services_on_old_images,
 )
 from blackstart.copies.rehearsal.upgrade_session import (
     SILENCE_S,
-    CopySession,
+    GuestUpgradeSession,
     UpgradeBatchProtocol,
     UpgradeEnded,
     Waiting,
 )
-from blackstart.copies.rehearsal.upgrade_transfer import UpgradeFiles
+from blackstart.copies.rehearsal.upgrade_transfer import UpgradeFileTransfer
 from blackstart.errors import DriverError
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.hoststate.changes import join_first_names
@@ -39,29 +39,36 @@ from blackstart.predict.upgrades.installed import (
     packages_in_upgrade,
     removed_manual_packages,
 )
-from blackstart.predict.upgrades.job_log import NO_NETWORK, NO_ROOM, JobLogSummary, join_last_lines
+from blackstart.predict.upgrades.job_log import (
+    NO_NETWORK,
+    NO_ROOM,
+    UpgradeLogSummary,
+    join_last_lines,
+)
 from blackstart.predict.upgrades.jobs import (
     DAMAGED,
     NOT_LOADED,
     PLACES,
     SHELL,
-    JobState,
-    JobTracker,
+    UpgradeJobState,
+    UpgradeJobTracker,
 )
-from blackstart.predict.upgrades.model import GuestUpgrade
+from blackstart.predict.upgrades.model import PendingGuestUpgrade
 
 POLL_S = 3.0
 
 
-class CopyUpgrade:
+class GuestUpgradeRunner:
     """The upgrade of one copy, from the download to the check after the reboot."""
 
-    def __init__(self, batch: UpgradeBatchProtocol, copy: Copy, upgrade: GuestUpgrade) -> None:
+    def __init__(
+        self, batch: UpgradeBatchProtocol, copy: Copy, upgrade: PendingGuestUpgrade
+    ) -> None:
         self._batch, self._copy, self._upgrade = batch, copy, upgrade
         self._guest, self._inventory = copy.point.guest, batch.site.inventory
-        self._session = CopySession(batch, copy)
-        self._inspector = UpgradedCopyInspector(self._session)
-        self.files = UpgradeFiles(self._session, upgrade)
+        self._session = GuestUpgradeSession(batch, copy)
+        self._inspector = UpgradedGuestInspector(self._session)
+        self.files = UpgradeFileTransfer(self._session, upgrade)
         self.was_read = False
         """Whether the state before the upgrade has been read, so that dependencies may change."""
         self._removed_manual: list[str] = []
@@ -73,7 +80,7 @@ class CopyUpgrade:
         """Describe what the copy has yet to do in its current step, as an infinitive."""
         return self._session.awaited or self._batch.before.describe_pending_step(self._guest)
 
-    def run(self) -> Waiting[CopyUpgradeResult]:
+    def run(self) -> Waiting[RestoredGuestUpgradeResult]:
         """Run all steps of the upgrade, and return the result."""
         unproven: tuple[str, ...] = ()
         try:
@@ -94,7 +101,7 @@ class CopyUpgrade:
                 unproven = end.reasons
         except NotOurs as error:
             unproven = (str(error),)
-        return CopyUpgradeResult(
+        return RestoredGuestUpgradeResult(
             failed=tuple(self._session.failed),
             unproven=unproven,
             came_back=self._came_back,
@@ -268,7 +275,7 @@ class CopyUpgrade:
             self._notes.append(summary)
         self._came_back = True
 
-    def _failure_after_reboot(self, inspection: CopyInspectionResult) -> UpgradeEnded:
+    def _failure_after_reboot(self, inspection: GuestInspectionResult) -> UpgradeEnded:
         """Build the failure for a copy that has problems after its reboot."""
         end = _classify_failure(*self._inspector.problems_with_logs(inspection))
         if down := self._batch.unrecovered_dependencies(self._copy):
@@ -286,7 +293,7 @@ class CopyUpgrade:
             return UpgradeEnded(removed, *end.reasons[1:], proven=end.proven)
         return end
 
-    def _failure_of_job(self, what: str, log: JobLogSummary) -> UpgradeEnded:
+    def _failure_of_job(self, what: str, log: UpgradeLogSummary) -> UpgradeEnded:
         """Build the failure for a job that went wrong, after reading its changes so far."""
         causes, others = self._inspector.problems_with_logs(self._inspector.inspect())
         reason = f"{what}: {log.words}"
@@ -294,7 +301,7 @@ class CopyUpgrade:
             return _classify_failure({reason: True}, [])
         return _classify_failure({reason: False, **causes}, others)
 
-    def _failure_of_containers(self, inspection: CopyInspectionResult) -> UpgradeEnded:
+    def _failure_of_containers(self, inspection: GuestInspectionResult) -> UpgradeEnded:
         """Build the failure for containers that do not run with their new images."""
         self._inspector.read_state(inspection)
         return _classify_failure(*self._inspector.problems_with_logs(inspection))
@@ -306,7 +313,7 @@ class CopyUpgrade:
             f"the backup has {what}; make a new one on {point.node}: {again}", proven=False
         )
 
-    def _run_job(self, name: str, script: str) -> Waiting[tuple[int, JobLogSummary]]:
+    def _run_job(self, name: str, script: str) -> Waiting[tuple[int, UpgradeLogSummary]]:
         """Transfer a parcel to the copy and run a script on it; return exit code and log."""
         with self._session.timed_step(f"hand in {name}"):
             yield from self.files.transfer(name, script)
@@ -314,7 +321,7 @@ class CopyUpgrade:
         with self._session.timed_step(f"install {name}"):
             yield from self._session.run_script_part("start", name, PLACES[name])
             ended = yield from self._wait_for_job(name)
-        log = JobLogSummary.read((yield from self._session.run_script_part("report", name)))
+        log = UpgradeLogSummary.read((yield from self._session.run_script_part("report", name)))
         self._asked += log.asked
         if isinstance(ended, str):
             who = log.package or ("apt" if name == "packages" else "docker")
@@ -333,22 +340,22 @@ class CopyUpgrade:
     def _wait_for_job(self, name: str) -> Waiting[int | str]:
         """Wait for a job; return its exit code, or a description of why it has not finished."""
         budget_s = self._inventory.rehearse.upgrade_budget
-        job = JobTracker(self._session.now() + budget_s, prompt_s=self._inventory.hold)
+        job = UpgradeJobTracker(self._session.now() + budget_s, prompt_s=self._inventory.hold)
         while True:
             polled_at = self._session.now()
             output = yield from self._session.run_script_part(
                 "poll", name, within_s=job.deadline - polled_at
             )
             match job.update(output, polled_at):
-                case JobState.ENDED:
+                case UpgradeJobState.ENDED:
                     return job.exit_code
-                case JobState.LOST:
+                case UpgradeJobState.LOST:
                     raise UpgradeEnded(
                         "the upgrade was interrupted by a kill or a reboot", proven=False
                     )
-                case JobState.PROMPTING:
+                case UpgradeJobState.PROMPTING:
                     return "is waiting for terminal input"
-                case JobState.TIMED_OUT:
+                case UpgradeJobState.TIMED_OUT:
                     limit = format_duration(budget_s)
                     return f"hangs, or takes longer than {limit} (upgrade_budget)"
             yield from self._session.pause(POLL_S)

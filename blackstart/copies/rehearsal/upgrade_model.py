@@ -10,12 +10,12 @@ from blackstart.model.hypervisors.restore_points import UPGRADE_JUDGEMENT
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
-from blackstart.observe.hoststate.assessment import RootCauseProblems
+from blackstart.observe.hoststate.assessment import CauseWithRegressions
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.predict.upgrades.job_log import (
     join_last_lines,
 )
-from blackstart.predict.upgrades.model import GuestUpgrade
+from blackstart.predict.upgrades.model import PendingGuestUpgrade
 
 JUDGEMENT = UPGRADE_JUDGEMENT
 PARTS = (
@@ -30,7 +30,7 @@ _STEP_LABELS = {
 }
 
 
-class CopyUpgradeResult(Record):
+class RestoredGuestUpgradeResult(Record):
     """The result of upgrading one copy; it passes if ``failed`` and ``unproven`` are empty.
 
     ``came_back`` is ``None`` if the copy was not rebooted or could not be inspected afterwards.
@@ -68,7 +68,7 @@ def step_label(step: str) -> str:
     return _STEP_LABELS.get(step, step)
 
 
-def describe_loss(loss: RootCauseProblems) -> str:
+def describe_loss(loss: CauseWithRegressions) -> str:
     """Return a loss with its reason, or with the end of its log if no line looks like an error."""
     has_stopped = loss.problem.part in ("units", "containers")
     own = [it for it in loss.log if not it.startswith("systemd: ")]
@@ -94,7 +94,7 @@ CONTAINER_FIELDS = (
 
 
 @dataclass(frozen=True, slots=True)
-class ProjectContainer:
+class ComposeProjectContainer:
     """A container of a Compose project; ``options`` are the Compose options that created it."""
 
     service: str
@@ -106,7 +106,7 @@ class ProjectContainer:
     restarts: int
     options: tuple[str, ...]
 
-    def health_problem(self, earlier: Mapping[str, ProjectContainer]) -> str | None:
+    def health_problem(self, earlier: Mapping[str, ComposeProjectContainer]) -> str | None:
         """Describe why the container is not healthy, or return ``None`` if it is.
 
         ``earlier`` has the containers of the previous poll by id, to detect restarts.
@@ -121,7 +121,7 @@ class ProjectContainer:
         return {"unhealthy": "is unhealthy", "starting": "is not healthy yet"}.get(self.health)
 
 
-def read_containers(text: str, directory: str) -> tuple[ProjectContainer, ...]:
+def read_containers(text: str, directory: str) -> tuple[ComposeProjectContainer, ...]:
     """Parse a Compose project's containers, with ``CONTAINER_FIELDS``. Raises ``ValueError``."""
     real, *records = text.splitlines()
     found = []
@@ -134,7 +134,7 @@ def read_containers(text: str, directory: str) -> tuple[ProjectContainer, ...]:
         for option, paths in (("--file", files), ("--env-file", variables)):
             options += [word for it in (paths or "").split(",") if it for word in (option, it)]
         found.append(
-            ProjectContainer(
+            ComposeProjectContainer(
                 service=service,
                 id=identity,
                 image=image,
@@ -149,7 +149,7 @@ def read_containers(text: str, directory: str) -> tuple[ProjectContainer, ...]:
 
 
 def services_on_old_images(
-    upgrade: GuestUpgrade, projects: Mapping[str, Collection[ProjectContainer]]
+    upgrade: PendingGuestUpgrade, projects: Mapping[str, Collection[ComposeProjectContainer]]
 ) -> list[str]:
     """Return the services that should have a new image but whose container uses another."""
     return sorted(

@@ -8,7 +8,7 @@ from typing import Protocol, TypeVar
 
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
 from blackstart.copies.rehearsal.copy_shell import NotOurs, RestoredGuestShell
-from blackstart.copies.rehearsal.faults import RestoreRehearsal
+from blackstart.copies.rehearsal.faults import RestoreRehearsalFault
 from blackstart.copies.rehearsal.model import Copy
 from blackstart.copies.rehearsal.upgrade_model import (
     step_label,
@@ -36,7 +36,7 @@ class UpgradeBatchProtocol(Protocol):
     """What the upgrade of one copy needs of its batch; see ``RestoredGuestUpgrader``."""
 
     site: SiteDrivers
-    rehearsal: RestoreRehearsal
+    rehearsal: RestoreRehearsalFault
     before: RestoredGuestMonitor
     started_at: float
     note: Callable[..., None]
@@ -55,7 +55,7 @@ class UpgradeBatchProtocol(Protocol):
         """Return the copies that this one needs and that did not recover."""
 
 
-class CopySession:
+class GuestUpgradeSession:
     """Runs scripts in one copy, and keeps the progress of its upgrade.
 
     Attributes:

@@ -7,13 +7,13 @@ import math
 from blackstart.copies.rehearsal.copy_shell import PIECE_BYTES
 from blackstart.copies.rehearsal.model import MIB
 from blackstart.copies.rehearsal.upgrade_session import (
-    CopySession,
+    GuestUpgradeSession,
     Waiting,
 )
 from blackstart.predict.upgrades.downloads import fetch_package
 from blackstart.predict.upgrades.file_transfer import FileBundle
 from blackstart.predict.upgrades.jobs import DAMAGED, PLACES, SHELL
-from blackstart.predict.upgrades.model import GuestUpgrade
+from blackstart.predict.upgrades.model import PendingGuestUpgrade
 from blackstart.predict.upgrades.registry import fetch_image
 
 SLICE_S = 10.0
@@ -21,10 +21,10 @@ SLICE_S = 10.0
 PROGRESS_S = 60.0
 
 
-class UpgradeFiles:
+class UpgradeFileTransfer:
     """The packages and images of one copy's upgrade, each kind in a parcel."""
 
-    def __init__(self, session: CopySession, upgrade: GuestUpgrade) -> None:
+    def __init__(self, session: GuestUpgradeSession, upgrade: PendingGuestUpgrade) -> None:
         self._session, self._upgrade = session, upgrade
         self.parcels: dict[str, FileBundle] = {}
 

@@ -38,7 +38,7 @@ def anonymous_file() -> BinaryIO:
     return tempfile.TemporaryFile(dir=directory, buffering=0)
 
 
-class BlockCache:
+class DiskBlockCache:
     """The chunks that a twin has read. Thread-safe.
 
     A chunk is fetched once and then stays as it was, until ``refresh``.

@@ -12,13 +12,13 @@ from textwrap import shorten
 
 from blackstart.copies.twin import judge, probes
 from blackstart.copies.twin.blame.examiner import (
-    FailureDiagnoser,
+    TwinFailureDiagnoser,
     clean,
 )
-from blackstart.copies.twin.blame.live import LiveHost
+from blackstart.copies.twin.blame.live import LiveHostFacts
 from blackstart.copies.twin.comparison import MachineBaseline
 from blackstart.copies.twin.console import LOGIN_PROMPT, TwinConsole
-from blackstart.copies.twin.guests.hypervisor import LiveHypervisor
+from blackstart.copies.twin.guests.hypervisor import RunningGuestReader
 from blackstart.copies.twin.judge import CALM_S, DEAD_END_S, IDLE_S, PreLoginObservation, no_login
 from blackstart.copies.twin.loss import (
     BOOTS,
@@ -36,13 +36,13 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import SudoSession
 from blackstart.errors import DriverError
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
-from blackstart.observe.hoststate.outside import ExternalAccess
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.outside import ExternalHostConnector
+from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.observe.hoststate.recovery import (
-    PollAgain,
+    PollAgainDecision,
     RecoverySample,
     RecoveryWaitPolicy,
-    WaitFinished,
+    StopPollingDecision,
     next_step,
     unchanged_since,
 )
@@ -87,8 +87,8 @@ class TwinBootExpectations:
     hold_s: float
     timeout_s: float
     warm_up_s: float = judge.WARM_UP_S
-    live: LiveHost = field(default_factory=LiveHost)
-    guests: LiveHypervisor | None = None
+    live: LiveHostFacts = field(default_factory=LiveHostFacts)
+    guests: RunningGuestReader | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,7 +130,7 @@ def twin_target(machine: TwinVm, expected: TwinBootExpectations) -> SshTarget:
     )
 
 
-class TwinBoot:
+class TwinBootWatcher:
     """One boot of a running machine.
 
     Args:
@@ -158,12 +158,12 @@ class TwinBoot:
         self._refusal: DriverError | None = None
         self._prompts: dict[str, TwinRegression] = {}
         self._states = BootStateReader(
-            StateReader(
+            HostStateReader(
                 self._runner,
                 expected.name,
                 expected.baseline.inventory.compare,
                 TWIN_PARTS,
-                ExternalAccess(machine.network, expected.address),
+                ExternalHostConnector(machine.network, expected.address),
                 REQUEST_FACTOR_KVM if machine.plan.emulator.kvm else REQUEST_FACTOR_EMULATED,
             )
         )
@@ -174,7 +174,7 @@ class TwinBoot:
 
     def _expect(self, expected: TwinBootExpectations) -> None:
         self._expected = expected
-        self._examiner = FailureDiagnoser(
+        self._examiner = TwinFailureDiagnoser(
             self._machine, expected.baseline.state, expected.live, lambda: self._compare(0)
         )
 
@@ -437,8 +437,8 @@ class TwinBoot:
             step = next_step(samples, policy)
             if (result := self._conclude(losses, samples, step)) is not None:
                 return result
-            retry = isinstance(step, PollAgain) and step.retries
-            if isinstance(step, PollAgain):
+            retry = isinstance(step, PollAgainDecision) and step.retries
+            if isinstance(step, PollAgainDecision):
                 # Each read takes processor time from the twin's services.
                 at = min(max(step.at, samples[-1].at + COMPARE_INTERVAL_S), step.until)
                 self._pause(max(start + at - time.monotonic(), 0.0))
@@ -455,7 +455,7 @@ class TwinBoot:
         self,
         losses: list[TwinRegression],
         samples: Sequence[RecoverySample],
-        step: PollAgain | WaitFinished,
+        step: PollAgainDecision | StopPollingDecision,
     ) -> list[TwinRegression] | None:
         """Return the explained losses of the last sample, or ``None`` if another one is needed."""
         last, policy, since = samples[-1], self._policy(), unchanged_since(samples)
@@ -464,7 +464,7 @@ class TwinBoot:
             explained = self._explain(losses)
             if any(loss.lack is None for loss in explained):
                 return explained  # the next boot confirms it, in place of the settle time
-        if isinstance(step, PollAgain):
+        if isinstance(step, PollAgainDecision):
             return None
         if self._assessment is not None and step.restarting:
             loops = tuple(key for key in step.restarting if key in last.ages)

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 
 from blackstart.copies.twin.blame.missing_resources import lack_of_problem
 from blackstart.copies.twin.emulator import ARM
-from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.copies.twin.loss import (
     CONTAINERS,
     CUSTOM,
@@ -30,28 +30,28 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate import assessment
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess, services_of
 from blackstart.observe.hoststate.categories import category_of, known_categories, parts_with
-from blackstart.observe.hoststate.causes import RootCauseGroup, group_by_cause, owner_of
+from blackstart.observe.hoststate.causes import RegressionCauseGroup, group_by_cause, owner_of
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.comparison import rules_for
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import StateTopicFlag, StateTopicGroup
+from blackstart.observe.hoststate.subject import HostStateTopicFlag, HostStateTopicGroup
 from blackstart.observe.hoststate.tolerances import path_of
 
-CHECKS: Mapping[StateTopicGroup, str] = {
-    StateTopicGroup.SYSTEM: UNITS,
-    StateTopicGroup.UNITS: UNITS,
-    StateTopicGroup.PORTS: PORTS,
-    StateTopicGroup.CONTAINERS: CONTAINERS,
-    StateTopicGroup.GUESTS: GUESTS,
-    StateTopicGroup.MOUNTS: MOUNTS,
-    StateTopicGroup.ADDRESSES: NETWORK,
-    StateTopicGroup.SERVICES: SERVICES,
-    StateTopicGroup.DATABASES: DATA,
-    StateTopicGroup.DIRECTORIES: DATA,
-    StateTopicGroup.NETWORK_SETTINGS: RULES,
-    StateTopicGroup.MODULES: MODULES,
-    StateTopicGroup.CLUSTERS: UNITS,
-    StateTopicGroup.OTHER: CUSTOM,
+CHECKS: Mapping[HostStateTopicGroup, str] = {
+    HostStateTopicGroup.SYSTEM: UNITS,
+    HostStateTopicGroup.UNITS: UNITS,
+    HostStateTopicGroup.PORTS: PORTS,
+    HostStateTopicGroup.CONTAINERS: CONTAINERS,
+    HostStateTopicGroup.GUESTS: GUESTS,
+    HostStateTopicGroup.MOUNTS: MOUNTS,
+    HostStateTopicGroup.ADDRESSES: NETWORK,
+    HostStateTopicGroup.SERVICES: SERVICES,
+    HostStateTopicGroup.DATABASES: DATA,
+    HostStateTopicGroup.DIRECTORIES: DATA,
+    HostStateTopicGroup.NETWORK_SETTINGS: RULES,
+    HostStateTopicGroup.MODULES: MODULES,
+    HostStateTopicGroup.CLUSTERS: UNITS,
+    HostStateTopicGroup.OTHER: CUSTOM,
 }
 """The check for each category. A twin has its host's packages and files, so they have none."""
 NOT_COMPARED = TwinLimitation("host and twin could not be compared", transient=True)
@@ -65,12 +65,12 @@ class MachineBaseline:
     Attributes:
         host: Its hardware, or that of its node.
         omit: The parts of the state that are not compared.
-        self_contained: See ``ComparisonOptions``.
+        self_contained: See ``StateComparisonOptions``.
     """
 
     name: str
     state: HostState
-    host: HostProfile
+    host: HostHardwareProfile
     inventory: Inventory
     omit: Collection[str] = ()
     self_contained: frozenset[str] = frozenset()
@@ -79,7 +79,9 @@ class MachineBaseline:
     def checks(self) -> set[str]:
         """Return the checks for which the machine's state could be read."""
         unasked = (
-            set() if self.inventory.compare.requests else parts_with(StateTopicFlag.NEEDS_REQUESTS)
+            set()
+            if self.inventory.compare.requests
+            else parts_with(HostStateTopicFlag.NEEDS_REQUESTS)
         )
         known = known_categories(self.state, self._omitted | unasked)
         return {check for category, check in CHECKS.items() if category in known}
@@ -109,7 +111,9 @@ class MachineBaseline:
         is_booting = twin.units.value is not None and twin.units.value.booting
         losses = [*self._unread(result, twin)]
         for found in result.losses:
-            for cause in self._separate(RootCauseGroup(found.problem, found.consequences), twin):
+            for cause in self._separate(
+                RegressionCauseGroup(found.problem, found.consequences), twin
+            ):
                 if not _is_unused_driver(cause.problem, twin):
                     loss = self._loss(found, cause, twin)
                     pending = cause.problem in result.changes.pending or is_booting
@@ -119,7 +123,9 @@ class MachineBaseline:
     def _lack(self, problem: StateRegression, twin: HostState) -> TwinLimitation | None:
         return lack_of_problem(problem, self.host, self.state, twin)
 
-    def _separate(self, cause: RootCauseGroup, twin: HostState) -> Iterator[RootCauseGroup]:
+    def _separate(
+        self, cause: RegressionCauseGroup, twin: HostState
+    ) -> Iterator[RegressionCauseGroup]:
         """Split up the losses of one service, if the twin itself causes only some of them."""
         lack = self._lack(cause.problem, twin)
         others = [
@@ -128,14 +134,14 @@ class MachineBaseline:
             if (it.part == cause.problem.part and self._lack(it, twin) != lack)
             or (it.part == "units" and it.fix_is_preventive)  # it is also disabled
         ]
-        yield RootCauseGroup(
+        yield RegressionCauseGroup(
             cause.problem, tuple(it for it in cause.consequences if it not in others)
         )
         for other in group_by_cause(others, self.state):
             yield from self._separate(other, twin)
 
     def _loss(
-        self, found: assessment.RootCauseProblems, cause: RootCauseGroup, twin: HostState
+        self, found: assessment.CauseWithRegressions, cause: RegressionCauseGroup, twin: HostState
     ) -> TwinRegression:
         """Return one of the causes into which ``found`` was separated."""
         problem, owner = cause.problem, owner_of(cause.problem)
@@ -143,7 +149,7 @@ class MachineBaseline:
             it.part == "mounts" and it.external and it.owner == owner for it in cause.consequences
         )
         prevents = problem.fix_is_preventive or problem.part in parts_with(
-            StateTopicFlag.PREVENTIVE_FIXES
+            HostStateTopicFlag.PREVENTIVE_FIXES
         )
         path = path_of(self.name, problem)
         shared = replace(found, problem=problem, consequences=cause.consequences, path=path)

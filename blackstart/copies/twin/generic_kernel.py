@@ -21,7 +21,7 @@ from string import ascii_lowercase
 from typing import IO
 
 from blackstart.copies.twin import debian
-from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.errors import Unproven
 from blackstart.pace import paced
 
@@ -32,7 +32,7 @@ _KEPT_PARAMETERS = re.compile(r"rw|systemd\.[\w.]+(=[\w.@-]*)?")
 
 
 @dataclass(frozen=True, slots=True)
-class GenericKernel:
+class GenericArm64Kernel:
     """Debian's arm64 kernel and BusyBox, unpacked below ``tree``."""
 
     tree: Path
@@ -48,23 +48,23 @@ class GenericKernel:
         return self.tree / "usr/lib/modules" / self.image.name.removeprefix("vmlinuz-")
 
 
-def find(report: Callable[[str], None]) -> GenericKernel:
+def find(report: Callable[[str], None]) -> GenericArm64Kernel:
     """Return the kernel, fetching it on first use. Raises ``Unproven`` if that fails."""
     depmod = shutil.which("depmod", path=f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin")
     if depmod is None:
         raise Unproven("an arm64 twin needs depmod on this computer; install the package kmod")
 
     def index(tree: Path) -> None:
-        command = [depmod, "-b", str(tree / "usr"), GenericKernel(tree).modules.name]
+        command = [depmod, "-b", str(tree / "usr"), GenericArm64Kernel(tree).modules.name]
         subprocess.run(command, capture_output=True, timeout=paced(300), check=True)
 
     try:
-        return GenericKernel(debian.unpack("kernel-arm64", PACKAGES, report, "arm64", index))
+        return GenericArm64Kernel(debian.unpack("kernel-arm64", PACKAGES, report, "arm64", index))
     except debian.NotFetched as error:
         raise Unproven(f"an arm64 twin needs Debian's kernel: {error}") from None
 
 
-def root_device(host: HostProfile) -> str:
+def root_device(host: HostHardwareProfile) -> str:
     """Return the twin's name of the root partition. Raises ``Unproven`` for any other root."""
     for disk, letter in zip(host.disks, ascii_lowercase, strict=False):
         if match := re.fullmatch(rf"/dev/{re.escape(disk.name)}(?:p?(\d+))?", host.root.device):
@@ -75,7 +75,7 @@ def root_device(host: HostProfile) -> str:
     )
 
 
-def command_line(host: HostProfile) -> str:
+def command_line(host: HostHardwareProfile) -> str:
     """Return the twin's kernel command line."""
     kept = filter(_KEPT_PARAMETERS.fullmatch, host.kernel_parameters)
     # Under emulation udev may need longer than the 90 s for which systemd waits for a disk.
@@ -83,7 +83,7 @@ def command_line(host: HostProfile) -> str:
     return " ".join([own, "systemd.show_status=1", *kept])
 
 
-def write_initramfs(kernel: GenericKernel, host: HostProfile, file: IO[bytes]) -> None:
+def write_initramfs(kernel: GenericArm64Kernel, host: HostHardwareProfile, file: IO[bytes]) -> None:
     """Write an uncompressed cpio archive that mounts this host's root and starts its init."""
     for inode, (name, mode, content) in enumerate(_entries(kernel, host), 1):
         path = name.encode() + b"\0"
@@ -92,7 +92,9 @@ def write_initramfs(kernel: GenericKernel, host: HostProfile, file: IO[bytes]) -
             file.write(part + bytes(-len(part) % 4))
 
 
-def _entries(kernel: GenericKernel, host: HostProfile) -> Iterator[tuple[str, int, bytes]]:
+def _entries(
+    kernel: GenericArm64Kernel, host: HostHardwareProfile
+) -> Iterator[tuple[str, int, bytes]]:
     directory, data, program = stat.S_IFDIR | 0o755, stat.S_IFREG | 0o644, stat.S_IFREG | 0o755
     for name in ("dev", "proc", "sys", "run", "target", "early", "modules"):
         yield name, directory, b""
@@ -113,7 +115,7 @@ def _entries(kernel: GenericKernel, host: HostProfile) -> Iterator[tuple[str, in
     yield "TRAILER!!!", 0, b""
 
 
-def _settings(host: HostProfile) -> str:
+def _settings(host: HostHardwareProfile) -> str:
     root = host.root
     options = "rw" if "rw" in host.kernel_parameters else "ro"
     values = {
@@ -125,7 +127,7 @@ def _settings(host: HostProfile) -> str:
     return "".join(f"{key}={shlex.quote(value)}\n" for key, value in values.items())
 
 
-def _udev_rules(host: HostProfile) -> Iterator[str]:
+def _udev_rules(host: HostHardwareProfile) -> Iterator[str]:
     """Yield links with the host's names of disks, because fstab may name /dev/mmcblk0p1."""
     for disk, letter in zip(host.disks, ascii_lowercase, strict=False):
         if re.fullmatch(r"(?!vd)[a-z0-9]+", disk.name):
@@ -134,7 +136,7 @@ def _udev_rules(host: HostProfile) -> Iterator[str]:
             yield f'KERNEL=="vd{letter}[0-9]*", SYMLINK+="{partition}%n"\n'
 
 
-def _load_order(kernel: GenericKernel, names: tuple[str, ...]) -> list[Path]:
+def _load_order(kernel: GenericArm64Kernel, names: tuple[str, ...]) -> list[Path]:
     """Return the files of these modules, each after its dependencies; built-in ones have none."""
     files = {}
     for line in (kernel.modules / "modules.dep").read_text().splitlines():

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from blackstart.copies.twin.emulator import ARM, QemuBuild
-from blackstart.copies.twin.host import HostDisk, HostNic, HostProfile
+from blackstart.copies.twin.host import HostDisk, HostHardwareProfile, HostNic
 
 Address = tuple[int, int, int]
 """A PCI bus, slot and function."""
@@ -60,13 +60,13 @@ def escape(value: str) -> str:
     return re.sub(r"[^ -~]", "_", value).replace(",", ",,")
 
 
-def needs_full_cpu(host: HostProfile) -> bool:
+def needs_full_cpu(host: HostHardwareProfile) -> bool:
     """Return whether a host refuses to boot without cx16, as Enterprise Linux does."""
     return "rhel" in host.distributions
 
 
 def board(
-    host: HostProfile,
+    host: HostHardwareProfile,
     emulator: QemuBuild,
     cpus: int,
     *,
@@ -98,11 +98,11 @@ def board(
     return [*chipset, "-accel", "tcg,tb-size=256", "-cpu", model, "-smp", "1"]
 
 
-def devices(host: HostProfile, boot_order: Sequence[int]) -> QemuDevices:
+def devices(host: HostHardwareProfile, boot_order: Sequence[int]) -> QemuDevices:
     """Lay out the host's NICs and disks on a q35 machine, or for arm64 as virtio devices."""
     if host.architecture == ARM:
         return _virtio_devices(host)
-    layout = _DeviceLayoutBuilder()
+    layout = _QemuDeviceBuilder()
     layout.add_nics(host.nics)
     layout.device(f"VGA,{layout.free_slot()}")
     layout.device(f"virtio-rng-pci,{layout.free_slot()}")
@@ -117,7 +117,7 @@ def devices(host: HostProfile, boot_order: Sequence[int]) -> QemuDevices:
     return layout.result
 
 
-def lost_disk_names(host: HostProfile) -> list[str]:
+def lost_disk_names(host: HostHardwareProfile) -> list[str]:
     """Return the names in /dev/disk/by-id that the host's configuration uses and its twin lacks.
 
     QEMU's NVMe and USB disks have fixed model names, and Linux ignores their EUI and NGUID.
@@ -129,7 +129,7 @@ def lost_disk_names(host: HostProfile) -> list[str]:
     ]
 
 
-def _virtio_devices(host: HostProfile) -> QemuDevices:
+def _virtio_devices(host: HostHardwareProfile) -> QemuDevices:
     """List the devices in the host's order, by which the generic initramfs renames them."""
     options = [
         *(_nic(replace(nic, driver=""), index) for index, nic in enumerate(host.nics)),
@@ -158,7 +158,7 @@ def smbios(dmi: Mapping[str, str]) -> Iterator[str]:
         yield from ("-smbios", f"type=3,asset={escape(tag)}")
 
 
-class _DeviceLayoutBuilder:
+class _QemuDeviceBuilder:
     def __init__(self) -> None:
         self.result = QemuDevices()
         # With ACPI hotplug every slot has a number, and udev would name each NIC after it.

@@ -12,13 +12,13 @@ from typing import Any
 from blackstart.copies.twin.segments import NetworkSegment, segments_of
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import ShellFile, program_section, shell_section
+from blackstart.drivers.sections import ShellScriptFile, program_section, shell_section
 from blackstart.errors import Unproven
 from blackstart.linux import resolvers
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 
 SECTOR = 512
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 SECTIONS = (
     shell_section("machine", 60, SET_CONTAINER_TYPE + resolvers.SCRIPT + _SH("machine")),
     shell_section("devices", 60, _SH("devices")),
@@ -89,7 +89,7 @@ class RootFilesystem:
 
 
 @dataclass(frozen=True, slots=True)
-class HostProfile:
+class HostHardwareProfile:
     """A running host.
 
     Attributes:
@@ -120,7 +120,7 @@ class HostProfile:
     selects_nics_by_driver: bool = False
 
 
-def describe(runner: CommandRunner, name: str) -> HostProfile:
+def describe(runner: CommandRunner, name: str) -> HostHardwareProfile:
     """Read a host's hardware.
 
     Raises:
@@ -130,7 +130,7 @@ def describe(runner: CommandRunner, name: str) -> HostProfile:
     return parse(sections.run(runner, name, SECTIONS, timeout_s=sections.max_duration_s(SECTIONS)))
 
 
-def parse(answers: Mapping[str, sections.SectionOutput]) -> HostProfile:
+def parse(answers: Mapping[str, sections.ScriptSectionOutput]) -> HostHardwareProfile:
     """Build the description from the output of ``SECTIONS``. Raises as ``describe`` does."""
     try:
         return _parse(answers)
@@ -138,7 +138,7 @@ def parse(answers: Mapping[str, sections.SectionOutput]) -> HostProfile:
         raise Unproven(f"could not parse the host's hardware description: {error!r}") from None
 
 
-def _parse(answers: Mapping[str, sections.SectionOutput]) -> HostProfile:
+def _parse(answers: Mapping[str, sections.ScriptSectionOutput]) -> HostHardwareProfile:
     machine = _fields(answers["machine"].output())
     if "container" in machine:
         raise Unproven("a container has no disks to boot; make a twin of the machine it runs on")
@@ -155,7 +155,7 @@ def _parse(answers: Mapping[str, sections.SectionOutput]) -> HostProfile:
     routes = [*(_json(answers["routes"]) or []), *(_json(answers["routes6"]) or [])]
     total = int(_first(machine, "MemTotal")) // 1024
     dmi = ("sys_vendor", "product_name", "product_serial", "product_uuid", "chassis_asset_tag")
-    return HostProfile(
+    return HostHardwareProfile(
         architecture=_first(machine, "arch"),
         memory_mib=total,
         used_mib=total - int(_first(machine, "MemAvailable")) // 1024,
@@ -206,7 +206,7 @@ def _first(fields: Fields, *keys: str) -> str:
     return next((value for key in keys for value in fields.get(key, []) if value), "")
 
 
-def _json(answer: sections.SectionOutput) -> Any:
+def _json(answer: sections.ScriptSectionOutput) -> Any:
     return None if answer.error or not answer.lines else json.loads("\n".join(answer.lines))
 
 

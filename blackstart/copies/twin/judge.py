@@ -23,7 +23,7 @@ from blackstart.copies.twin.loss import (
     TwinRegression,
 )
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.recovery import PendingReason
+from blackstart.observe.hoststate.recovery import RecoveryPendingReason
 from blackstart.pace import paced
 
 K = TypeVar("K", bound=Hashable)
@@ -150,7 +150,7 @@ def classify_unreachable(twin: PreLoginObservation, lack: TwinLimitation | None)
 
 
 @dataclass(frozen=True, slots=True)
-class OmittedDevices:
+class OmittedVmDevices:
     """What a virtual machine has, and its twin lacks.
 
     Attributes:
@@ -208,7 +208,7 @@ class ApplianceObservation:
 
 
 def classify_appliance(
-    twin: ApplianceObservation, omitted: OmittedDevices
+    twin: ApplianceObservation, omitted: OmittedVmDevices
 ) -> TwinRegression | None:
     """Return why a guest without a login will not serve; ``None`` if it does, or still may."""
     if twin.is_up and not twin.stopped:
@@ -230,7 +230,7 @@ def classify_appliance(
 
 
 def _classify_system(
-    twin: ApplianceObservation, omitted: OmittedDevices, devices: TwinLimitation | None
+    twin: ApplianceObservation, omitted: OmittedVmDevices, devices: TwinLimitation | None
 ) -> TwinRegression | None:
     network = (
         TwinLimitation(f"the twin cannot reach {join_first_names(twin.dropped, 3)}")
@@ -252,7 +252,7 @@ def _classify_system(
     return no_login(BOOTS, "the end of the boot was not observed", unseen)
 
 
-def _lack_of_tpm(omitted: OmittedDevices) -> TwinLimitation | None:
+def _lack_of_tpm(omitted: OmittedVmDevices) -> TwinLimitation | None:
     return TwinLimitation("the twin lacks the guest's TPM") if omitted.tpm else None
 
 
@@ -273,12 +273,16 @@ def _classify_firmware(
 # --- After the login.
 
 
-def status_of(loss: TwinRegression) -> PendingReason:
+def status_of(loss: TwinRegression) -> RecoveryPendingReason:
     """Return how the waiting rule treats a loss. What the twin itself lacks cannot return."""
     if loss.pending:
-        return PendingReason.STARTING
+        return RecoveryPendingReason.STARTING
     is_final = (loss.final and not loss.looping) or loss.lack is not None
-    return PendingReason.FINAL if is_final and not may_warm_up(loss) else PendingReason.MISSING
+    return (
+        RecoveryPendingReason.FINAL
+        if is_final and not may_warm_up(loss)
+        else RecoveryPendingReason.MISSING
+    )
 
 
 def item_of(loss: TwinRegression) -> str:

@@ -84,7 +84,8 @@ class TwinRegression:
         power_cut_only: Whether a clean reboot brought it back.
         problem: What the comparison of the states found, with its ``consequences``.
         host: The host or guest whose states were compared.
-        item: Its name in ``accept:``. This, ``path`` and ``services`` are as in ``ItemResult``.
+        item: Its name in ``accept:``. This, ``path`` and ``services`` are as in
+            ``RecoveryItemResult``.
         expired: The ``tolerate:`` entry that covered it until it expired.
         state: The twin's state in which it was found.
     """

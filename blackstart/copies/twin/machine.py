@@ -21,9 +21,9 @@ from pathlib import Path
 from typing import IO, Any, BinaryIO, Self
 
 from blackstart.copies.twin import generic_kernel, hardware, nbd, nvram, overlay
-from blackstart.copies.twin.blocks import BlockCache, anonymous_file
+from blackstart.copies.twin.blocks import DiskBlockCache, anonymous_file
 from blackstart.copies.twin.emulator import QemuBuild
-from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.copies.twin.link import TwinNetworkLink
 from blackstart.copies.twin.network import UserspaceNetwork
 from blackstart.errors import Unproven
@@ -57,13 +57,13 @@ class TwinVmSpec:
         has_own_uefi: Whether the firmware is among the ``chains``.
     """
 
-    host: HostProfile
+    host: HostHardwareProfile
     emulator: QemuBuild
     devices: hardware.QemuDevices
     memory_mib: int
     cpus: int = 1
     firmware: tuple[Path, Path] | None = None
-    kernel: generic_kernel.GenericKernel | None = None
+    kernel: generic_kernel.GenericArm64Kernel | None = None
     nested: bool = False
     boot_files: tuple[Path, Path] | None = None
     board: Sequence[str] = ()
@@ -97,7 +97,7 @@ class TwinVm:
     """
 
     def __init__(
-        self, plan: TwinVmSpec, cache: BlockCache, link: TwinNetworkLink | None = None
+        self, plan: TwinVmSpec, cache: DiskBlockCache, link: TwinNetworkLink | None = None
     ) -> None:
         self.plan, self.cache, self._link = plan, cache, link
         self._monitor_lock = threading.RLock()

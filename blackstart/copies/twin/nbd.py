@@ -10,7 +10,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from typing import BinaryIO
 
-from blackstart.copies.twin.blocks import BlockCache
+from blackstart.copies.twin.blocks import DiskBlockCache
 
 _OPTION, _OPTION_REPLY = struct.Struct(">8sII"), struct.Struct(">QIII")
 _REQUEST, _REPLY = struct.Struct(">IHH8sQI"), struct.Struct(">II8s")
@@ -21,15 +21,17 @@ _QEMU_REQUESTS = 16
 _LARGEST_REQUEST = 32 << 20
 
 
-def export(cache: BlockCache, disk: int) -> socket.socket:
+def export(cache: DiskBlockCache, disk: int) -> socket.socket:
     """Return the client's end of a new export, which is served until that end is closed."""
     ours, theirs = socket.socketpair()
-    threading.Thread(target=_Export(cache, disk, ours).serve, name="twin-nbd", daemon=True).start()
+    threading.Thread(
+        target=_NbdExport(cache, disk, ours).serve, name="twin-nbd", daemon=True
+    ).start()
     return theirs
 
 
-class _Export:
-    def __init__(self, cache: BlockCache, disk: int, connection: socket.socket) -> None:
+class _NbdExport:
+    def __init__(self, cache: DiskBlockCache, disk: int, connection: socket.socket) -> None:
         self._cache, self._disk, self._connection = cache, disk, connection
         self._size = cache.disks[disk].size
         self._sending = threading.Lock()

@@ -22,7 +22,7 @@ from functools import partial
 from ipaddress import ip_address
 
 from blackstart.copies.twin import packets, tcp
-from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.copies.twin.link import count_unanswered
 from blackstart.copies.twin.packets import ARP, BROADCAST, ICMP, ICMPV6, TCP, UDP, IpPacket
 from blackstart.copies.twin.segments import NetworkSegment, NicVlan
@@ -54,7 +54,7 @@ class UserspaceNetwork:
         peers: Empty, because this twin is alone.
     """
 
-    def __init__(self, host: HostProfile) -> None:
+    def __init__(self, host: HostHardwareProfile) -> None:
         self._host = host
         self._cables: dict[str, _NicSocket] = {}
         self.nic_sockets: dict[str, socket.socket] = {}

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.errors import Unproven, UsageError
 
 LEAST_MIB = 512
@@ -46,7 +46,7 @@ class TwinResourceLimiter:
         self.cpus = min(4, cpus)
         self._changed = threading.Condition()
 
-    def memory_for(self, host: HostProfile) -> int:
+    def memory_for(self, host: HostHardwareProfile) -> int:
         """Return a twin's memory: twice what the host uses, if the host and we have that much."""
         # The kernel does not count its own memory in MemTotal.
         installed = -(-(host.memory_mib + 64) // 256) * 256

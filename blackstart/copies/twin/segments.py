@@ -50,7 +50,7 @@ def segments_of(
 
     The other arguments are the JSON of ``ip -d address``, ``ip route`` and ``bridge vlan``.
     """
-    topology = _Topology(nics, {link["ifname"]: link for link in links}, vlans)
+    topology = _InterfaceTopology(nics, {link["ifname"]: link for link in links}, vlans)
     segments = []
     for link in links:
         name = link["ifname"]
@@ -82,7 +82,7 @@ def _cidr(entry: Json) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _Topology:
+class _InterfaceTopology:
     nics: Collection[str]
     links: Mapping[str, Json]
     vlans: Sequence[Json]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import NEEDS_NETWORK, RUNNING, StateReader
+from blackstart.observe.hoststate.read import NEEDS_NETWORK, RUNNING, HostStateReader
 
 TWIN_PARTS = RUNNING - NEEDS_NETWORK - {"edited", "edit_times"}
 """Only the host's edited files can explain a loss."""
@@ -15,7 +15,7 @@ TWIN_PARTS = RUNNING - NEEDS_NETWORK - {"edited", "edit_times"}
 class BootStateReader:
     """The states of one boot of a machine. Both methods raise ``DriverError``."""
 
-    reader: StateReader
+    reader: HostStateReader
     reads_modules: bool = True
     _with_modules: HostState | None = None
 
@@ -31,6 +31,6 @@ class BootStateReader:
         if not self.reads_modules:
             return state
         if self._with_modules is None or not self._with_modules.modules.known:
-            reader = StateReader(self.reader.runner, self.reader.host, parts=("modules",))
+            reader = HostStateReader(self.reader.runner, self.reader.host, parts=("modules",))
             self._with_modules = reader.read()
         return state.model_copy(update={"modules": self._with_modules.modules})

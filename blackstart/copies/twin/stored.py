@@ -8,7 +8,7 @@ import struct
 from contextlib import suppress
 from pathlib import Path
 
-from blackstart.copies.twin.blocks import BlockCache, Key
+from blackstart.copies.twin.blocks import DiskBlockCache, Key
 from blackstart.copies.twin.reader import CHUNK, digest
 from blackstart.errors import UsageError
 from blackstart.runtime.permissions import private_directory, write_private
@@ -30,20 +30,20 @@ def cache_directory(text: str | None) -> Path | None:
     return kept
 
 
-def _header(cache: BlockCache) -> bytes:
+def _header(cache: DiskBlockCache) -> bytes:
     """Identify the disks. Chunks of other disks would only be fetched in vain."""
     disks = [[disk.serial, disk.size] for disk in cache.disks]
     return json.dumps({"format": FORMAT, "chunk": CHUNK, "disks": disks}).encode() + b"\n"
 
 
-def save_order(cache: BlockCache, file: Path) -> None:
+def save_order(cache: DiskBlockCache, file: Path) -> None:
     """Write the numbers of the chunks that the twin has read, without their data."""
     with suppress(OSError):  # the next twin is then only slower
         private_directory(file.parent)
         write_private(file, _header(cache) + json.dumps(list(cache.used)).encode())
 
 
-def load_order(cache: BlockCache, file: Path) -> list[Key]:
+def load_order(cache: DiskBlockCache, file: Path) -> list[Key]:
     """Return the chunks that the last twin read; none if the file is missing or does not fit."""
     with suppress(OSError, ValueError, TypeError), file.open("rb") as stream:
         if stream.readline() == _header(cache):
@@ -51,7 +51,7 @@ def load_order(cache: BlockCache, file: Path) -> list[Key]:
     return []
 
 
-def save_blocks(cache: BlockCache, file: Path) -> None:
+def save_blocks(cache: DiskBlockCache, file: Path) -> None:
     """Write the chunks that the twin has read, for the owner only. Raises ``OSError``."""
     private_directory(file.parent)
     write_private(file.with_name("README"), WARNING)
@@ -63,7 +63,7 @@ def save_blocks(cache: BlockCache, file: Path) -> None:
                 stream.write(_RECORD.pack(*key, entry[0], len(entry[1])) + entry[1])
 
 
-def load_blocks(cache: BlockCache, file: Path) -> None:
+def load_blocks(cache: DiskBlockCache, file: Path) -> None:
     """Fill the cache from a file, and replace each chunk that has changed on the host since."""
     with suppress(OSError, struct.error), file.open("rb") as stream:
         fits = stream.readline() == _header(cache)

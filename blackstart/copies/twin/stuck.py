@@ -6,7 +6,7 @@ import re
 from dataclasses import replace
 
 from blackstart.copies.twin import overlay
-from blackstart.copies.twin.blame.examiner import FailureDiagnoser, clean, console_cause
+from blackstart.copies.twin.blame.examiner import TwinFailureDiagnoser, clean, console_cause
 from blackstart.copies.twin.console import TwinConsole
 from blackstart.copies.twin.loss import BOOTS, LOGIN, NETWORK, TwinRegression
 from blackstart.copies.twin.machine import TwinVm
@@ -25,7 +25,7 @@ _TROUBLE = re.compile(
 
 
 def with_console(
-    loss: TwinRegression, machine: TwinVm, console: TwinConsole, examiner: FailureDiagnoser
+    loss: TwinRegression, machine: TwinVm, console: TwinConsole, examiner: TwinFailureDiagnoser
 ) -> TwinRegression:
     """Add the cause and the evidence to the loss of a twin that cannot be asked."""
     console.read(thoroughly=True)

@@ -21,13 +21,18 @@ from blackstart.copies.twin import (
     stored,
 )
 from blackstart.copies.twin.blame.examiner import OTHER_PROCESSOR
-from blackstart.copies.twin.blame.live import LiveHost
-from blackstart.copies.twin.blocks import BlockCache
-from blackstart.copies.twin.boot import TwinBoot, TwinBootExpectations, TwinBootResult, twin_target
+from blackstart.copies.twin.blame.live import LiveHostFacts
+from blackstart.copies.twin.blocks import DiskBlockCache
+from blackstart.copies.twin.boot import (
+    TwinBootExpectations,
+    TwinBootResult,
+    TwinBootWatcher,
+    twin_target,
+)
 from blackstart.copies.twin.comparison import MachineBaseline
 from blackstart.copies.twin.emulator import ARM, QemuBuild
-from blackstart.copies.twin.guests.hypervisor import LiveHypervisor
-from blackstart.copies.twin.host import HostDisk, HostProfile, describe
+from blackstart.copies.twin.guests.hypervisor import RunningGuestReader
+from blackstart.copies.twin.host import HostDisk, HostHardwareProfile, describe
 from blackstart.copies.twin.hosted import split_tolerated
 from blackstart.copies.twin.loss import (
     BOOTS,
@@ -51,11 +56,11 @@ from blackstart.drivers.timeouts import in_background
 from blackstart.errors import DriverError, Unproven
 from blackstart.model.hosts.races import RaceTestResult
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.agent.protocols import DirectTransport
+from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
-from blackstart.observe.hoststate.model import ErrorKind, error_kind, error_reason
-from blackstart.observe.hoststate.outside import ExternalAccess
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.model import StateReadErrorKind, error_kind, error_reason
+from blackstart.observe.hoststate.outside import ExternalHostConnector
+from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.pace import paced
 from blackstart.runtime.permissions import private_directory, write_private
 
@@ -130,9 +135,9 @@ class TwinTrial:
         self.assessment: RecoveryAssessment | None = None
         self.screenshot: Path | None = None
         self.emulator: QemuBuild | None = None
-        self.kernel: generic_kernel.GenericKernel | None = None
-        self.cache: BlockCache | None = None
-        self.guests: LiveHypervisor | None = None
+        self.kernel: generic_kernel.GenericArm64Kernel | None = None
+        self.cache: DiskBlockCache | None = None
+        self.guests: RunningGuestReader | None = None
         self.booted_guests: list[str] = []
         self.guest_gaps: dict[str, Sequence[str]] = {}
         self.tolerated: Sequence[TwinRegression] = ()
@@ -204,7 +209,7 @@ class TwinTrial:
                 self.settings.visit(self)
             self._began, self._ended = self._began + time.monotonic() - self._ended, None
 
-    def _plan_for(self, host: HostProfile, qemu: QemuBuild, memory_mib: int) -> TwinVmSpec:
+    def _plan_for(self, host: HostHardwareProfile, qemu: QemuBuild, memory_mib: int) -> TwinVmSpec:
         assert self.cache is not None
         uefi = host.efi is not None and self.kernel is None
         return TwinVmSpec(
@@ -222,10 +227,10 @@ class TwinTrial:
 
     # --- The host.
 
-    def _describe(self) -> HostProfile:
+    def _describe(self) -> HostHardwareProfile:
         return describe(self.runner, self.name)
 
-    def _read_host(self, host: HostProfile) -> TwinBootExpectations:
+    def _read_host(self, host: HostHardwareProfile) -> TwinBootExpectations:
         inventory, login = self.settings.inventory, host.login
         addresses = [str(own.ip) for segment in host.segments for own in segment.addresses]
         same_path = login is not None and login.server in addresses
@@ -234,16 +239,16 @@ class TwinTrial:
         port = login.port if login else self._target.port
         if not self.boots:  # later reads must remember which requests the host has refused
             is_direct = self._target.jump is None and self._target.address == address
-            outside = ExternalAccess(DirectTransport(), address) if is_direct else None
+            outside = ExternalHostConnector(DirectSocketTransport(), address) if is_direct else None
             self._states = BootStateReader(
-                StateReader(self.runner, self.name, inventory.compare, outside=outside)
+                HostStateReader(self.runner, self.name, inventory.compare, outside=outside)
             )
         node = inventory.nodes.get(self.name)
         budget_s = max(LEAST_BOOT_S, 2 * node.boot_budget if node else 0)
         kvm = self.emulator is not None and self.emulator.kvm
         state = self._states.read_baseline()
         baseline = MachineBaseline(self.name, state, host, inventory)
-        self.guests = self.guests or LiveHypervisor(self.runner, baseline)
+        self.guests = self.guests or RunningGuestReader(self.runner, baseline)
         return TwinBootExpectations(
             name=self.name,
             target=self._target,
@@ -252,7 +257,7 @@ class TwinTrial:
             same_path=same_path,
             baseline=baseline,
             guests=self.guests,
-            live=LiveHost.read(self.runner, self.name, state, self.settings.records),
+            live=LiveHostFacts.read(self.runner, self.name, state, self.settings.records),
             probes=[*probes.declared(inventory, addresses, self.settings.authorities)],
             warm_up_s=min(judge.WARM_UP_S, node.boot_budget if node else judge.WARM_UP_S),
             hold_s=inventory.hold,
@@ -263,16 +268,16 @@ class TwinTrial:
         """Flush the host's page cache, so that its disks have the latest changes."""
         self.runner.run(self.name, "sync", timeout_s=SYNC_S)
 
-    def _open_disks(self, host: HostProfile) -> BlockCache:
+    def _open_disks(self, host: HostHardwareProfile) -> DiskBlockCache:
         return self.open_files([f"/dev/{disk.name}" for disk in host.disks], host.disks, self.name)
 
     def open_files(
         self, paths: Sequence[str], files: Sequence[HostDisk], record: str
-    ) -> BlockCache:
+    ) -> DiskBlockCache:
         """Open disks or images of the host for reading; ``record`` names what is stored of them."""
         self._sync()
         stream = partial(self.runner.stream, self.name, timeout_s=CONNECT_S)
-        cache = BlockCache(RemoteDiskReader(stream, paths), files, self.settings.limit)
+        cache = DiskBlockCache(RemoteDiskReader(stream, paths), files, self.settings.limit)
         try:
             if self.settings.keep_blocks is not None:
                 stored.load_blocks(cache, self.settings.keep_blocks / f"{record}.blocks")
@@ -283,7 +288,7 @@ class TwinTrial:
         threading.Thread(target=cache.prefetch, args=(order,), daemon=True).start()
         return cache
 
-    def store_blocks(self, cache: BlockCache, record: str) -> None:
+    def store_blocks(self, cache: DiskBlockCache, record: str) -> None:
         """Store which blocks a twin has read, and on request their content, for the next run."""
         stored.save_order(cache, self.settings.records / f"{record}.chunks")
         if self.settings.keep_blocks is not None:
@@ -342,16 +347,16 @@ class TwinTrial:
     def follow(
         self, kind: str, newer: Future[TwinBootExpectations] | None = None
     ) -> TwinBootResult:
-        """Follow the boot that has just begun. ``TwinBoot.follow`` describes ``newer``."""
+        """Follow the boot that has just begun. ``TwinBootWatcher.follow`` describes ``newer``."""
         self.boots.append(kind)
         assert self.cache is not None
         before_s = self.cache.waited_s
         outcome = self.new_boot().follow(newer)
         return self._record(replace(outcome, waited_s=self.cache.waited_s - before_s))
 
-    def new_boot(self) -> TwinBoot:
+    def new_boot(self) -> TwinBootWatcher:
         """Return a follower of the twin's present boot."""
-        return TwinBoot(self.machine, self.expected, self._report, self.passphrase_source())
+        return TwinBootWatcher(self.machine, self.expected, self._report, self.passphrase_source())
 
     def passphrase_source(self) -> Callable[[str], str]:
         """Return a function that answers the prompts of one boot, asking the user only once."""
@@ -414,7 +419,7 @@ class TwinTrial:
                 "this computer has no direct route to the host"
             )
         answers = self.expected.baseline.state.answers
-        if error_kind(answers) in (ErrorKind.UNAVAILABLE, ErrorKind.NOT_READ):
+        if error_kind(answers) in (StateReadErrorKind.UNAVAILABLE, StateReadErrorKind.NOT_READ):
             gaps["whether the services keep their answers and data"] = error_reason(answers)
         for what, reason in gaps.items():
             yield TwinRegression(
@@ -422,7 +427,7 @@ class TwinTrial:
             )
 
 
-def boot_order(cache: BlockCache) -> list[int]:
+def boot_order(cache: DiskBlockCache) -> list[int]:
     """Order the disks for a BIOS: those with boot code first, and among them that of /boot."""
 
     def rank(index: int) -> tuple[bool, int]:

@@ -19,14 +19,14 @@ from functools import partial
 from blackstart.drills.engine.block_tracking import (
     DrillFailed,
     DrillUnproven,
-    FaultBlock,
-    FaultBlocks,
+    FaultContextState,
+    FaultContextTracker,
     raise_unless_passed,
 )
 from blackstart.drills.engine.clock import DrillAborted, InterruptibleClock
-from blackstart.drills.engine.forecasting import Forecaster
-from blackstart.drills.engine.last_reads import PreviousDrillReads
-from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.forecasting import RecoveryForecaster
+from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
+from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.preflight import DrillPreflight, with_present_placement
 from blackstart.drills.engine.progress import with_progress_marks
 from blackstart.drills.engine.run import DrillExecutor
@@ -40,13 +40,13 @@ from blackstart.drills.engine.scenario_lint import (
     seconds_error,
     wrong_faults,
 )
-from blackstart.drills.engine.source import ScenarioScope
+from blackstart.drills.engine.source import ScenarioVariableScope
 from blackstart.drills.engine.strength import FaultBlockDuration
 from blackstart.drills.faults.base import Fault, FaultPlan, adapt_to_target
 from blackstart.drills.invariants.base import Invariant
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.invariants.rows import explain_nothing_to_judge, hosts_in_row
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.open_faults import unregister_closed_drills
 from blackstart.drills.safety.options import (
     DrillObserver,
@@ -60,7 +60,7 @@ from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.errors import BlackstartError, Refusal, ScenarioError, scenario_error
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.observe.suites.model import Suite
+from blackstart.observe.suites.model import PytestSuite
 
 __all__ = ["Drill", "DrillFailed", "DrillUnproven"]
 EARLY = "call drill.{} inside the `with drill.fault(...)` block"
@@ -86,10 +86,10 @@ class Drill:
     _runner: CommandRunner | None = None
     _before: SiteFacts | None = None
     _started: bool = False
-    blocks: FaultBlocks = field(default_factory=FaultBlocks)
-    _forecaster: Forecaster | None = None
-    _suites: tuple[Suite, ...] = ()
-    _last_reads: PreviousDrillReads = field(default_factory=PreviousDrillReads)
+    blocks: FaultContextTracker = field(default_factory=FaultContextTracker)
+    _forecaster: RecoveryForecaster | None = None
+    _suites: tuple[PytestSuite, ...] = ()
+    _last_reads: PreviousDrillFactsCache = field(default_factory=PreviousDrillFactsCache)
     _assertion_errors: tuple[type[BaseException], ...] = (AssertionError,)
     _foreseen: tuple[Invariant, ...] = ()
     """All invariants of the running block, if they are known before its fault."""
@@ -203,17 +203,17 @@ class Drill:
             if self.blocks.running_block is not None:
                 raise scenario_error(NESTED)
         caller = sys._getframe(1)
-        place = ScenarioScope(
+        place = ScenarioVariableScope(
             caller.f_code, caller.f_lineno, {**caller.f_globals, **caller.f_locals}
         )
-        block = FaultBlock(str(place))
+        block = FaultContextState(str(place))
         self.blocks.all.append(block)
         block.around = self._run_block(block, place, (fault, *then))
         return block.around
 
     @contextmanager
     def _run_block(
-        self, block: FaultBlock, place: ScenarioScope, faults: tuple[Fault, ...]
+        self, block: FaultContextState, place: ScenarioVariableScope, faults: tuple[Fault, ...]
     ) -> Iterator[FaultPlan]:
         """Lint and run one drill, and record in ``block`` how it ended."""
         try:
@@ -231,7 +231,7 @@ class Drill:
             self._invariants, self._foreseen = [], ()
 
     def _lint_block(
-        self, block: FaultBlock, place: ScenarioScope, faults: tuple[Fault, ...]
+        self, block: FaultContextState, place: ScenarioVariableScope, faults: tuple[Fault, ...]
     ) -> FaultBlockDuration:
         """Lint the block's source before injecting, and return how long it holds the fault.
 
@@ -260,7 +260,7 @@ class Drill:
 
     def _require_targets(
         self,
-        block: FaultBlock,
+        block: FaultContextState,
         invariants: Sequence[Invariant],
         fault: Fault,
         baselines: Mapping[str, HostStatesAroundFault] | None = None,
@@ -278,7 +278,7 @@ class Drill:
 
     @contextmanager
     def _run_phases(
-        self, block: FaultBlock, faults: tuple[Fault, ...], holds: FaultBlockDuration
+        self, block: FaultContextState, faults: tuple[Fault, ...], holds: FaultBlockDuration
     ) -> Iterator[FaultPlan]:
         """Lock the site and run the phases of one drill, yielding while the fault is active."""
         name, clock, is_twin = self.site.qualified_name, self.site.clock, self.site.twin
@@ -291,8 +291,8 @@ class Drill:
             stack.callback(unregister_closed_drills, leases, name, self.site.made_at)
             if self._started:  # each further drill of a test gets its own directory
                 self.options = replace(self.options, directory=unused_path(self.options.directory))
-            journal = Journal(self.options.directory, clock)
-            log = DrillLog(journal, self.observer, self.options.directory, twin=is_twin)
+            journal = DrillJournal(self.options.directory, clock)
+            log = DrillLogWriter(journal, self.observer, self.options.directory, twin=is_twin)
             stack.callback(log.end)
             own = InterruptibleClock(clock)
             self.site = with_present_placement(self.site)
@@ -354,7 +354,7 @@ class Drill:
             self.observer.note(ProgressMessage(NOT_ASSERTED, ProgressMessageKind.NOTICE))
 
     def _roll_back(
-        self, run: DrillExecutor, log: DrillLog, stopped: BaseException | None
+        self, run: DrillExecutor, log: DrillLogWriter, stopped: BaseException | None
     ) -> BaseException | None:
         """Revert the faults, and return the error that stopped the drill, if any.
 

@@ -14,7 +14,7 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.nas import idle_timeouts_of
 from blackstart.drills.faults.nas_clients import read_mount_tables
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
-from blackstart.drivers.base import ProbeSession, SiteDrivers
+from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.model.outages.subjects import subject
 from blackstart.model.values.durations import format_duration
@@ -56,10 +56,10 @@ def wait_until_idle(site: SiteDrivers, plan: FaultPlan, note: Callable[[str], No
 
 
 @dataclass(frozen=True, slots=True)
-class AutomountProbes:
+class AutomountProbeSuspender:
     """Suspends and resumes the probes of the automounts that a plan lists."""
 
-    session: ProbeSession
+    session: ProbeRunnerProtocol
     plan: FaultPlan
 
     def suspend(self) -> None:

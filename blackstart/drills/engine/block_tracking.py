@@ -36,7 +36,7 @@ class DrillUnproven(Unproven):
 
 
 @dataclass
-class FaultBlock:
+class FaultContextState:
     """The state of one ``with drill.fault(...)`` block.
 
     - ``at``: its ``FILE:LINE`` in the scenario.
@@ -77,18 +77,18 @@ class FaultBlock:
 
 
 @dataclass
-class FaultBlocks:
+class FaultContextTracker:
     """All ``drill.fault`` blocks of one test, in order.
 
     ``wrong`` is the first error that a drill method raised in the current block. It is kept so that
     the test still fails if the scenario catches it.
     """
 
-    all: list[FaultBlock] = field(default_factory=list)
+    all: list[FaultContextState] = field(default_factory=list)
     wrong: BaseException | None = None
 
     @property
-    def running_block(self) -> FaultBlock | None:
+    def running_block(self) -> FaultContextState | None:
         """The block that is running, if any."""
         return next((block for block in self.all if block.state == "open"), None)
 

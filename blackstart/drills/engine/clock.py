@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from blackstart.drivers.base import Clock, ProbeSession
+from blackstart.drivers.base import Clock, ProbeRunnerProtocol
 from blackstart.errors import BlackstartError
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.site.inventory import NeverDown
@@ -126,12 +126,12 @@ class SingleRetryClock:
 
 
 @dataclass
-class NeverDownCondition:
+class NeverDownAbortCondition:
     """Abort condition: at least one member of a ``never_down`` group must keep responding."""
 
     name: str
     declared: NeverDown
-    probes: ProbeSession
+    probes: ProbeRunnerProtocol
     clock: Clock
     _down_since: float | None = None
 

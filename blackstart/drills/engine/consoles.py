@@ -10,9 +10,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from blackstart.drills.engine.clock import DrillAborted
-from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
-from blackstart.drivers.base import Clock, ConsoleRecording, SiteDrivers
+from blackstart.drivers.base import Clock, ConsoleRecorderProtocol, SiteDrivers
 from blackstart.errors import DriverError, describe_error
 from blackstart.model.hosts.stopped_boot import (
     find_boot_stop_line,
@@ -35,7 +35,7 @@ LONG_S = paced(180.0)
 
 @dataclass
 class _MachineConsole:
-    recording: ConsoleRecording
+    recording: ConsoleRecorderProtocol
     before: int | None = None
     """Length of the output left from an earlier boot, which some BMCs replay."""
 
@@ -57,7 +57,7 @@ class ConsoleRecorder:
     """
 
     site: SiteDrivers
-    log: DrillLog
+    log: DrillLogWriter
     clock: Clock
     _machines: dict[str, _MachineConsole] = field(default_factory=dict)
     _began_at: float = 0.0

@@ -10,10 +10,10 @@ from blackstart.drills.engine.floating_addresses import FloatingAddressRequest, 
 from blackstart.drills.invariants.failover import (
     ClusterObservation,
     FailoverRecord,
-    FloatingPortSamples,
+    FloatingIpProbeSamples,
     judge_failover,
 )
-from blackstart.drivers.base import ProbeSession, SiteDrivers
+from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.subjects import behind_jump_hosts, subject
@@ -23,7 +23,7 @@ from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import can_lose, members_on_machines
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.probes.base import Probe
-from blackstart.observe.probes.icmp import EchoSocket, IcmpProbe, may_ping
+from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe, may_ping
 from blackstart.observe.probes.jump import BlockingProbe
 from blackstart.observe.probes.runner import ProbeRunner
 
@@ -57,7 +57,7 @@ class FailoverObserver:
     target: str
     down: Collection[str]
     units: Collection[str]
-    hosts: ProbeSession
+    hosts: ProbeRunnerProtocol
     _watched: list[_WatchedCluster] = field(default_factory=list)
     _series: tuple[ProbeSeries, ...] = ()
     _running: ExitStack = field(default_factory=ExitStack)
@@ -120,7 +120,7 @@ class FailoverObserver:
             holder = states.pop(holders[0])
             if may_ping():
                 name = f"icmp {resource.address}"
-                yield IcmpProbe(name, cluster.key, resource.address, timeout_s, EchoSocket())
+                yield IcmpProbe(name, cluster.key, resource.address, timeout_s, IcmpEchoSocket())
             if not inventory.compare.requests:
                 continue
             for request in requests_for(resource.address, holder, states, timeout_s):
@@ -128,12 +128,12 @@ class FailoverObserver:
                 watched.requests[name] = request
                 yield BlockingProbe(name, cluster.key, protocol, request.send, timeout_s + 1)
 
-    def _services(self, watched: _WatchedCluster) -> Iterator[FloatingPortSamples]:
+    def _services(self, watched: _WatchedCluster) -> Iterator[FloatingIpProbeSamples]:
         for series in (it for it in self._series if it.subject == watched.before.key):
             if request := watched.requests.get(series.probe):
-                yield FloatingPortSamples(request.title, series, request.standbys)
+                yield FloatingIpProbeSamples(request.title, series, request.standbys)
             elif series.samples and series.samples[0].ok:  # a firewall may drop every ping
-                yield FloatingPortSamples("ping", series, frozenset(watched.before.hosts))
+                yield FloatingIpProbeSamples("ping", series, frozenset(watched.before.hosts))
 
     def _read_survivors(self) -> None:
         reader = self.site.cluster_views

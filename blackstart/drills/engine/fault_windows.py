@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from blackstart.drills.faults.base import FaultPlan, Reversibility
+from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.drills.faults.nas_clients import affected_mounts
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.faults.parameters import PROTOCOLS
 from blackstart.model.faults.table import kind_of
-from blackstart.model.outages.impact import Disruption, impact
+from blackstart.model.outages.impact import SimpleDisruptiveOperation, impact
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S, FaultWindow
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.storage.readers import fails_during_outage
-from blackstart.observe.hoststate.waiting import TimedState
+from blackstart.observe.hoststate.waiting import TimestampedHostState
 
 
-def clock_offset(read: TimedState, earlier: float | None = None) -> float | None:
+def clock_offset(read: TimestampedHostState, earlier: float | None = None) -> float | None:
     """Return a host's Unix time minus the drill's monotonic time; ``None`` if it is unknown.
 
     A read notes the host's time first, in whole seconds. A slow login makes the estimate too high,
@@ -56,7 +56,7 @@ class TimedFault:
             machines=frozenset(down | (addresses - _addresses(host, inventory, states))),
             is_local=is_local,
             units=plan.stopped_units if is_local else frozenset(),
-            was_held=plan.reversibility is Reversibility.REVERSIBLE,
+            was_held=plan.reversibility is FaultReversibility.REVERSIBLE,
             context=plan.strength.context,
             failed_shares=failing_shares(plan, host, inventory, states),
         )
@@ -70,7 +70,7 @@ def failing_shares(
     declared = {mount.path: mount for mount in affected if scope and mount.host == host}
     if scope == "exports":
         return tuple(declared)
-    down = impact(Disruption(plan.nodes_down), inventory).hosts
+    down = impact(SimpleDisruptiveOperation(plan.nodes_down), inventory).hosts
     if host in down:
         return ()
     servers = [(name, protocol) for name in down for protocol in PROTOCOLS.choices]

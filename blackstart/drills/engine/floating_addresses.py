@@ -8,9 +8,9 @@ from ipaddress import ip_address
 
 from blackstart.model.site.inventory import Inventory, VirtualAddress
 from blackstart.model.snapshots.cluster import Cluster
-from blackstart.observe.hoststate.agent.protocols import DirectTransport, ask
-from blackstart.observe.hoststate.model import HostState, ServiceRequest
-from blackstart.observe.hoststate.outside import ExternalAccess
+from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport, ask
+from blackstart.observe.hoststate.model import HostState, ServiceProbeRequest
+from blackstart.observe.hoststate.outside import ExternalHostConnector
 from blackstart.observe.hoststate.subjects.answers import (
     describe_answer,
     is_comparable,
@@ -26,7 +26,7 @@ _ENABLED = ("enabled", "enabled-runtime", "static", "generated")
 class FloatingAddressRequest:
     """One request to a floating address, which the ``standbys`` are set up to answer too."""
 
-    question: ServiceRequest
+    question: ServiceProbeRequest
     standbys: frozenset[str]
     timeout_s: float
     _refusal: str = ""
@@ -43,7 +43,9 @@ class FloatingAddressRequest:
         """Send the request, unless it was refused before: repeating it could cause a ban."""
         if self._refusal:
             return ProbeResult(False, self._refusal)
-        answer = parse_answer(ask(self.question.model_dump(), DirectTransport(), self.timeout_s))
+        answer = parse_answer(
+            ask(self.question.model_dump(), DirectSocketTransport(), self.timeout_s)
+        )
         if answer.refused:
             self._refusal = f"it refused the request: {describe_answer(answer)}"
             return ProbeResult(False, self._refusal)
@@ -61,7 +63,9 @@ def requests_for(
         if not (exchange.question.outside or exchange.question.network)
         if not exchange.question.rate_limited
     }
-    questions = ExternalAccess(DirectTransport(), address).choose(inside, blocked_ports(holder))
+    questions = ExternalHostConnector(DirectSocketTransport(), address).choose(
+        inside, blocked_ports(holder)
+    )
     for question in {it.endpoint: it for it in reversed(questions)}.values():
         able = (name for name, state in standbys.items() if _should_serve(question, holder, state))
         request = FloatingAddressRequest(question, frozenset(able), timeout_s)
@@ -69,7 +73,7 @@ def requests_for(
             yield request
 
 
-def _should_serve(question: ServiceRequest, holder: HostState, standby: HostState) -> bool:
+def _should_serve(question: ServiceProbeRequest, holder: HostState, standby: HostState) -> bool:
     """Return whether a standby is meant to provide a service of the holder.
 
     A service that listens on every address may have nothing to do with the floating one.

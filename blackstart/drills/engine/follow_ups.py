@@ -10,11 +10,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.engine.rollback import Rollback
-from blackstart.drills.faults.base import PLAN, Confirmation, Fault, FaultPlan, Reversibility
+from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.rollback import FaultRollbackRunner
+from blackstart.drills.faults.base import (
+    PLAN,
+    Fault,
+    FaultConfirmation,
+    FaultPlan,
+    FaultReversibility,
+)
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drivers.base import Clock, ProbeSession, SiteDrivers
+from blackstart.drivers.base import Clock, ProbeRunnerProtocol, SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import UsageError
 from blackstart.model.faults.table import kind_of
@@ -31,14 +37,14 @@ counts as healthy until then.
 
 
 @dataclass
-class FollowUpFaults:
+class FollowUpFaultInjector:
     """Injects the additional faults of a drill (``then=``), and confirms that they ended.
 
     ``site`` must use the drill's interruptible clock.
     """
 
     site: SiteDrivers
-    log: DrillLog
+    log: DrillLogWriter
     planned: Sequence[tuple[Fault, FaultPlan]]
     _begun: list[tuple[Fault, FaultPlan]] = field(default_factory=list)
     _injected: set[str] = field(default_factory=set)
@@ -46,7 +52,7 @@ class FollowUpFaults:
 
     def __post_init__(self) -> None:
         for fault, plan in self.planned:
-            if plan.reversibility is not Reversibility.SELF_HEALING or plan.undo:
+            if plan.reversibility is not FaultReversibility.SELF_HEALING or plan.undo:
                 raise UsageError(
                     f"{fault.name} cannot be a follow-up fault (one injected after the "
                     "first): a follow-up fault must need no undo"
@@ -71,7 +77,7 @@ class FollowUpFaults:
         renewals = (plan for _, plan in self.planned if plan.fault == "lease-renewal")
         return {plan.target: plan.parameters.get("unit", "") for plan in renewals}
 
-    def inject(self, probes: ProbeSession, active_at: float) -> None:
+    def inject(self, probes: ProbeRunnerProtocol, active_at: float) -> None:
         """Inject each follow-up fault once the services that it needs have recovered.
 
         Then confirm that the faults took effect. A fault whose services do not recover in time is
@@ -110,7 +116,7 @@ class FollowUpFaults:
         fault.inject(self.site, plan)
         self.log.write("fault.injected", **named)
 
-    def roll_back(self, rollback: Rollback) -> None:
+    def roll_back(self, rollback: FaultRollbackRunner) -> None:
         """Confirm that each fault has ended and close it, in reverse order.
 
         A failure does not stop the others. If interrupted, a second call continues with the rest.
@@ -120,7 +126,7 @@ class FollowUpFaults:
             try:
                 proof = self._close_fault(rollback, fault, plan)
             except Exception as error:  # the first fault must still be reverted
-                proof = Confirmation(False, f"{type(error).__name__}: {error}")
+                proof = FaultConfirmation(False, f"{type(error).__name__}: {error}")
             if not proof.holds:
                 reason = (
                     "the revert could not be confirmed, so the fault stays open in the "
@@ -129,7 +135,9 @@ class FollowUpFaults:
                 self.log.record_failure(EngineVerdictReason.NOT_REVERTED, plan.target, reason)
             self._begun.pop()
 
-    def _close_fault(self, rollback: Rollback, fault: Fault, plan: FaultPlan) -> Confirmation:
+    def _close_fault(
+        self, rollback: FaultRollbackRunner, fault: Fault, plan: FaultPlan
+    ) -> FaultConfirmation:
         if plan.target in self._injected:
             return rollback.revert(plan, fault)
         return rollback.disarm_and_close(plan, "untouched")
@@ -152,7 +160,7 @@ class RequiredServiceWaiter:
     """
 
     site: SiteDrivers
-    probes: ProbeSession
+    probes: ProbeRunnerProtocol
     _known: dict[str, bool] = field(default_factory=dict)
 
     def format_unrecovered(self, needs: Sequence[str]) -> str:
@@ -166,7 +174,7 @@ class RequiredServiceWaiter:
         return self._known[name]
 
 
-def wait_until_steady(clock: Clock, probes: ProbeSession, name: str, bound_s: float) -> bool:
+def wait_until_steady(clock: Clock, probes: ProbeRunnerProtocol, name: str, bound_s: float) -> bool:
     """Wait up to ``bound_s`` seconds for the target ``name`` to respond for 3 s in a row.
 
     Returns whether it did; ``False`` if no probe watches it.

@@ -10,8 +10,8 @@ from functools import partial
 from pathlib import Path
 from typing import Protocol
 
-from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.faults.base import BackupRestoreFault, Fault, FaultPlan, Reversibility
+from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.faults.base import BackupRestoreFault, Fault, FaultPlan, FaultReversibility
 from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
 from blackstart.errors import describe_error
 from blackstart.model.snapshots.facts import SiteFacts
@@ -20,7 +20,7 @@ from blackstart.predict.forecast.model import STEP, ForecastOperation, ForecastS
 from blackstart.predict.forecast.report import has_interval, notes
 
 
-class Forecaster(Protocol):
+class RecoveryForecaster(Protocol):
     """Predicts how long the site will take to recover from a drill."""
 
     def begin(
@@ -48,7 +48,7 @@ def describe_drill_for_forecast(
         nodes_down=plan.nodes_down,
         off_s=plan.planned_downtime_s,
         later_s=plan.extra_downtime_s,
-        held=plan.reversibility is Reversibility.REVERSIBLE,
+        held=plan.reversibility is FaultReversibility.REVERSIBLE,
         followed=len(faults) > 1,
         options=tuple(plan.strength.options()),
         copies=first.restored_guests if isinstance(first, BackupRestoreFault) else (),
@@ -56,7 +56,10 @@ def describe_drill_for_forecast(
 
 
 def begin_forecast(
-    forecaster: Forecaster, terms: DrillOptions, occasion: ForecastOperation, before: SiteFacts
+    forecaster: RecoveryForecaster,
+    terms: DrillOptions,
+    occasion: ForecastOperation,
+    before: SiteFacts,
 ) -> Callable[[], ExplainedForecast]:
     """Call ``forecaster.begin``, turning any error into a result without a forecast."""
     try:
@@ -65,7 +68,7 @@ def begin_forecast(
         return partial(ExplainedForecast, error=describe_error(error))
 
 
-def record_forecast(log: DrillLog, finish: Callable[[], ExplainedForecast]) -> None:
+def record_forecast(log: DrillLogWriter, finish: Callable[[], ExplainedForecast]) -> None:
     """Finish the forecast, write it to the journal and display it."""
     try:
         expectation = finish()
@@ -84,7 +87,7 @@ def record_forecast(log: DrillLog, finish: Callable[[], ExplainedForecast]) -> N
         log.note(ProgressMessage(line, ProgressMessageKind.FORECAST_DETAIL))
 
 
-def score_forecast(forecaster: Forecaster, log: DrillLog) -> None:
+def score_forecast(forecaster: RecoveryForecaster, log: DrillLogWriter) -> None:
     """Compare the forecast with the measured recovery, and write the score to the journal.
 
     The probe samples must already be saved.

@@ -14,10 +14,10 @@ from urllib.parse import quote
 from blackstart.drills.engine.early_losses import EarlyLossFinder
 from blackstart.drills.engine.failover import FailoverObserver
 from blackstart.drills.engine.fault_windows import TimedFault, clock_offset
-from blackstart.drills.engine.last_reads import RECENT_S, PreviousDrillReads, RecoveredHost
+from blackstart.drills.engine.last_reads import RECENT_S, PreviousDrillFactsCache, RecoveredHost
 from blackstart.drills.engine.lockouts import read_lockout_risks
-from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.engine.service_timer import ServiceTimer
+from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.service_timer import ServiceOutageTimer
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.invariants.came_back import (
     HostStatesAroundFault,
@@ -25,7 +25,7 @@ from blackstart.drills.invariants.came_back import (
     judge_unreadable,
 )
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
-from blackstart.drivers.base import ProbeSession, SiteDrivers
+from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE
@@ -42,10 +42,10 @@ from blackstart.observe.hoststate.kubernetes.views import describe_unread_pods
 from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.machines import site_peers
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import PAUSE_S, READ_S, StateReader
-from blackstart.observe.hoststate.recovery import PollAgain, RecoveryWaitPolicy
+from blackstart.observe.hoststate.read import PAUSE_S, READ_S, HostStateReader
+from blackstart.observe.hoststate.recovery import PollAgainDecision, RecoveryWaitPolicy
 from blackstart.observe.hoststate.startup.lost_races import read_lost_races
-from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, TimedState
+from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, TimestampedHostState
 from blackstart.runtime.redaction import mask, without_secrets
 
 FORMAT = 4
@@ -59,7 +59,7 @@ class DrillHostStates:
     """The states of a site's hosts during one drill."""
 
     site: SiteDrivers
-    log: DrillLog
+    log: DrillLogWriter
     known_failures: Sequence[Finding] = ()
     """The findings that were open before the drill, and may explain its losses."""
     recovered: dict[str, RecoveredHost] = field(default_factory=dict)
@@ -73,15 +73,15 @@ class DrillHostStates:
     _early_losses: EarlyLossFinder | None = None
 
     @cached_property
-    def timer(self) -> ServiceTimer:
+    def timer(self) -> ServiceOutageTimer:
         """Return the reads from which the outages of the services are computed."""
-        return ServiceTimer(self.site)
+        return ServiceOutageTimer(self.site)
 
     @property
-    def _readers(self) -> Mapping[str, StateReader]:
+    def _readers(self) -> Mapping[str, HostStateReader]:
         return {**(self.site.state_readers or {}), **(self.site.guest_readers or {})}
 
-    def read_baselines(self, previous: PreviousDrillReads | None = None) -> None:
+    def read_baselines(self, previous: PreviousDrillFactsCache | None = None) -> None:
         """Read each host twice. A host that does not answer is recorded with its error."""
         if not self._readers:
             return
@@ -90,7 +90,7 @@ class DrillHostStates:
                 "reading what each host runs, answers and keeps", ProgressMessageKind.WAITING
             )
         )
-        steady, continued = self._reuse_last_reads(previous or PreviousDrillReads())
+        steady, continued = self._reuse_last_reads(previous or PreviousDrillFactsCache())
         known = continued | steady
         first = known | self._each(
             {name: reader.read for name, reader in self._readers.items() if name not in known}
@@ -127,7 +127,7 @@ class DrillHostStates:
         self._save()
 
     def _reuse_last_reads(
-        self, previous: PreviousDrillReads
+        self, previous: PreviousDrillFactsCache
     ) -> tuple[dict[str, HostState], dict[str, HostState]]:
         """Return the baselines that need no further read, and the states that count as a first.
 
@@ -161,10 +161,10 @@ class DrillHostStates:
     def _read_baseline(self, name: str, first: HostState) -> HostState:
         began = self.site.clock.monotonic()
         state = self._readers[name].read_baseline(first)
-        self._note_timing(name, TimedState(began, state, self.site.clock.monotonic()))
+        self._note_timing(name, TimestampedHostState(began, state, self.site.clock.monotonic()))
         return state
 
-    def _note_timing(self, name: str, read: TimedState) -> None:
+    def _note_timing(self, name: str, read: TimestampedHostState) -> None:
         self.timer.read_s[name] = read.at - read.began
         self._offsets[name] = clock_offset(read)
 
@@ -213,7 +213,7 @@ class DrillHostStates:
         clock = self.site.clock
         waits = self._begin_waits(deadlines)
         while due_at := {
-            k: it.step.at for k, it in waits.items() if isinstance(it.step, PollAgain)
+            k: it.step.at for k, it in waits.items() if isinstance(it.step, PollAgainDecision)
         }:
             wake_at = max(min(due_at.values()), clock.monotonic())
             clock.sleep(max(wake_at - clock.monotonic(), 0.0))
@@ -231,7 +231,7 @@ class DrillHostStates:
                 self.timer.readings[name] += wait.readings
                 if not (result.losses or result.unread or result.tolerated):
                     last = wait.samples[-1]
-                    read = TimedState(last.began, result.after, last.at)
+                    read = TimestampedHostState(last.began, result.after, last.at)
                     self.recovered[name] = RecoveredHost(wait.before, read)
             else:
                 self.timer.readings.pop(name, None)
@@ -280,7 +280,7 @@ class DrillHostStates:
             if record.before is not None and record.after is None:
                 yield from judge_unreadable(name, record, twin=self.site.twin)[0]
 
-    def watch_failover(self, plan: FaultPlan, hosts: ProbeSession) -> FailoverObserver:
+    def watch_failover(self, plan: FaultPlan, hosts: ProbeRunnerProtocol) -> FailoverObserver:
         """Return the observer of the clusters that the baselines have shown."""
         views = self.site.cluster_views
         machines: dict[str, HostState] = {}
@@ -310,7 +310,7 @@ class DrillHostStates:
 
     def _read(self, waits: Mapping[str, HostRecoveryWaiter]) -> None:
         for name, reading in self._each({name: wait.read for name, wait in waits.items()}).items():
-            if isinstance(reading, TimedState):
+            if isinstance(reading, TimestampedHostState):
                 self._offsets[name] = clock_offset(reading, self._offsets.get(name))
                 self._update_window(name)
             wait, record = waits[name], self._records[name]

@@ -8,21 +8,21 @@ from datetime import UTC, datetime
 from functools import partial
 
 from blackstart.drills.engine.host_states import DrillHostStates
-from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.undeclared import wait_for_undeclared, with_undeclared_guests_after
-from blackstart.drills.invariants.base import ComparingInvariant, DrillEvidence, Invariant
+from blackstart.drills.invariants.base import DrillEvidence, Invariant, StateComparingInvariant
 from blackstart.drills.invariants.blast_radius import outages_outside_radius
 from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_hosts
 from blackstart.drills.invariants.findings import explain_missing_targets
 from blackstart.drills.invariants.never_down import never_all_down
-from blackstart.drills.invariants.no_oom_kills import NoOomKills
+from blackstart.drills.invariants.no_oom_kills import NoOomKillsInvariant
 from blackstart.drills.invariants.nothing_else_changed import (
     differences_after_drill,
     is_start_of_guest,
     nothing_else_changed,
 )
 from blackstart.drills.invariants.rows import (
-    ComparedHost,
+    HostComparisonResult,
     explain_nothing_to_judge,
     hosts_in_row,
     judge_row,
@@ -30,7 +30,7 @@ from blackstart.drills.invariants.rows import (
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import describe_error
-from blackstart.model.results.host_comparison import STEP, HostComparison
+from blackstart.model.results.host_comparison import STEP, HostStateDiff
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.virtual_addresses import without_virtual
@@ -44,11 +44,11 @@ MOST_TOLD = 6
 
 
 @dataclass
-class _WaitReporter:
+class _WaitProgressReporter:
     """Reports what the drill is waiting for, immediately and then every 30 s."""
 
     site: SiteDrivers
-    log: DrillLog
+    log: DrillLogWriter
     _reported_at: float | None = None
 
     def report_waiting_for(self, what: str) -> None:
@@ -63,7 +63,7 @@ class InvariantEvaluator:
     """Evaluates the invariants of one drill and logs the results."""
 
     site: SiteDrivers
-    log: DrillLog
+    log: DrillLogWriter
 
     def wait_for_hosts(self, states: DrillHostStates, deadlines: Mapping[str, float]) -> None:
         """Wait for the hosts to return to their earlier states, and report what is missing.
@@ -75,7 +75,9 @@ class InvariantEvaluator:
         if listener is not None:
             listener.start()
         try:
-            states.wait_until_back(deadlines, _WaitReporter(self.site, self.log).report_waiting_for)
+            states.wait_until_back(
+                deadlines, _WaitProgressReporter(self.site, self.log).report_waiting_for
+            )
             is_valid = not states.has_waited
         finally:
             if listener is not None and not is_valid:
@@ -103,7 +105,7 @@ class InvariantEvaluator:
         guests, which have no probe, unless they were ``compared`` with their hosts. The failed
         units and the containers of ``hosts`` have been awaited already.
         """
-        waiting = _WaitReporter(self.site, self.log)
+        waiting = _WaitProgressReporter(self.site, self.log)
         wait_for_undeclared(self.site, before, waiting.report_waiting_for, compared)
         clock, settle = self.site.clock, self.site.inventory.settle
         deadline = clock.monotonic() + settle
@@ -149,13 +151,13 @@ class InvariantEvaluator:
         noted += tuple(it for _, table in judged for it in _as_differences(table))
         tables = [table for _, table in judged]
         for invariant in invariants:
-            if isinstance(invariant, ComparingInvariant):
+            if isinstance(invariant, StateComparingInvariant):
                 tables += invariant.comparisons
         if tables:
             self.log.write(STEP, hosts=[table.model_dump(mode="json") for table in tables])
         self.log.write("differences", differences=[item.model_dump(mode="json") for item in noted])
         compared = {
-            table.host: ComparedHost(
+            table.host: HostComparisonResult(
                 hosts[table.host].before, table.coverage, worst(item.verdict for item in results)
             )
             for results, table in judged
@@ -206,7 +208,7 @@ class InvariantEvaluator:
         a hypervisor that runs out of memory may not renew its dead-man timer, which aborts the
         drill.
         """
-        lasting: list[Invariant] = [it for it in invariants if isinstance(it, NoOomKills)]
+        lasting: list[Invariant] = [it for it in invariants if isinstance(it, NoOomKillsInvariant)]
         for invariant in (*lasting, never_all_down()):
             for judgement in invariant.judge(evidence):
                 if judgement.verdict is Verdict.FAIL:
@@ -227,7 +229,7 @@ def _may_settle(difference: FactDifference, awaited_hosts: Collection[str]) -> b
     )
 
 
-def _as_differences(table: HostComparison) -> list[FactDifference]:
+def _as_differences(table: HostStateDiff) -> list[FactDifference]:
     """Return a host's losses in the form in which a drill lists the site's other changes."""
     return [
         FactDifference(

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.waiting import TimedState
+from blackstart.observe.hoststate.waiting import TimestampedHostState
 from blackstart.pace import paced
 
 RECENT_S = paced(60.0)
@@ -21,11 +21,11 @@ class RecoveredHost(NamedTuple):
     """The baseline of a host that came back, and the read that showed it."""
 
     baseline: HostState
-    read: TimedState
+    read: TimestampedHostState
 
 
 @dataclass
-class PreviousDrillReads:
+class PreviousDrillFactsCache:
     """The last reads of the previous drill.
 
     Attributes:
@@ -38,9 +38,9 @@ class PreviousDrillReads:
     hosts: dict[str, RecoveredHost] = field(default_factory=dict)
     facts: SiteFacts | None = None
 
-    def take(self) -> PreviousDrillReads:
+    def take(self) -> PreviousDrillFactsCache:
         """Return the contents and clear them, because the caller's fault will outdate them."""
-        taken = PreviousDrillReads(self.is_exclusive, self.hosts, self.facts)
+        taken = PreviousDrillFactsCache(self.is_exclusive, self.hosts, self.facts)
         self.hosts, self.facts = {}, None
         return taken
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from traceback import format_exception
 from typing import Any
 
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.options import DrillObserver, ProgressMessage
 from blackstart.errors import BlackstartError, JournalError, describe_error
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -26,7 +26,7 @@ from blackstart.runtime.redaction import mask, without_secrets
 
 
 @dataclass
-class DrillLog:
+class DrillLogWriter:
     """Writes a drill's journal and files to ``directory``, and notifies its observer.
 
     ``lost`` lists the distinct errors that occurred while writing. Once ``rolling_back`` is set,
@@ -34,7 +34,7 @@ class DrillLog:
     that the drill runs on twins, where ``recover`` does not apply.
     """
 
-    journal: Journal
+    journal: DrillJournal
     observer: DrillObserver
     directory: Path
     verdicts: list[Judgement] = field(default_factory=list)

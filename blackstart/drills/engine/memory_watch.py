@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from contextlib import ExitStack
 
-from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.faults.memory_fill import UnmountMemoryFiller
+from blackstart.drills.faults.memory_fill import UnmountMemoryFillerStep
 from blackstart.drills.faults.memory_readings import MEMORY_AND_PRESSURE, parse_memory_use
 from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drivers.base import SiteDrivers
@@ -24,9 +24,11 @@ _PRESSURE = re.compile(r"^some avg10=([\d.]+) .*total=(\d+)$", re.MULTILINE)
 class MemorySampler:
     """Samples the host whose memory a plan fills; for any other plan, it does nothing."""
 
-    def __init__(self, site: SiteDrivers, plan: FaultPlan, log: DrillLog) -> None:
+    def __init__(self, site: SiteDrivers, plan: FaultPlan, log: DrillLogWriter) -> None:
         self._site, self._log, self._host = site, log, undo_host(plan)
-        self._fills_memory = any(isinstance(action, UnmountMemoryFiller) for action in plan.undo)
+        self._fills_memory = any(
+            isinstance(action, UnmountMemoryFillerStep) for action in plan.undo
+        )
         self._samples: list[MemorySample] = []
         self._stalled_us = 0
         self._running = ExitStack()

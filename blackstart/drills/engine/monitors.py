@@ -7,15 +7,15 @@ from contextlib import ExitStack
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.engine.silences import AlertSilences
+from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.silences import AlertSilencer
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.impact import impact
-from blackstart.model.results.monitor_results import INVARIANT, STEP, MonitorResults
+from blackstart.model.results.monitor_results import INVARIANT, STEP, MonitoringComparison
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.text import join_with_and
@@ -32,8 +32,8 @@ SILENCE_MARGIN_S = 300.0
 
 
 def monitors_of(
-    site: SiteDrivers, log: DrillLog, plans: Sequence[FaultPlan], facts: SiteFacts
-) -> DrillMonitors | None:
+    site: SiteDrivers, log: DrillLogWriter, plans: Sequence[FaultPlan], facts: SiteFacts
+) -> DrillMonitoringReader | None:
     """Return a drill's monitors, and say what the drill means for them; ``None`` without any."""
     reader: MonitorReader | None = site.monitors
     if reader is None or site.twin or kind_of(plans[0].fault).beside:
@@ -51,25 +51,25 @@ def monitors_of(
     lost = [own for own in servers if own.machine in down or (own.machine, own.unit) in stopped]
     services = sorted(key for _, key in stopped)
     downtime = OutageScope([*affected] or [plans[0].target], [*down], services, servers=lost)
-    monitors = DrillMonitors(site, reader, log, downtime)
+    monitors = DrillMonitoringReader(site, reader, log, downtime)
     for text in monitors.describe_plan():
         log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
     return monitors
 
 
-class DrillMonitors:
+class DrillMonitoringReader:
     """Reads the monitors before, during and after one fault."""
 
     def __init__(
-        self, site: SiteDrivers, reader: MonitorReader, log: DrillLog, downtime: OutageScope
+        self, site: SiteDrivers, reader: MonitorReader, log: DrillLogWriter, downtime: OutageScope
     ) -> None:
         self._site, self._reader, self._log, self.downtime = site, reader, log, downtime
         self._servers = reader.servers()
         self._baseline: MonitoringBaseline | None = None
         self._reads: list[MonitorSnapshot] = []
         self._polling = ExitStack()
-        self.silences = AlertSilences(reader, log)
-        self.results = MonitorResults()
+        self.silences = AlertSilencer(reader, log)
+        self.results = MonitoringComparison()
 
     def describe_plan(self) -> Iterator[str]:
         """Say who may be notified, and which monitors go down."""
@@ -153,9 +153,9 @@ class DrillMonitors:
         now = self._site.clock.wall()
         servers = (server for server in self._servers if server not in self.downtime.servers)
         self._reads.extend(self._reader.read(servers, [*self._reads], began_at))
-        self._record(MonitorResults(), OutageTimes(began_at, began_at, now, now))
+        self._record(MonitoringComparison(), OutageTimes(began_at, began_at, now, now))
 
-    def _record(self, results: MonitorResults, outage: OutageTimes) -> None:
+    def _record(self, results: MonitoringComparison, outage: OutageTimes) -> None:
         alerting, _ = judge_alerting([*self._reads], self.downtime, outage)
         self.results = results.model_copy(update={"alerting": alerting})
         self._log.write(STEP, **self.results.model_dump(mode="json"))

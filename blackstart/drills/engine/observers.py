@@ -45,7 +45,7 @@ class ProgressPrinter:
 
 
 @dataclass(frozen=True)
-class UncapturedObserver:
+class UncapturedOutputObserver:
     """Forwards only ``drill_end`` to another observer, with pytest's output capture suspended."""
 
     inner: DrillObserver
@@ -67,7 +67,7 @@ class UncapturedObserver:
 
 
 @dataclass(frozen=True)
-class ObserverGroup:
+class CompositeDrillObserver:
     """Forwards every event to several observers; an error in one does not affect the others.
 
     After all observers were called, their errors are raised as an ``ExceptionGroup``.

@@ -13,7 +13,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.observe.hoststate.comparison import display_name
-from blackstart.observe.hoststate.model import HostState, ServiceRequest
+from blackstart.observe.hoststate.model import HostState, ServiceProbeRequest
 from blackstart.observe.hoststate.subjects.answers import is_comparable
 from blackstart.observe.probes.jump import BlockingProbe
 from blackstart.observe.probes.runner import ProbeRunner
@@ -25,7 +25,7 @@ REQUESTS_HZ = 20.0
 """The rate that all probes share; each sends at most one request a second."""
 
 
-def _questions(states: Mapping[str, HostState]) -> Iterator[tuple[str, ServiceRequest]]:
+def _questions(states: Mapping[str, HostState]) -> Iterator[tuple[str, ServiceProbeRequest]]:
     """Yield, with its host, one request for each of the pods' addresses that answered from here."""
     seen = set()
     for host, state in states.items():
@@ -41,7 +41,7 @@ def _questions(states: Mapping[str, HostState]) -> Iterator[tuple[str, ServiceRe
 
 
 @dataclass
-class PodProbes:
+class PodOutageTimer:
     """Times the pods of the hosts that had these ``states`` before a fault."""
 
     site: SiteDrivers

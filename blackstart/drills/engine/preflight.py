@@ -9,49 +9,49 @@ from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
 from typing import Any
 
-from blackstart.drills.engine.automounts import AutomountProbes, wait_until_idle
+from blackstart.drills.engine.automounts import AutomountProbeSuspender, wait_until_idle
 from blackstart.drills.engine.client_effects import with_client_effects
 from blackstart.drills.engine.clients import describe_clients, describe_share_readers
 from blackstart.drills.engine.clock import Condition, DrillAborted, InterruptibleClock
-from blackstart.drills.engine.follow_ups import FollowUpFaults
+from blackstart.drills.engine.follow_ups import FollowUpFaultInjector
 from blackstart.drills.engine.forecasting import (
-    Forecaster,
+    RecoveryForecaster,
     begin_forecast,
     describe_drill_for_forecast,
     record_forecast,
 )
 from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.ipv6_records import with_ipv6_records_before
-from blackstart.drills.engine.last_reads import CachedFactsSource, PreviousDrillReads
-from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.engine.monitors import DrillMonitors, monitors_of
+from blackstart.drills.engine.last_reads import CachedFactsSource, PreviousDrillFactsCache
+from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.monitors import DrillMonitoringReader, monitors_of
 from blackstart.drills.engine.steady_state import RecoveryWaiter
-from blackstart.drills.engine.strength import FaultBlockDuration, TunedFault, tune
-from blackstart.drills.engine.suites import DrillSuites
+from blackstart.drills.engine.strength import FaultBlockDuration, ParameterizedFault, tune
+from blackstart.drills.engine.suites import DrillTestSuiteRunner
 from blackstart.drills.engine.undeclared import (
     add_running_guests_to_plan,
     with_undeclared_guests_before,
 )
-from blackstart.drills.faults.base import Fault, FaultPlan, Reversibility
+from blackstart.drills.faults.base import Fault, FaultPlan, FaultReversibility
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.safety.chain import next_chain_link
 from blackstart.drills.safety.etc_pve import save_copies
-from blackstart.drills.safety.guard import GuardContext, run_guards
-from blackstart.drills.safety.guards.consent import NoOpenFaults, describe_open_faults
+from blackstart.drills.safety.guard import SafetyGuardContext, run_guards
+from blackstart.drills.safety.guards.consent import NoOpenFaultsGuard, describe_open_faults
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.journal import site_fields
 from blackstart.drills.safety.open_drills import register_open_drill
 from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
 from blackstart.drills.safety.state_directory import user_at_host
-from blackstart.drivers.base import ProbeSession, SiteDrivers
+from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
 from blackstart.errors import BlackstartError, DriverError, Refusal
 from blackstart.model.faults import strength
 from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, proxmox_cluster_members
-from blackstart.model.hypervisors.proxmox_facts import Volume
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxVolume
 from blackstart.model.hypervisors.restore_points import (
     KNOWN,
-    KnownBackup,
+    LatestBackupRecord,
     backup_damage,
     restorable_backups,
 )
@@ -65,7 +65,7 @@ from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.site.without_ssh import is_nas_without_login
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.probes.runner import ProbeRunner
-from blackstart.observe.suites.model import Suite
+from blackstart.observe.suites.model import PytestSuite
 from blackstart.pace import paced
 from blackstart.runtime.invocation import inventory_file
 from blackstart.runtime.permissions import private_directory
@@ -81,7 +81,7 @@ def with_present_placement(site: SiteDrivers) -> SiteDrivers:
         return site
 
 
-def with_test_leases(site: SiteDrivers, log: DrillLog, facts: SiteFacts) -> SiteFacts:
+def with_test_leases(site: SiteDrivers, log: DrillLogWriter, facts: SiteFacts) -> SiteFacts:
     """Return the facts with the result of a test lease from each DHCP server that allows one.
 
     Only the snapshots before and after a fault do this, because a lease changes the server's state.
@@ -104,7 +104,7 @@ def with_test_leases(site: SiteDrivers, log: DrillLog, facts: SiteFacts) -> Site
 ETC_PVE = "/etc/pve"
 
 
-def known_backups(site: SiteDrivers) -> Iterator[KnownBackup]:
+def known_backups(site: SiteDrivers) -> Iterator[LatestBackupRecord]:
     """Yield the newest backup of ``/etc/pve`` and of each declared guest. Never raises.
 
     They are recorded so that the user knows what could be restored if the drill goes wrong. Guards
@@ -114,7 +114,7 @@ def known_backups(site: SiteDrivers) -> Iterator[KnownBackup]:
     if declared is not None:
         seen = site.circumstances.newest_file(declared.host, declared.path)
         found = seen.value
-        yield KnownBackup(
+        yield LatestBackupRecord(
             of=ETC_PVE,
             rpo_s=declared.max_age,
             name=f"{declared.host}:{PurePosixPath(declared.path, found.path)}" if found else "",
@@ -126,8 +126,8 @@ def known_backups(site: SiteDrivers) -> Iterator[KnownBackup]:
 
 
 def _newest_guest_backups(
-    site: SiteDrivers, lists: Mapping[str, Observed[tuple[Volume, ...]]]
-) -> Iterator[KnownBackup]:
+    site: SiteDrivers, lists: Mapping[str, Observed[tuple[ProxmoxVolume, ...]]]
+) -> Iterator[LatestBackupRecord]:
     now = site.clock.wall()
     unread = [f"{place} ({seen.error})" for place, seen in lists.items() if not seen.known]
     hidden = f"; could not read {', '.join(unread)}" if unread else ""
@@ -143,10 +143,12 @@ def _newest_guest_backups(
         newest = next(iter((*restorable_backups(own), *own)), None)
         rpo_s = site.inventory.rpo_of(name)
         if newest is None or newest.made_at is None:
-            yield KnownBackup(of=name, rpo_s=rpo_s, note=f"no backup was found{hidden}")
+            yield LatestBackupRecord(of=name, rpo_s=rpo_s, note=f"no backup was found{hidden}")
         else:
             age_s, note = round(now - newest.made_at, 1), backup_damage(newest) or ""
-            yield KnownBackup(of=name, rpo_s=rpo_s, name=newest.volid, age_s=age_s, note=note)
+            yield LatestBackupRecord(
+                of=name, rpo_s=rpo_s, name=newest.volid, age_s=age_s, note=note
+            )
 
 
 STEADY_S = 2.95
@@ -155,9 +157,9 @@ so that a slightly late first sample at 1 Hz does not require a fifth.
 """
 STEADY_BOUND_S = paced(60.0)
 ENDINGS = {
-    Reversibility.REVERSIBLE: "the drill reverts it",
-    Reversibility.SELF_HEALING: "by itself",
-    Reversibility.IRREVERSIBLE: "it cannot be reverted",
+    FaultReversibility.REVERSIBLE: "the drill reverts it",
+    FaultReversibility.SELF_HEALING: "by itself",
+    FaultReversibility.IRREVERSIBLE: "it cannot be reverted",
 }
 
 STAND_INS = {
@@ -170,8 +172,8 @@ STAND_INS = {
 class ProbeRecording:
     """The running probes of a drill and, once stopped, their samples."""
 
-    session: ProbeSession
-    log: DrillLog
+    session: ProbeRunnerProtocol
+    log: DrillLogWriter
     stopped: bool = False
     series: tuple[ProbeSeries, ...] = ()
     started: bool = False
@@ -202,22 +204,24 @@ class ProbeRecording:
 
 
 @dataclass(frozen=True, slots=True)
-class AdmittedDrill:
+class ApprovedDrillContext:
     """Everything needed to run a drill that passed its guards; ``then`` are follow-up faults."""
 
     fault: Fault
     plan: FaultPlan
-    then: FollowUpFaults
+    then: FollowUpFaultInjector
     before: SiteFacts
     watch: ProbeRecording
     states: DrillHostStates
-    forecaster: Forecaster | None = None
-    suites: DrillSuites | None = None
+    forecaster: RecoveryForecaster | None = None
+    suites: DrillTestSuiteRunner | None = None
     hold_s: float = 0.0
-    monitors: DrillMonitors | None = None
+    monitors: DrillMonitoringReader | None = None
 
 
-def stop_conditions(site: SiteDrivers, terms: DrillOptions, log: DrillLog) -> tuple[Condition, ...]:
+def stop_conditions(
+    site: SiteDrivers, terms: DrillOptions, log: DrillLogWriter
+) -> tuple[Condition, ...]:
     """Return the abort conditions of every drill: ``blackstart halt``, and lost output."""
     name = site.qualified_name
 
@@ -263,11 +267,11 @@ class DrillPreflight:
     site: SiteDrivers
     terms: DrillOptions
     faults: Sequence[Fault]
-    log: DrillLog
-    forecaster: Forecaster | None = None
-    suites: Sequence[Suite] = ()
+    log: DrillLogWriter
+    forecaster: RecoveryForecaster | None = None
+    suites: Sequence[PytestSuite] = ()
     holds: FaultBlockDuration = field(default_factory=FaultBlockDuration)
-    previous: PreviousDrillReads = field(default_factory=PreviousDrillReads)
+    previous: PreviousDrillFactsCache = field(default_factory=PreviousDrillFactsCache)
     check_baselines: Callable[[Mapping[str, HostStatesAroundFault]], None] = lambda _: None
 
     def plan(self) -> tuple[FaultPlan, SiteFacts]:
@@ -287,7 +291,7 @@ class DrillPreflight:
         self.log.write("drill.end", verdict=Verdict.UNPROVEN, plan_only=True)
         return plans[0], before
 
-    def admit(self, clock: InterruptibleClock) -> AdmittedDrill:
+    def admit(self, clock: InterruptibleClock) -> ApprovedDrillContext:
         """Run the guards, start the probes and wait for a steady state.
 
         Raises ``Refusal`` before anything is changed.
@@ -296,7 +300,9 @@ class DrillPreflight:
             tuned, (plan, *plans), before = self._plan_and_run_guards()
             monitors = monitors_of(self.site, self.log, (plan, *plans), before)
             others = self.faults[1:]
-            then = FollowUpFaults(self.site, self.log, tuple(zip(others, plans, strict=True)))
+            then = FollowUpFaultInjector(
+                self.site, self.log, tuple(zip(others, plans, strict=True))
+            )
             end_forecast = self._begin_forecast(plan, before)
             states = DrillHostStates(self.site, self.log, self.terms.known_failures())
             conditions = stop_conditions(self.site, self.terms, self.log)
@@ -305,11 +311,11 @@ class DrillPreflight:
                 watch.start_if_only_pings()
                 states.read_baselines(self.previous)
                 self.check_baselines(states.records)
-                suites = DrillSuites(self.site, self.log, clock, self.suites, self.faults)
+                suites = DrillTestSuiteRunner(self.site, self.log, clock, self.suites, self.faults)
                 with clock.watching_abort_conditions(*conditions):
                     suites.require_steady_state()
                     wait_until_idle(self.site, plan, self.log.note)
-                AutomountProbes(watch.session, plan).suspend()
+                AutomountProbeSuspender(watch.session, plan).suspend()
                 watch.start()
                 with clock.watching_abort_conditions(*conditions):
                     self.wait_for_steady_baseline(watch.session)
@@ -325,7 +331,7 @@ class DrillPreflight:
                 if monitors is not None:
                     monitors.close()
                 raise
-        return AdmittedDrill(
+        return ApprovedDrillContext(
             tuned.fault,
             plan,
             then,
@@ -386,7 +392,7 @@ class DrillPreflight:
             subjects=[item.model_dump(mode="json") for item in subjects_of(inventory)],
         )
 
-    def _plan_and_run_guards(self) -> tuple[TunedFault, tuple[FaultPlan, ...], SiteFacts]:
+    def _plan_and_run_guards(self) -> tuple[ParameterizedFault, tuple[FaultPlan, ...], SiteFacts]:
         """Plan each fault, run the guards, and return the first fault, the plans and the facts.
 
         Raises ``Refusal`` before anything is changed.
@@ -405,7 +411,7 @@ class DrillPreflight:
                 self.site.inventory, self._retry_if_silent(facts()), plans
             )
             self.log.save_facts("facts-before.json", before)
-            requests = [GuardContext(self.site, self.terms, plan, before) for plan in plans]
+            requests = [SafetyGuardContext(self.site, self.terms, plan, before) for plan in plans]
             refusals = [refusal for request in requests for refusal in self._run_guards(request)]
             if refusals:
                 raise Refusal(list(dict.fromkeys(refusals)))
@@ -430,7 +436,7 @@ class DrillPreflight:
             if not terms.confirm(question):
                 raise Refusal(["blockers: the drill was not confirmed, so nothing was changed"])
 
-    def _prepare_for_recovery(self, requests: Sequence[GuardContext]) -> None:
+    def _prepare_for_recovery(self, requests: Sequence[SafetyGuardContext]) -> None:
         """Record what ``recover`` or a person would need to repair the site after this drill."""
         plans = [request.plan for request in requests]
         register_open_drill(
@@ -448,7 +454,7 @@ class DrillPreflight:
         self.log.note(f"no response from {', '.join(silent)}; trying once more")
         return self.site.facts()
 
-    def _plan_faults(self, site: SiteDrivers) -> tuple[TunedFault, tuple[FaultPlan, ...]]:
+    def _plan_faults(self, site: SiteDrivers) -> tuple[ParameterizedFault, tuple[FaultPlan, ...]]:
         """Plan each fault. The first gets its strength and a dead-man timer.
 
         If planning fails while an earlier fault is still open, raises ``Refusal`` naming that fault
@@ -461,14 +467,14 @@ class DrillPreflight:
             earlier = None if self.site.twin else describe_open_faults(self.site, self.terms)
             if earlier is None:
                 raise
-            raise Refusal([f"{NoOpenFaults.name}: {earlier}", str(error)]) from error
+            raise Refusal([f"{NoOpenFaultsGuard.name}: {earlier}", str(error)]) from error
         if tuned.strength.values or tuned.strength.open_ended:
             recorded = {strength.KEY: tuned.strength.model_dump(mode="json")}
             first = replace(first, parameters={**first.parameters, **recorded})
         first, *others = with_client_effects(site, self.terms, (first, *others))
         return tuned, (self._with_deadman(first), *others)
 
-    def _show_strength(self, tuned: TunedFault) -> None:
+    def _show_strength(self, tuned: ParameterizedFault) -> None:
         """Journal and display the fault's parameters, and what they leave untested."""
         fault = tuned.fault
         if tuned.strength.values:
@@ -485,7 +491,7 @@ class DrillPreflight:
         if tuned.unconsented:
             self.terms.want_consent(fault.target, fault.name, tuned.unconsented)
 
-    def _run_guards(self, request: GuardContext) -> Iterator[str]:
+    def _run_guards(self, request: SafetyGuardContext) -> Iterator[str]:
         """Run the guards on one plan, journal every answer, and yield the refusals."""
         for answer in run_guards(request):
             self.log.write(
@@ -508,7 +514,7 @@ class DrillPreflight:
             if answer.blocks_drill:
                 yield f"{answer.guard}: {answer.refusal}"
 
-    def _save_rescue_files(self, requests: Sequence[GuardContext]) -> None:
+    def _save_rescue_files(self, requests: Sequence[SafetyGuardContext]) -> None:
         """Save each affected host's configuration for manual recovery, or raise ``Refusal``."""
         inventory = self.site.inventory
         wanted: dict[str, tuple[str, ...]] = {}
@@ -572,7 +578,7 @@ class DrillPreflight:
         for command in plan.manual_undo_commands:
             self.log.note(f"rescue: {command}")
 
-    def wait_for_steady_baseline(self, probes: ProbeSession) -> None:
+    def wait_for_steady_baseline(self, probes: ProbeRunnerProtocol) -> None:
         """Wait until all probes succeed steadily. Raises ``Refusal`` if they do not."""
         with self.log.phase("baseline", "steady state before the fault"):
             wait = RecoveryWaiter(self.site, probes, STEADY_S, self.log.note)

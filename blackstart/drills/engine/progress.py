@@ -45,7 +45,7 @@ class ProgressReportingRunner:
 
 
 @dataclass(frozen=True)
-class ProgressReportingGuests:
+class ProgressGuestControl:
     """A ``GuestControl`` that reports a reboot, its only long call, as progress."""
 
     inner: GuestControl
@@ -77,6 +77,6 @@ def with_progress_marks(site: SiteDrivers, clock: InterruptibleClock) -> SiteDri
     """Return a copy of the site that uses the drill's clock and reports long calls to it."""
     runner, guests = (
         ProgressReportingRunner(site.runner, clock),
-        ProgressReportingGuests(site.guests, clock),
+        ProgressGuestControl(site.guests, clock),
     )
     return replace(site, clock=clock, runner=runner, guests=guests)

@@ -11,8 +11,8 @@ from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.parameters import DURATION
 from blackstart.model.faults.strength import (
-    ParameterRequirement,
-    RealEventRequirements,
+    FaultParameterRequirement,
+    RealisticFaultCriteria,
     duration_beyond,
 )
 from blackstart.model.values.durations import format_duration
@@ -25,8 +25,8 @@ MIN_OUTAGE_S = 120.0
 
 
 def with_reboot_requirements(
-    site: SiteDrivers, options: DrillOptions, event: RealEventRequirements
-) -> RealEventRequirements:
+    site: SiteDrivers, options: DrillOptions, event: RealisticFaultCriteria
+) -> RealisticFaultCriteria:
     """Return the event with the durations that the reboots of its ``servers`` require."""
     if not event.servers:
         return event
@@ -36,14 +36,16 @@ def with_reboot_requirements(
         node, seconds = max(measured.items(), key=lambda item: item[1])
         length = format_duration(seconds)
         text = f"an outage as long as a reboot of {node} ({length})"
-        requirements.append(ParameterRequirement(DURATION.name, duration_beyond(seconds), text))
+        requirements.append(
+            FaultParameterRequirement(DURATION.name, duration_beyond(seconds), text)
+        )
         context = f"{node} takes {length} to reboot"
     if unknown := ", ".join(node for node in event.servers if node not in measured):
         text = f"an outage as long as a reboot of {unknown} (never measured; 2m assumed)"
-        requirements.append(ParameterRequirement(DURATION.name, MIN_OUTAGE_S, text))
+        requirements.append(FaultParameterRequirement(DURATION.name, MIN_OUTAGE_S, text))
     elif duration_beyond(max(measured.values())) < MIN_OUTAGE_S:
         text = "an outage that a job which runs every minute is sure to meet (2m)"
-        requirements.append(ParameterRequirement(DURATION.name, MIN_OUTAGE_S, text))
+        requirements.append(FaultParameterRequirement(DURATION.name, MIN_OUTAGE_S, text))
     return replace(event, requirements=(*event.requirements, *requirements), context=context)
 
 

@@ -16,17 +16,17 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from blackstart.drills.engine.rollback import Rollback
+from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.engine.silences import end_silences
-from blackstart.drills.faults.base import Confirmation, FaultPlan, adapt_to_target
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, adapt_to_target
 from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.drills.faults.restore.status import reset_attempts
 from blackstart.drills.faults.restore.steps import restore_steps
-from blackstart.drills.safety.journal import Journal, JournalEntry
+from blackstart.drills.safety.journal import DrillJournal, DrillJournalEntry
 from blackstart.drills.safety.open_faults import (
     PUT_BACK,
-    OpenFault,
+    UnrevertedFault,
     find_open_faults,
     unregister_closed_drills,
 )
@@ -50,12 +50,12 @@ class FaultRevertResult:
     ``unwritten`` is the error that kept the result out of the journal, or empty.
     """
 
-    fault: OpenFault
-    proof: Confirmation
+    fault: UnrevertedFault
+    proof: FaultConfirmation
     unwritten: str = ""
 
 
-class BestEffortJournal(Journal):
+class BestEffortJournal(DrillJournal):
     """A journal that stores write errors in ``lost`` instead of raising, so an undo can go on."""
 
     def __init__(self, directory: Path, clock: Clock) -> None:
@@ -67,14 +67,14 @@ class BestEffortJournal(Journal):
         except (JournalError, OSError) as error:
             self.lost = str(error)
 
-    def write(self, step: str, **data: Any) -> JournalEntry:
+    def write(self, step: str, **data: Any) -> DrillJournalEntry:
         """Append one entry, unless an earlier write has failed."""
         if not self.lost:
             try:
                 return super().write(step, **data)
             except (JournalError, OSError) as error:
                 self.lost = str(error)
-        return JournalEntry(seq=-1, wall=0.0, at=0.0, step=step, data=data, hash="")
+        return DrillJournalEntry(seq=-1, wall=0.0, at=0.0, step=step, data=data, hash="")
 
     def close(self) -> None:
         """Close the file if it was opened."""
@@ -83,7 +83,7 @@ class BestEffortJournal(Journal):
 
 
 @dataclass(frozen=True, slots=True)
-class OpenFaultReverter:
+class LeftoverFaultReverter:
     """Reverts the faults that are still active on one site, for ``blackstart recover``.
 
     - ``drills``: the directory of journals.
@@ -121,7 +121,7 @@ class OpenFaultReverter:
                 if text:
                     self._show_message(text)
 
-    def _recover_fault(self, fault: OpenFault) -> FaultRevertResult:
+    def _recover_fault(self, fault: UnrevertedFault) -> FaultRevertResult:
         """Revert one fault, and record the result in its journal.
 
         A fault that an untrusted user registered is refused, because its undo would run commands on
@@ -134,7 +134,7 @@ class OpenFaultReverter:
                 "the inventory's owner; if you trust that user, run: "
                 f"{blackstart_command('recover', drills=drills)}"
             )
-            return FaultRevertResult(fault, Confirmation(False, why))
+            return FaultRevertResult(fault, FaultConfirmation(False, why))
         with closing(BestEffortJournal(fault.journal.parent, self.site.clock)) as journal:
             self._show_message(f"reverting {fault.plan.fault} on {fault.plan.target}")
             journal.write(PUT_BACK, fault=fault.plan.fault, target=fault.plan.target)
@@ -150,19 +150,21 @@ class OpenFaultReverter:
         with suppress(OSError):  # a closed pipe or terminal
             self.note(text)
 
-    def _revert_plan(self, plan: FaultPlan, journal: Journal) -> Confirmation:
+    def _revert_plan(self, plan: FaultPlan, journal: DrillJournal) -> FaultConfirmation:
         try:
             reverter = adapt_to_target(reverter_of(plan), self.site)
             if restore_steps(plan.undo):  # the owner may have repaired what did not start
                 reset_attempts(self.site, undo_host(plan))
-            return Rollback(self.site, journal, self._show_message).revert(plan, reverter)
+            return FaultRollbackRunner(self.site, journal, self._show_message).revert(
+                plan, reverter
+            )
         except (LookupError, TypeError, ValueError) as error:  # a plan written by another version
-            return Confirmation(
+            return FaultConfirmation(
                 False,
                 f"the plan in the drill journal lacks data needed to undo the fault ({error!r})",
             )
         except Exception as error:  # the next fault must still be reverted
-            return Confirmation(False, f"{type(error).__name__}: {error}")
+            return FaultConfirmation(False, f"{type(error).__name__}: {error}")
 
     def leftover_deadman_files(self) -> dict[str, tuple[str, ...]]:
         """Return the dead-man timer files and units that are left on each host.

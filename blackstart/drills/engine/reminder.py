@@ -11,7 +11,7 @@ EVERY_S = 30.0
 
 
 @runtime_checkable
-class HoldCondition(Protocol):
+class FaultHoldCondition(Protocol):
     """An object that supplies a ``Drill.hold_until`` condition and can describe its progress."""
 
     def waiting_for(self) -> str:
@@ -21,7 +21,7 @@ class HoldCondition(Protocol):
 def describe_wait_condition(condition: Callable[[], object]) -> str:
     """Describe what a ``hold_until`` condition is waiting for, or else give its name."""
     owner = getattr(condition, "__self__", condition)
-    if isinstance(owner, HoldCondition) and (described := owner.waiting_for()):
+    if isinstance(owner, FaultHoldCondition) and (described := owner.waiting_for()):
         return described
     name = getattr(condition, "__name__", "")
     return f"{name}()" if name.isidentifier() else "the scenario's condition"

@@ -14,14 +14,14 @@ from functools import cached_property
 from blackstart.drills.engine.pod_probes import with_probed_times
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drivers.base import SiteDrivers
-from blackstart.model.network.address_map import AddressMap
+from blackstart.model.network.address_map import MachineAddressIndex
 from blackstart.model.outages.samples import (
     ProbeSeries,
     longest_silence_s,
     outages,
     why_samples_are_unreliable,
 )
-from blackstart.model.outages.service_outages import HostOutages, ResolverOutage
+from blackstart.model.outages.service_outages import DnsResolverOutage, HostOutages
 from blackstart.model.outages.subjects import behind_jump_hosts
 from blackstart.model.results.questions import RESOLVER, VerdictCategory
 from blackstart.model.results.verdict import Judgement, Verdict
@@ -33,7 +33,7 @@ from blackstart.observe.hoststate.kubernetes.views import with_guests
 from blackstart.observe.hoststate.machines import site_map
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.probes.base import ProbeResult
-from blackstart.observe.probes.dns import ResolverProbe
+from blackstart.observe.probes.dns import DnsResolverProbe
 from blackstart.observe.probes.runner import ProbeRunner
 
 DNS_PORT = 53
@@ -78,7 +78,7 @@ def _own_servers(state: HostState) -> dict[str, str]:
     }
 
 
-def _is_directly_reachable(text: str, machines: AddressMap, inventory: Inventory) -> bool:
+def _is_directly_reachable(text: str, machines: MachineAddressIndex, inventory: Inventory) -> bool:
     """Return whether an address leads from here to the site. Behind a tunnel, it may not."""
     address, machine = address_or_none(text), machines.machine_at(text)
     node = inventory.nodes.get(machines.node_of(machine or ""))
@@ -87,14 +87,14 @@ def _is_directly_reachable(text: str, machines: AddressMap, inventory: Inventory
     return not node.address.is_loopback and str(node.address) not in behind_jump_hosts(inventory)
 
 
-async def _responding(probes: Sequence[ResolverProbe]) -> list[ResolverProbe]:
+async def _responding(probes: Sequence[DnsResolverProbe]) -> list[DnsResolverProbe]:
     queries = (probe.probe_once() for probe in probes)
     results = zip(probes, await asyncio.gather(*queries, return_exceptions=True), strict=True)
     return [probe for probe, result in results if isinstance(result, ProbeResult) and result.ok]
 
 
 @dataclass
-class ResolverProbes:
+class DnsOutageTimer:
     """Times the resolvers that the hosts with these ``states`` run or use, and this computer's."""
 
     site: SiteDrivers
@@ -105,7 +105,7 @@ class ResolverProbes:
     _lost: list[str] = field(default_factory=list)
 
     @cached_property
-    def _machines(self) -> AddressMap:
+    def _machines(self) -> MachineAddressIndex:
         return site_map(self.site.inventory, self.states)
 
     def _machine_at(self, address: str) -> str:
@@ -122,7 +122,7 @@ class ResolverProbes:
         )
         timeout_s = site.inventory.probing.timeout
         probes = [
-            ResolverProbe(f"dns {address}", address, address, name, timeout_s, DNS_PORT)
+            DnsResolverProbe(f"dns {address}", address, address, name, timeout_s, DNS_PORT)
             for address, name in names.items()
         ]
         if probes and (probes := asyncio.run(_responding(probes))):
@@ -209,13 +209,13 @@ class ResolverProbes:
         )
         return with_probed_times([*hosts], probed, began_at)
 
-    def outages(self, hosts: Iterable[HostOutages], began_at: float) -> Iterator[ResolverOutage]:
+    def outages(self, hosts: Iterable[HostOutages], began_at: float) -> Iterator[DnsResolverOutage]:
         """Yield each resolver's result. ``hosts`` supply the deliberate downtime of its node."""
         excluded_s = {host.host: host.excluded_s for host in hosts}
         probed = {series.subject: series for series in self._series}
         for address in self._addresses:
             machine = self._machine_at(address)
-            record = ResolverOutage(machine=machine, address=address, result="untimed")
+            record = DnsResolverOutage(machine=machine, address=address, result="untimed")
             if address in self._lost:
                 record = record.model_copy(update={"result": "lost"})
             elif address in probed:
@@ -234,7 +234,9 @@ def _without_lost_datagrams(series: ProbeSeries) -> ProbeSeries:
     return series.model_copy(update={"samples": samples, "asked": None})
 
 
-def _with_times(record: ResolverOutage, series: ProbeSeries, counted_from: float) -> ResolverOutage:
+def _with_times(
+    record: DnsResolverOutage, series: ProbeSeries, counted_from: float
+) -> DnsResolverOutage:
     samples = series.samples
     if not (samples and samples[-1].ok) or series.broken:
         return record

@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan, Reverter
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, FaultReverterProtocol
 from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drills.faults.restore.judge import side_effects
 from blackstart.drills.faults.restore.status import describe_started
@@ -28,25 +28,25 @@ REVERT_PAUSE_S = 2.0
 
 
 class JournalWriter(Protocol):
-    """Anything that records journal entries: a ``Journal`` or a ``DrillLog``."""
+    """Anything that records journal entries: a ``DrillJournal`` or a ``DrillLogWriter``."""
 
     def write(self, step: str, **data: Any) -> object:
         """Record one journal entry. Raises ``JournalError`` if that fails."""
 
 
 @dataclass(frozen=True, slots=True)
-class Rollback:
+class FaultRollbackRunner:
     """Reverts the fault of one plan, and records every step."""
 
     site: SiteDrivers
     journal: JournalWriter
     note: Callable[[str], None]
 
-    def revert(self, plan: FaultPlan, reverter: Reverter) -> Confirmation:
+    def revert(self, plan: FaultPlan, reverter: FaultReverterProtocol) -> FaultConfirmation:
         """Send the undo, confirm that it worked, and close the fault."""
         return self.confirm_and_close(plan, reverter, self.send(plan, reverter))
 
-    def send(self, plan: FaultPlan, reverter: Reverter) -> str:
+    def send(self, plan: FaultPlan, reverter: FaultReverterProtocol) -> str:
         """Run the plan's undo; return the last error message, or "" on success.
 
         A failed undo is tried up to three times in quick succession, because every second prolongs
@@ -68,7 +68,9 @@ class Rollback:
                 return ""
         return wrong
 
-    def confirm_and_close(self, plan: FaultPlan, reverter: Reverter, wrong: str) -> Confirmation:
+    def confirm_and_close(
+        self, plan: FaultPlan, reverter: FaultReverterProtocol, wrong: str
+    ) -> FaultConfirmation:
         """Confirm that the undo worked, repeating it at most twice, and close the fault.
 
         ``wrong`` is the error message that ``send`` returned. Raises ``JournalError`` if the fault
@@ -112,14 +114,16 @@ class Rollback:
                 )
             )
 
-    def _check_reverted(self, plan: FaultPlan, reverter: Reverter, wrong: str) -> Confirmation:
+    def _check_reverted(
+        self, plan: FaultPlan, reverter: FaultReverterProtocol, wrong: str
+    ) -> FaultConfirmation:
         try:
             proof = reverter.prove_reverted(self.site, plan)
         except Exception as error:
-            return Confirmation(False, f"{describe_error(error)}{wrong}")
-        return proof if proof.holds else Confirmation(False, f"{proof.detail}{wrong}")
+            return FaultConfirmation(False, f"{describe_error(error)}{wrong}")
+        return proof if proof.holds else FaultConfirmation(False, f"{proof.detail}{wrong}")
 
-    def disarm_and_close(self, plan: FaultPlan, how: str) -> Confirmation:
+    def disarm_and_close(self, plan: FaultPlan, how: str) -> FaultConfirmation:
         """Remove the dead-man timer and close the fault in the journal.
 
         ``how`` is ``reverted`` or ``untouched``. Raises ``JournalError`` if only the closing entry
@@ -134,14 +138,14 @@ class Rollback:
             self._try_write("deadman.disarmed", id=plan.deadman.id, left=left)
             if left:
                 where = plan.deadman.host
-                return Confirmation(
+                return FaultConfirmation(
                     False,
                     f"{where}: the dead-man timer was not fully removed; remaining: "
                     f"{', '.join(left)}",
                 )
         self.journal.write(CLOSED, **named, how=how)
         outcome = "was never injected" if how == "untouched" else "was reverted"
-        return Confirmation(
+        return FaultConfirmation(
             True, f"{plan.fault} on {plan.target} {outcome}, and nothing is left behind"
         )
 

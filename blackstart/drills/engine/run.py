@@ -13,12 +13,12 @@ from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import replace
 
-from blackstart.drills.engine.automounts import AutomountProbes
+from blackstart.drills.engine.automounts import AutomountProbeSuspender
 from blackstart.drills.engine.clock import (
     Condition,
     DrillAborted,
     InterruptibleClock,
-    NeverDownCondition,
+    NeverDownAbortCondition,
     SingleRetryClock,
 )
 from blackstart.drills.engine.consoles import ConsoleRecorder
@@ -26,39 +26,43 @@ from blackstart.drills.engine.floating_addresses import with_floating_addresses
 from blackstart.drills.engine.forecasting import score_forecast
 from blackstart.drills.engine.ipv6_records import with_ipv6_records_after
 from blackstart.drills.engine.judging import InvariantEvaluator
-from blackstart.drills.engine.last_reads import PreviousDrillReads
+from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.lease_watch import DhcpLeaseObserver
-from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.memory_watch import MemorySampler
-from blackstart.drills.engine.pod_probes import PodProbes
-from blackstart.drills.engine.preflight import AdmittedDrill, stop_conditions, with_test_leases
+from blackstart.drills.engine.pod_probes import PodOutageTimer
+from blackstart.drills.engine.preflight import (
+    ApprovedDrillContext,
+    stop_conditions,
+    with_test_leases,
+)
 from blackstart.drills.engine.reminder import MessageThrottle, describe_wait_condition
-from blackstart.drills.engine.resolver_probes import ResolverProbes
-from blackstart.drills.engine.rollback import Rollback
+from blackstart.drills.engine.resolver_probes import DnsOutageTimer
+from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.engine.scenario_lint import call_condition
 from blackstart.drills.engine.steady_state import RecoveryWaiter, find_guests_left_stopped
 from blackstart.drills.engine.undeclared import compared_guests, migrated_guests
 from blackstart.drills.faults.base import (
     AFFECTED,
     PLAN,
-    Confirmation,
+    FaultConfirmation,
     FaultPlan,
-    PersistentFault,
-    Reversibility,
+    FaultReversibility,
     SelfHealingFault,
     ShutdownResult,
+    SupportsActiveFaultCheck,
     UnobservedFaultResult,
 )
 from blackstart.drills.faults.power_loss import PowerCutConfirmation
 from blackstart.drills.faults.restore.judge import (
-    ServicesNotRecovered,
+    FailedRecoveryResult,
     prove_side_effects_ended,
     require_still_running,
     side_effects,
 )
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.invariants.base import DrillEvidence, Invariant
-from blackstart.drills.safety.deadman import RETRY_S, DeadManRenewer
+from blackstart.drills.safety.deadman import RETRY_S, DeadManTimerRenewer
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import SiteDrivers
@@ -92,8 +96,8 @@ class DrillExecutor:
         site: SiteDrivers,
         terms: DrillOptions,
         clock: InterruptibleClock,
-        admitted: AdmittedDrill,
-        log: DrillLog,
+        admitted: ApprovedDrillContext,
+        log: DrillLogWriter,
     ) -> None:
         self._clock = clock
         self._failover = admitted.states.watch_failover(admitted.plan, admitted.watch.session)
@@ -104,7 +108,7 @@ class DrillExecutor:
         self._leases = DhcpLeaseObserver(site, admitted.plan)
         self._follow_ups = admitted.then
         self._before, self._watch = admitted.before, admitted.watch
-        self._automounts = AutomountProbes(admitted.watch.session, admitted.plan)
+        self._automounts = AutomountProbeSuspender(admitted.watch.session, admitted.plan)
         self._states, self._suites = admitted.states, admitted.suites
         self._monitors = admitted.monitors
         self._services_back_s = 0.0
@@ -130,7 +134,10 @@ class DrillExecutor:
         self._memory = MemorySampler(site, admitted.plan, log)
         records = admitted.states.records.items()
         baselines = {name: record.before for name, record in records if record.before}
-        self._pods, self._resolvers = PodProbes(site, baselines), ResolverProbes(site, baselines)
+        self._pods, self._resolvers = (
+            PodOutageTimer(site, baselines),
+            DnsOutageTimer(site, baselines),
+        )
 
     # -- the fault ------------------------------------------------------------------
 
@@ -211,7 +218,9 @@ class DrillExecutor:
         # A cold start takes everything down on purpose, with the consent of every machine.
         spared = {} if kind_of(plan.fault).takes_all_down else self._site.inventory.never_down
         for name, declared in spared.items():
-            conditions.append(NeverDownCondition(name, declared, self._watch.session, self._clock))
+            conditions.append(
+                NeverDownAbortCondition(name, declared, self._watch.session, self._clock)
+            )
         if plan.deadman is not None:
             conditions.append(self._arm_deadman(plan))
         return conditions
@@ -226,7 +235,7 @@ class DrillExecutor:
         self._site.deadmen.arm(deadman, own)
         self._log.write("deadman.armed", id=deadman.id, lease_s=deadman.lease_s)
         clock = self._clock
-        renewal = DeadManRenewer(self._site.deadmen, deadman, clock.inner, clock.is_hung)
+        renewal = DeadManTimerRenewer(self._site.deadmen, deadman, clock.inner, clock.is_hung)
         self._fault_context.enter_context(self._site.every(renewal.period_s, renewal.renew))
         self._fault_context.enter_context(self._site.every(RETRY_S, renewal.retry))
 
@@ -305,13 +314,13 @@ class DrillExecutor:
         self._log.write("fault.healed", holds=proof.holds, proof=proof.detail)
         return self._record_healing(proof)
 
-    def _record_healing(self, proof: Confirmation) -> bool:
+    def _record_healing(self, proof: FaultConfirmation) -> bool:
         self._log.note(proof.detail)
         if isinstance(proof, UnobservedFaultResult):
             self._log.record_unproven(
                 EngineVerdictReason.NOT_RECOVERED, self._fault.target, proof.detail
             )
-        elif isinstance(proof, ServicesNotRecovered):
+        elif isinstance(proof, FailedRecoveryResult):
             for key, reason in proof.causes.items():
                 self._log.record_judgement(
                     Judgement(
@@ -327,12 +336,12 @@ class DrillExecutor:
             self._log.record_failure(EngineVerdictReason.NOT_HEALED, self._fault.target, reason)
         return proof.holds
 
-    def _check_still_active(self, plan: FaultPlan) -> Confirmation | None:
+    def _check_still_active(self, plan: FaultPlan) -> FaultConfirmation | None:
         """Check that the fault is still active; return ``None`` for one that ends by itself."""
         twice = replace(self._site, clock=SingleRetryClock(self._clock))
-        if isinstance(self._fault, PersistentFault):
+        if isinstance(self._fault, SupportsActiveFaultCheck):
             return self._fault.prove_lasting(twice, plan)
-        if plan.reversibility is not Reversibility.REVERSIBLE:
+        if plan.reversibility is not FaultReversibility.REVERSIBLE:
             return None
         return self._fault.prove_active(twice, plan)
 
@@ -367,7 +376,7 @@ class DrillExecutor:
         """
         plan, log = self._plan, self._log
         log.rolling_back = True
-        rollback = Rollback(self._site, log, log.note)
+        rollback = FaultRollbackRunner(self._site, log, log.note)
         # The dead-man timer is renewed until the end, but nothing may abort a revert.
         with self._clock.watching_abort_conditions():
             held_s = self._deliberate_downtime_s(plan)
@@ -396,7 +405,7 @@ class DrillExecutor:
             )
             log.record_failure(EngineVerdictReason.NOT_REVERTED, plan.target, reason)
 
-    def _judge_side_effects_of_stop(self, rollback: Rollback) -> None:
+    def _judge_side_effects_of_stop(self, rollback: FaultRollbackRunner) -> None:
         """Start only what the fault stopped on purpose, and wait for the rest to follow."""
         others = side_effects(self._plan)
         own = replace(
@@ -421,7 +430,7 @@ class DrillExecutor:
 
     def _deliberate_downtime_s(self, plan: FaultPlan) -> float:
         """Return the seconds of deliberate downtime, which budgets do not count."""
-        if plan.reversibility is Reversibility.REVERSIBLE and self._injecting:
+        if plan.reversibility is FaultReversibility.REVERSIBLE and self._injecting:
             return self._clock.monotonic() - self._began_at
         return self._off_s
 
@@ -484,7 +493,7 @@ class DrillExecutor:
     # -- afterwards -----------------------------------------------------------------
 
     def await_recovery_and_judge(
-        self, invariants: tuple[Invariant, ...], last_reads: PreviousDrillReads
+        self, invariants: tuple[Invariant, ...], last_reads: PreviousDrillFactsCache
     ) -> None:
         """Wait for recovery, evaluate the invariants, and close the journal.
 

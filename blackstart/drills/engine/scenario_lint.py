@@ -15,8 +15,8 @@ from blackstart.drills.engine.source import (
     PLAIN,
     Function,
     Mistake,
-    ScenarioScope,
-    StaticEvaluator,
+    ScenarioVariableScope,
+    StaticExpressionEvaluator,
     Unknown,
     names_bound_in,
 )
@@ -206,7 +206,7 @@ def find_fault_blocks(function: Function) -> Iterator[FaultBlockSource]:
                 waiting += _nested_bodies(statement)
 
 
-def find_fault_block_at(place: ScenarioScope) -> FaultBlockSource | None:
+def find_fault_block_at(place: ScenarioVariableScope) -> FaultBlockSource | None:
     """Return the block whose ``fault`` call is at ``place``, or ``None`` if not in a ``with``."""
     function = place.function_syntax_tree()
     for written in find_fault_blocks(function) if function is not None else ():
@@ -251,7 +251,7 @@ class FaultBlockLinter:
       they are certain.
     """
 
-    place: ScenarioScope
+    place: ScenarioVariableScope
     written: FaultBlockSource
     drill: object
     kind: type
@@ -260,11 +260,11 @@ class FaultBlockLinter:
     invariants: list[Invariant] = field(default_factory=list)
     complete: bool = True
     holds_s: list[float | None] = field(default_factory=list)
-    _values: StaticEvaluator = field(init=False)
+    _values: StaticExpressionEvaluator = field(init=False)
 
     def __post_init__(self) -> None:
         bound = frozenset(names_bound_in(self.written.function))
-        self._values = StaticEvaluator(self.place, self.drill, self.inventory, bound)
+        self._values = StaticExpressionEvaluator(self.place, self.drill, self.inventory, bound)
         for item in self.written.block.items:
             if item.optional_vars is not None:
                 self._values.mark_names_unknown(item.optional_vars)
@@ -477,7 +477,7 @@ def lint_scenario(
     """
     drill, code = object(), function.__code__
     names = {**function.__globals__, **params, "drill": drill}
-    place = ScenarioScope(code, code.co_firstlineno, names)
+    place = ScenarioVariableScope(code, code.co_firstlineno, names)
     source = place.function_syntax_tree()
     if source is None or not place.is_local("drill"):
         return ()

@@ -23,7 +23,7 @@ QUICK_READ_S = 10.0
 
 
 @dataclass
-class ServiceTimer:
+class ServiceOutageTimer:
     """Times the services of a site's hosts. ``read_s`` is how long each host's read takes."""
 
     site: SiteDrivers

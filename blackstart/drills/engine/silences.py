@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.errors import DriverError, Refusal
 from blackstart.observe.monitors import alertmanager
@@ -20,11 +20,11 @@ def _author(reader: MonitorReader) -> str:
 
 
 @dataclass
-class AlertSilences:
+class AlertSilencer:
     """The silences of one drill."""
 
     reader: MonitorReader
-    log: DrillLog
+    log: DrillLogWriter
     _servers: list[MonitoringServer] = field(default_factory=list)
 
     def create(

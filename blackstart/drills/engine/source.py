@@ -59,7 +59,7 @@ def find_shadowed_test_line(file: str, name: str) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class ScenarioScope:
+class ScenarioVariableScope:
     """A line in a scenario function, with the values of the names visible there."""
 
     code: CodeType
@@ -115,7 +115,7 @@ class Mistake(Exception):
 
 
 @dataclass
-class StaticEvaluator:
+class StaticExpressionEvaluator:
     """Evaluates a scenario's expressions statically, without side effects.
 
     - ``drill``: the drill object or its placeholder.
@@ -124,7 +124,7 @@ class StaticEvaluator:
     - ``ran``: other code may have run, so the contents of mutable objects are unknown.
     """
 
-    place: ScenarioScope
+    place: ScenarioVariableScope
     drill: object
     inventory: Inventory
     bound: frozenset[str]

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from functools import cache
 
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
-from blackstart.drivers.base import ProbeSession, SiteDrivers
+from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
 from blackstart.model.outages.subjects import guest_hosting_subject, host_of_subject
@@ -57,7 +57,7 @@ class RecoveryWaiter:
     """
 
     site: SiteDrivers
-    probes: ProbeSession
+    probes: ProbeRunnerProtocol
     hold_s: float
     progress: Callable[[str], None]
     lost_guests: Callable[[], Mapping[str, str]] = dict

@@ -12,12 +12,12 @@ from dataclasses import dataclass
 from blackstart.drills.engine.reboot_length import with_reboot_requirements
 from blackstart.drills.faults.base import (
     Fault,
+    FaultReversibility,
     FileCorruptingFault,
-    RealisticStrengthFault,
-    Reversibility,
+    SupportsRealisticStrength,
     TunableFault,
 )
-from blackstart.drills.safety.guards.open_writes import NoOpenWrites
+from blackstart.drills.safety.guards.open_writes import NoOpenWritesGuard
 from blackstart.drills.safety.options import AUTO, DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import UsageError
@@ -31,7 +31,7 @@ from blackstart.model.faults.parameters import (
     strongest,
 )
 from blackstart.model.faults.settings import settings_for
-from blackstart.model.faults.strength import FaultStrength, RealEventRequirements
+from blackstart.model.faults.strength import FaultStrength, RealisticFaultCriteria
 from blackstart.model.faults.table import kind_of
 
 
@@ -47,7 +47,7 @@ class FaultBlockDuration:
 
 
 @dataclass(frozen=True, slots=True)
-class TunedFault:
+class ParameterizedFault:
     """A fault at its final strength.
 
     Attributes:
@@ -65,7 +65,7 @@ class TunedFault:
 
 def tune(
     site: SiteDrivers, terms: DrillOptions, fault: Fault, holds: FaultBlockDuration
-) -> TunedFault:
+) -> ParameterizedFault:
     """Resolve the parameters of a fault. Raises ``UsageError`` or ``DriverError``."""
     try:
         settings = settings_for(fault.name, terms.settings)
@@ -73,14 +73,14 @@ def tune(
         raise UsageError(str(error)) from None
     if (
         isinstance(fault, FileCorruptingFault)
-        and NoOpenWrites.name in terms.waive
+        and NoOpenWritesGuard.name in terms.waive
         and not site.twin
     ):
         fault = fault.without_certain_damage(site)
     event = (
         fault.real_event(site)
-        if isinstance(fault, RealisticStrengthFault)
-        else RealEventRequirements()
+        if isinstance(fault, SupportsRealisticStrength)
+        else RealisticFaultCriteria()
     )
     event = with_reboot_requirements(site, terms, event)
     own = dict(fault.parameter_values(site)) if isinstance(fault, TunableFault) else {}
@@ -130,12 +130,14 @@ def tune(
     if isinstance(fault, TunableFault) and not values.items() <= own.items():
         fault = fault.with_parameters(values)
     ignored = tuple(name for name in terms.settings if name not in {*values, UNITS.name})
-    return TunedFault(
+    return ParameterizedFault(
         fault, strength, strength.duration_s if is_held else 0.0, unconsented, ignored
     )
 
 
-def _required(event: RealEventRequirements, name: str, values: Mapping[str, Value]) -> Value | None:
+def _required(
+    event: RealisticFaultCriteria, name: str, values: Mapping[str, Value]
+) -> Value | None:
     """Return what the real event requires of a parameter, given the values of the others."""
     applying = (item for item in event.requirements if item.applies_to(values))
     required = [item.value for item in applying if item.parameter == name]
@@ -148,8 +150,8 @@ def _is_duration(parameter: FaultParameter) -> bool:
 
 def _stays_active(fault: Fault) -> bool:
     """Return whether the fault lasts until the drill reverts it."""
-    ending = getattr(fault, "reversibility", Reversibility.REVERSIBLE)
-    return ending is Reversibility.REVERSIBLE and kind_of(fault.name).reverted_by is None
+    ending = getattr(fault, "reversibility", FaultReversibility.REVERSIBLE)
+    return ending is FaultReversibility.REVERSIBLE and kind_of(fault.name).reverted_by is None
 
 
 def _consented(site: SiteDrivers, fault: Fault, parameter: FaultParameter) -> Value | None:

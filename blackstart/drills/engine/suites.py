@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from blackstart.drills.engine.clock import InterruptibleClock
-from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.reminder import MessageThrottle
 from blackstart.drills.faults.base import Fault
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
@@ -16,7 +16,12 @@ from blackstart.model.faults.table import kind_of
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.suites.judge import NAME, judge_recovery, steady_state_problems
-from blackstart.observe.suites.model import Suite, SuiteHosts, SuiteRun, SuiteTestOutcome
+from blackstart.observe.suites.model import (
+    PytestSuite,
+    PytestSuiteHosts,
+    PytestSuiteResult,
+    SuiteTestOutcome,
+)
 from blackstart.observe.suites.run import run_suite
 
 RETRY_S = 3.0
@@ -24,16 +29,16 @@ LONGEST_RETRY_S = 15.0
 
 
 @dataclass
-class DrillSuites:
+class DrillTestSuiteRunner:
     """The suites of one drill. Tests that name no host run on the targets of ``faults``."""
 
     site: SiteDrivers
-    log: DrillLog
+    log: DrillLogWriter
     clock: InterruptibleClock
-    suites: Sequence[Suite]
+    suites: Sequence[PytestSuite]
     faults: Sequence[Fault]
     judgements: tuple[Judgement, ...] = ()
-    _before: dict[Suite, SuiteRun] = field(default_factory=dict)
+    _before: dict[PytestSuite, PytestSuiteResult] = field(default_factory=dict)
 
     def require_steady_state(self) -> None:
         """Run each suite once. Raises ``Refusal`` unless all of them pass."""
@@ -63,7 +68,9 @@ class DrillSuites:
             self._report(after, "after")
             self.judgements += judge_recovery(before, after, suite.selected_by)
 
-    def _run_until_passing(self, suite: Suite, before: SuiteRun, deadline: float) -> SuiteRun:
+    def _run_until_passing(
+        self, suite: PytestSuite, before: PytestSuiteResult, deadline: float
+    ) -> PytestSuiteResult:
         remind, pause_s = MessageThrottle(self.clock, self.log.note), RETRY_S
         while True:
             run = self._run(suite)
@@ -78,14 +85,14 @@ class DrillSuites:
             self.clock.sleep(min(pause_s, left_s))
             pause_s = min(pause_s * 1.5, LONGEST_RETRY_S)
 
-    def _run(self, suite: Suite) -> SuiteRun:
+    def _run(self, suite: PytestSuite) -> PytestSuiteResult:
         inventory = self.site.inventory
         is_whole_site = any(kind_of(it.name).takes_all_down for it in self.faults)
         targets = inventory.nodes if is_whole_site else [it.target for it in self.faults]
-        hosts = SuiteHosts.from_inventory(inventory, targets)
+        hosts = PytestSuiteHosts.from_inventory(inventory, targets)
         return run_suite(self.site.runner, suite, hosts, poll=self.clock.raise_if_aborted)
 
-    def _report(self, run: SuiteRun, when: str) -> None:
+    def _report(self, run: PytestSuiteResult, when: str) -> None:
         """Journal a run, and display each test's result and their totals."""
         results = [[it.test, it.outcome.value, it.message] for it in run.results]
         self.log.write("suite.ran", suite=run.suite, when=when, results=results, error=run.error)

@@ -17,7 +17,7 @@ from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
-from blackstart.model.faults.undo import StartGuest
+from blackstart.model.faults.undo import StartGuestStep
 from blackstart.model.hypervisors.guest_ids import (
     find_declared_guest,
     guest_id_scope,
@@ -49,7 +49,7 @@ def add_running_guests_to_plan(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
     inventory = site.inventory
     radius, unknown = list(plan.blast_radius), []
     for action in plan.undo:
-        if isinstance(action, StartGuest):
+        if isinstance(action, StartGuestStep):
             declared = find_declared_guest(inventory, undo_host(plan), action.vmid)
             radius.append(declared or _undeclared_guest_label(action.vmid))
     for node in nodes_with_hypervisor_api(inventory, plan.nodes_down):

@@ -18,7 +18,7 @@ ROUTE_AND_BOOT = "cat /proc/sys/kernel/random/boot_id && ip -4 route show defaul
 """A command that prints what the undo needs besides the address."""
 
 
-class RestoreAddress(UndoStep):
+class RestoreAddressStep(UndoStep):
     """Undo step: add an address and its default route again, if the interface has lost them.
 
     The address is static, so that the owner can log in until the DHCP server is fixed. The step

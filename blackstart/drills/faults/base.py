@@ -23,14 +23,14 @@ from blackstart.model.faults.parameters import Value
 from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.model.faults.steps import UndoStep
 from blackstart.model.faults.strength import KEY as STRENGTH
-from blackstart.model.faults.strength import FaultStrength, RealEventRequirements
+from blackstart.model.faults.strength import FaultStrength, RealisticFaultCriteria
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import ssh_command
 from blackstart.model.values.observed import stored_keys
 from blackstart.runtime.invocation import program_command
 
 
-class Reversibility(StrEnum):
+class FaultReversibility(StrEnum):
     """Whether a fault must be reverted, ends by itself, or cannot be reverted."""
 
     REVERSIBLE = "reversible"
@@ -57,7 +57,7 @@ class FaultPlan:
     """The name of the fault."""
     target: str
     """The node, guest or site that the fault is applied to."""
-    reversibility: Reversibility
+    reversibility: FaultReversibility
     """Whether the fault is reverted or ends by itself."""
     blast_radius: tuple[str, ...]
     """Everything that is expected to go down."""
@@ -125,23 +125,23 @@ PLAN: TypeAdapter[FaultPlan] = TypeAdapter(FaultPlan)
 
 
 @dataclass(frozen=True, slots=True)
-class Confirmation:
+class FaultConfirmation:
     """The result of confirming a fault or its revert: whether it ``holds``, and the evidence."""
 
     holds: bool
     detail: str
 
 
-class FinalConfirmation(Confirmation):
-    """A final ``Confirmation``: ``poll_until_proven`` stops polling even if it is negative."""
+class FinalFaultConfirmation(FaultConfirmation):
+    """A final ``FaultConfirmation``: ``poll_until_proven`` stops polling even if it is negative."""
 
 
-class UnobservedFaultResult(Confirmation):
-    """A negative ``Confirmation`` of a fault that may have taken effect on a silent host."""
+class UnobservedFaultResult(FaultConfirmation):
+    """A negative ``FaultConfirmation`` of a fault that may have taken effect on a silent host."""
 
 
 @dataclass(frozen=True, slots=True)
-class ShutdownResult(Confirmation):
+class ShutdownResult(FaultConfirmation):
     """The result of a shutdown: the node was off after ``stop_s`` seconds, or hung if ``None``."""
 
     stop_s: float | None
@@ -149,14 +149,14 @@ class ShutdownResult(Confirmation):
 
 def poll_until_proven(  # noqa: PLR0913
     site: SiteDrivers,
-    ask: Callable[[], Confirmation],
+    ask: Callable[[], FaultConfirmation],
     *,
     bound_s: float,
     host: str | None = None,
     otherwise: str = "",
-    on_timeout: type[Confirmation] = Confirmation,
+    on_timeout: type[FaultConfirmation] = FaultConfirmation,
     poll_s: float = 1.0,
-) -> Confirmation:
+) -> FaultConfirmation:
     """Call ``ask`` every ``poll_s`` until it returns a positive proof, for up to ``bound_s``.
 
     A ``DriverError`` counts as a negative proof, and drops the connection to ``host``. On a
@@ -164,18 +164,18 @@ def poll_until_proven(  # noqa: PLR0913
     """
     last = ""
 
-    def poll_once() -> Confirmation | None:
+    def poll_once() -> FaultConfirmation | None:
         nonlocal last
         try:
             proof = ask()
         except DriverError as error:
             if host is not None:
                 site.runner.forget(host)
-            proof = Confirmation(False, str(error))
+            proof = FaultConfirmation(False, str(error))
         last = proof.detail
         return (
-            Confirmation(proof.holds, last)
-            if proof.holds or isinstance(proof, FinalConfirmation)
+            FaultConfirmation(proof.holds, last)
+            if proof.holds or isinstance(proof, FinalFaultConfirmation)
             else None
         )
 
@@ -199,17 +199,17 @@ def manual_command(inventory: Inventory, host: str, command: str) -> str:
     return f"{ssh_command(access, str(address), 'ssh')} {words}"
 
 
-class Reverter(Protocol):
+class FaultReverterProtocol(Protocol):
     """Reverts a fault, also from a process that did not inject it."""
 
     def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Undo the fault's own changes and nothing else. Safe to repeat."""
 
-    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the target is back in its state before the fault."""
 
 
-class Fault(Reverter, Protocol):
+class Fault(FaultReverterProtocol, Protocol):
     """A fault applied to one target. Every method has a timeout."""
 
     @property
@@ -229,7 +229,7 @@ class Fault(Reverter, Protocol):
     def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Inject the fault. Raises ``DriverError`` if a command is rejected."""
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm by observation that the fault took effect; an accepted command is not enough."""
 
 
@@ -241,7 +241,7 @@ class TargetDependentFault(Protocol):
         """Return the variant of the fault that fits its target. Does not raise."""
 
 
-R = TypeVar("R", bound=Reverter)
+R = TypeVar("R", bound=FaultReverterProtocol)
 
 
 def adapt_to_target(fault: R, site: SiteDrivers) -> R | Fault:
@@ -264,10 +264,10 @@ class TunableFault(Protocol):
 
 
 @runtime_checkable
-class RealisticStrengthFault(Protocol):
+class SupportsRealisticStrength(Protocol):
     """A fault that can read from the site how strong the real event would be."""
 
-    def real_event(self, site: SiteDrivers) -> RealEventRequirements:
+    def real_event(self, site: SiteDrivers) -> RealisticFaultCriteria:
         """Return the requirements, which become the defaults. Raises ``DriverError``."""
 
 
@@ -280,13 +280,13 @@ class FileCorruptingFault(Protocol):
 
 
 @runtime_checkable
-class PersistentFault(Protocol):
+class SupportsActiveFaultCheck(Protocol):
     """A fault with its own test of whether it is still active at the end of the hold.
 
     For other reversible faults, ``prove_active`` is called again instead.
     """
 
-    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the fault is still active. Raises ``DriverError``."""
 
 
@@ -294,7 +294,7 @@ class PersistentFault(Protocol):
 class SelfHealingFault(Protocol):
     """A fault from which the site must recover by itself, before the drill's undo runs."""
 
-    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Wait for the site to recover without help; a negative result fails the drill."""
 
 

@@ -12,12 +12,12 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import Field
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S, HostFault
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, scenario_error
 from blackstart.linux.virtualisation import SHARES_KERNEL
-from blackstart.model.faults.changes import StopUnit
+from blackstart.model.faults.changes import StopUnitStep
 from blackstart.model.faults.parameters import Value, number
 from blackstart.model.faults.steps import Answers, FaultStep, UndoStep
 
@@ -48,7 +48,7 @@ _NONE_PAUSED = (
 )
 
 
-class ResumeSnapChronyd(UndoStep):
+class ResumeSnapChronydStep(UndoStep):
     """Undo step: let a snap's chronyd continue."""
 
     kind: Literal["resume-snap-chronyd"] = "resume-snap-chronyd"
@@ -60,7 +60,7 @@ class ResumeSnapChronyd(UndoStep):
         return _NONE_PAUSED
 
 
-class PauseSnapChronyd(FaultStep):
+class PauseSnapChronydStep(FaultStep):
     """Suspend a snap's chronyd with a signal; stopping its unit would stop all of MAAS."""
 
     kind: Literal["pause-snap-chronyd"] = "pause-snap-chronyd"
@@ -76,10 +76,10 @@ class PauseSnapChronyd(FaultStep):
         return f"kill -STOP $({SNAP_CHRONYD})"
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (ResumeSnapChronyd(),)
+        return (ResumeSnapChronydStep(),)
 
 
-class RestoreClock(UndoStep):
+class RestoreClockStep(UndoStep):
     """Undo step: restore a shifted clock from the saved boot time plus the uptime (date(1))."""
 
     kind: Literal["set-clock-right"] = "set-clock-right"
@@ -96,7 +96,7 @@ class RestoreClock(UndoStep):
         return f"! [ -e {CLOCK_FILE} ]"
 
 
-class ShiftClock(FaultStep):
+class ShiftClockStep(FaultStep):
     """Set the clock ``by_s`` seconds ahead of the true time, or behind it (date(1))."""
 
     kind: Literal["shift-clock"] = "shift-clock"
@@ -117,11 +117,11 @@ class ShiftClock(FaultStep):
         )
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (RestoreClock(),)
+        return (RestoreClockStep(),)
 
 
 @dataclass(frozen=True)
-class ClockStep(HostFault):
+class ClockStepFault(HostFault):
     """Set the clock of ``target`` ``by_s`` seconds ahead, or back for a negative value."""
 
     target: str
@@ -141,12 +141,12 @@ class ClockStep(HostFault):
         """Return the steps that stop time synchronisation and then shift the clock."""
         paused: list[FaultStep] = []
         for names in _TIME_DAEMONS:
-            stops = (StopUnit(unit=unit) for unit in names)
+            stops = (StopUnitStep(unit=unit) for unit in names)
             active = (stop for stop in stops if self.command_succeeds(site, stop.possible()))
             paused += islice(active, 1)
         if self.read(site, SNAP_CHRONYD).strip():
-            paused.append(PauseSnapChronyd())
-        return (*paused, ShiftClock(by_s=self.by_s))
+            paused.append(PauseSnapChronydStep())
+        return (*paused, ShiftClockStep(by_s=self.by_s))
 
     def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return only the target. Nothing goes down, but timers that become due will run."""
@@ -156,13 +156,13 @@ class ClockStep(HostFault):
         """Record the host's boot time according to its clock before the fault."""
         return {"booted_at": self._read_boot_time(site)}
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the host's apparent boot time has moved by the size of the step."""
         by_s = self._read_boot_time(site) - float(plan.state_before["booted_at"])
         said = (
             f"the clock of {self.target} is {abs(by_s):.0f} s {'ahead' if by_s >= 0 else 'behind'}"
         )
-        return Confirmation(abs(by_s - self.by_s) <= CLOSE_S, said)
+        return FaultConfirmation(abs(by_s - self.by_s) <= CLOSE_S, said)
 
     def _read_boot_time(self, site: SiteDrivers) -> float:
         result = site.runner.run(self.target, BOOTED_AT, timeout_s=LOOK_TIMEOUT_S)
@@ -173,7 +173,7 @@ class ClockStep(HostFault):
             raise Rejected(f"the clock of {self.target} could not be read: {said}") from None
 
 
-def step_clock(node: str, by_s: int) -> ClockStep:
+def step_clock(node: str, by_s: int) -> ClockStepFault:
     """Shift a node's clock by ``by_s`` seconds; a negative value sets it back.
 
     Raises ``ScenarioError`` for a step that is too small to detect, fractional, or too large.
@@ -186,11 +186,11 @@ def step_clock(node: str, by_s: int) -> ClockStep:
         raise scenario_error(
             f"invalid clock step {by_s!r}; use a whole number of seconds, at most ten years"
         )
-    return ClockStep(node, by_s)
+    return ClockStepFault(node, by_s)
 
 
-CHANGES = (ShiftClock(by_s=735173), ShiftClock(by_s=-735173), PauseSnapChronyd())
+CHANGES = (ShiftClockStep(by_s=735173), ShiftClockStep(by_s=-735173), PauseSnapChronydStep())
 ANSWERS: Answers = {
-    BOOTED_AT: lambda host: f"{sum(shift.by_s for shift in host.in_effect(ShiftClock)):.2f}",
+    BOOTED_AT: lambda host: f"{sum(shift.by_s for shift in host.in_effect(ShiftClockStep)):.2f}",
     SNAP_CHRONYD: lambda _: "",
 }

@@ -12,10 +12,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Self
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan, Reversibility
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, FaultReversibility
 from blackstart.drills.faults.boot_state import BITE_WINDOW_S, BootStatus, read_boot
 from blackstart.drills.faults.outlets import add_switches, uses_switches
-from blackstart.drills.faults.switched_cut import SwitchedPowerCut
+from blackstart.drills.faults.switched_cut import OutletPowerCutter
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Rejected
@@ -47,7 +47,7 @@ class PowerLossObserver:
     _power_restored: set[str] = field(default_factory=set)
     _confirmed: dict[str, str] = field(default_factory=dict)
 
-    def wait_for_reboots(self) -> Confirmation:
+    def wait_for_reboots(self) -> FaultConfirmation:
         """Wait until every machine has rebooted or one has definitely failed to; return the result.
 
         Raises ``DriverError`` if blackstart cannot switch on a machine that has no timer.
@@ -57,17 +57,17 @@ class PowerLossObserver:
         timeout_s = max(self._planned_off_s(host) + budgets[host] for host in self.plan.nodes_down)
         proof = wait_for(self.site.clock, self._poll, bound_s=timeout_s, poll_s=POLL_S)
         left = ", ".join(host for host in self.plan.nodes_down if host not in self._confirmed)
-        return proof or Confirmation(False, f"no new boot within {timeout_s:.0f} s: {left}")
+        return proof or FaultConfirmation(False, f"no new boot within {timeout_s:.0f} s: {left}")
 
-    def _poll(self) -> Confirmation | None:
+    def _poll(self) -> FaultConfirmation | None:
         problems = [
             self._find_problem(host) for host in self.plan.nodes_down if host not in self._confirmed
         ]
         if detail := "; ".join(text for text in problems if text is not None):
-            return Confirmation(False, detail)
+            return FaultConfirmation(False, detail)
         if len(self._confirmed) < len(self.plan.nodes_down):
             return None
-        return Confirmation(True, "; ".join(self._confirmed.values()))
+        return FaultConfirmation(True, "; ".join(self._confirmed.values()))
 
     def _find_problem(self, host: str) -> str | None:
         """Return why a machine's power cut has failed, or ``None`` if it has not (yet) failed."""
@@ -132,7 +132,7 @@ class PowerLossObserver:
 
 
 @dataclass(slots=True)
-class ColdStart:
+class ColdStartFault:
     """A simultaneous power cut of every machine of the site ``target``.
 
     All machines are off for ``off_s`` seconds, and storage servers for ``nas_later_s`` more.
@@ -143,7 +143,7 @@ class ColdStart:
     off_s: float = 30.0
     nas_later_s: float = 120.0
     switched_on: set[str] = field(default_factory=set, init=False)
-    _switched: SwitchedPowerCut = field(default_factory=SwitchedPowerCut, init=False, repr=False)
+    _switched: OutletPowerCutter = field(default_factory=OutletPowerCutter, init=False, repr=False)
 
     def parameter_values(self, site: SiteDrivers) -> Mapping[str, Value]:
         """Return the time without power."""
@@ -171,7 +171,9 @@ class ColdStart:
         plan = FaultPlan(
             fault=self.name,
             target=self.target,
-            reversibility=Reversibility.SELF_HEALING if timed else Reversibility.IRREVERSIBLE,
+            reversibility=FaultReversibility.SELF_HEALING
+            if timed
+            else FaultReversibility.IRREVERSIBLE,
             blast_radius=(*machines, *inventory.guests, *_mounts(inventory)),
             manual_undo_commands=tuple(
                 _rescue_command(inventory, host) for host in reversed(machines)
@@ -231,7 +233,7 @@ class ColdStart:
                 "before the last one was off, which is not a cold start"
             )
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Wait until every machine has a new boot ID, within its off time plus its boot budget."""
         if uses_switches(plan):
             return self._switched.prove_active()
@@ -256,7 +258,7 @@ class ColdStart:
         if errors:
             raise Rejected("; ".join(errors))
 
-    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Wait until every machine is on and has booted, within the longest boot budget."""
         if uses_switches(plan):
             return self._switched.prove_reverted(site, plan)
@@ -281,11 +283,11 @@ class ColdStart:
         timeout_s = max(plan.parameters["boot_budget_s"].values())
         if wait_for(site.clock, all_booted, bound_s=timeout_s, poll_s=POLL_S) is None:
             left = "; ".join(waits[host] for host in plan.nodes_down if host not in booted)
-            return Confirmation(
+            return FaultConfirmation(
                 False, f"not every machine had booted after {timeout_s:.0f} s: {left}"
             )
         restarts = self._describe_restarts(plan, booted)
-        return Confirmation(True, f"every machine is on and has booted; {restarts}")
+        return FaultConfirmation(True, f"every machine is on and has booted; {restarts}")
 
     def _describe_restarts(self, plan: FaultPlan, booted: Mapping[str, BootStatus]) -> str:
         """Describe what switched each machine on: its BMC's timer, blackstart or something else."""
@@ -360,6 +362,6 @@ def manual_power_on_command(inventory: Inventory, host: str) -> str:
     return "  # or: ".join(known) or f"# press the power button of {host}"
 
 
-def cold_start(site: str, *, off_s: float = 30.0, nas_later_s: float = 120.0) -> ColdStart:
+def cold_start(site: str, *, off_s: float = 30.0, nas_later_s: float = 120.0) -> ColdStartFault:
     """Cut the power of a whole site for ``off_s`` seconds, and of its storage for longer."""
-    return ColdStart(site, off_s, nas_later_s)
+    return ColdStartFault(site, off_s, nas_later_s)

@@ -26,7 +26,7 @@ def inspect_command(container: str, template: str) -> str:
     return f"docker inspect --type container --format '{template}' '{container}'"
 
 
-class StartContainer(UndoStep):
+class StartContainerStep(UndoStep):
     """Start a container, which also puts its restart policy back into effect."""
 
     kind: Literal["start-container"] = "start-container"
@@ -50,7 +50,7 @@ class StartContainer(UndoStep):
         return f'{is_settled} && [ "$({status})" = running ]'
 
 
-class _ContainerChange(FaultStep):
+class _ContainerFaultStep(FaultStep):
     container: ContainerName
 
     def cuts_network(self) -> bool:
@@ -58,13 +58,13 @@ class _ContainerChange(FaultStep):
 
     def possible(self) -> str:
         """Return a shell test that succeeds if the container is running."""
-        return StartContainer(container=self.container).proof()
+        return StartContainerStep(container=self.container).proof()
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (StartContainer(container=self.container),)
+        return (StartContainerStep(container=self.container),)
 
 
-class RestartContainer(_ContainerChange):
+class RestartContainerStep(_ContainerFaultStep):
     """Restart a running container."""
 
     kind: Literal["restart-container"] = "restart-container"
@@ -73,7 +73,7 @@ class RestartContainer(_ContainerChange):
         return f"flock {_LOCK} docker restart '{self.container}'"
 
 
-class StopContainer(_ContainerChange):
+class StopContainerStep(_ContainerFaultStep):
     """Stop a running container."""
 
     kind: Literal["stop-container"] = "stop-container"
@@ -82,7 +82,7 @@ class StopContainer(_ContainerChange):
         return f"flock {_LOCK} docker stop '{self.container}'"
 
 
-class KillContainer(_ContainerChange):
+class KillContainerStep(_ContainerFaultStep):
     """Send SIGKILL to the first process of a container."""
 
     kind: Literal["kill-container"] = "kill-container"
@@ -93,7 +93,7 @@ class KillContainer(_ContainerChange):
         return f'pid=$({pid}) && [ "$pid" -gt 1 ] && kill -KILL "$pid"'
 
 
-class RestoreContainer(UndoStep):
+class RestoreContainerStep(UndoStep):
     """Start a container that stopped with something else, or restart a sidecar.
 
     A sidecar keeps running in the old namespace of a container that has restarted.

@@ -14,24 +14,24 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from blackstart.drills.faults.base import (
-    Confirmation,
     Fault,
+    FaultConfirmation,
     FaultPlan,
-    Reversibility,
+    FaultReversibility,
     manual_command,
     poll_until_proven,
 )
-from blackstart.drills.faults.guest_stop import REDEPLOY_S, GuestStop, wipe_command
+from blackstart.drills.faults.guest_stop import REDEPLOY_S, GuestStopFault, wipe_command
 from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
-from blackstart.drills.faults.planned_undo import PlannedUndoReverter, run_undo_actions
+from blackstart.drills.faults.planned_undo import UndoStepReverter, run_undo_actions
 from blackstart.drills.faults.redeploying import plan_redeployment, run_on_guest
 from blackstart.drills.faults.service import BITE_S
 from blackstart.drills.faults.units import first_active_unit, read_invocation_id
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.linux.systemd import parse_blocks, quote_units
-from blackstart.model.faults.changes import RestartUnit
-from blackstart.model.faults.undo import RedeployComposeProject, StartUnit
+from blackstart.model.faults.changes import RestartUnitStep
+from blackstart.model.faults.undo import RedeployComposeProjectStep, StartUnitStep
 from blackstart.model.hosts.service_units import DOCKER_UNITS
 from blackstart.model.outages.subjects import subjects_on
 from blackstart.model.site.inventory import Inventory
@@ -52,7 +52,7 @@ _IRREVERSIBLE = {
 
 
 @dataclass(frozen=True)
-class ComposeContainerRemoval(PlannedUndoReverter):
+class ContainerRemovalFault(UndoStepReverter):
     """Remove the containers of every declared Compose project on ``target``."""
 
     target: str
@@ -62,7 +62,7 @@ class ComposeContainerRemoval(PlannedUndoReverter):
         """Return this fault for a node, and the hard stop with a wipe for a guest."""
         if self.target in site.inventory.nodes:
             return self
-        return GuestStop(self.target, _projects_on(site.inventory, self.target))
+        return GuestStopFault(self.target, _projects_on(site.inventory, self.target))
 
     def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the removal, with an undo that starts Docker and redeploys the projects.
@@ -78,12 +78,12 @@ class ComposeContainerRemoval(PlannedUndoReverter):
         projects = [plan_redeployment(site, name, inventory.compose[name]) for name in names]
         jobs = run_on_guest(site, host, BOOT_JOBS, "what deploys the Compose projects at boot")
         deployers = dict.fromkeys(unit for it in projects for unit in find_deployers(jobs, it))
-        undo = (StartUnit(unit=engine), *projects)
+        undo = (StartUnitStep(unit=engine), *projects)
         restarted = " and ".join(filter(None, [engine, ", ".join(deployers)]))
         return FaultPlan(
             fault=self.name,
             target=host,
-            reversibility=Reversibility.SELF_HEALING,
+            reversibility=FaultReversibility.SELF_HEALING,
             blast_radius=(
                 *(f"compose/{name}" for name in names),
                 *subjects_on(inventory, host),
@@ -109,17 +109,17 @@ class ComposeContainerRemoval(PlannedUndoReverter):
         """
         for project in _projects_of(plan):
             run_guarded(site, plan, wipe_command(project), "removing the containers")
-        restarts = (RestartUnit(unit=unit).command() for unit in plan.parameters["restart"])
+        restarts = (RestartUnitStep(unit=unit).command() for unit in plan.parameters["restart"])
         run_guarded(site, plan, " && ".join(restarts), "restarting Docker")
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that Docker has restarted; the removal has already seen that none was left."""
         engine, names = plan.parameters["restart"][0], ", ".join(plan.parameters["projects"])
 
-        def check_restarted() -> Confirmation:
+        def check_restarted() -> FaultConfirmation:
             if read_invocation_id(site, self.target, engine) == plan.state_before["invocation"]:
-                return Confirmation(False, f"{engine} has not restarted")
-            return Confirmation(
+                return FaultConfirmation(False, f"{engine} has not restarted")
+            return FaultConfirmation(
                 True, f"{self.target}: {names} had no container left, and {engine} has restarted"
             )
 
@@ -128,11 +128,11 @@ class ComposeContainerRemoval(PlannedUndoReverter):
             site, check_restarted, bound_s=BITE_S, host=self.target, otherwise=late
         )
 
-    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the host redeploys every project within 120 s, before the undo does."""
         projects = dict(zip(plan.parameters["projects"], _projects_of(plan), strict=True))
 
-        def check_redeployed() -> Confirmation:
+        def check_redeployed() -> FaultConfirmation:
             missing = [
                 name
                 for name, project in projects.items()
@@ -140,14 +140,14 @@ class ComposeContainerRemoval(PlannedUndoReverter):
             ]
             if missing:
                 first = projects[missing[0]]
-                return Confirmation(
+                return FaultConfirmation(
                     False,
                     f"{', '.join(missing)} was not redeployed; restart policies do not bring back "
                     f"a lost container, so run `{first.command()}` from an enabled systemd service "
                     "with Type=oneshot, RemainAfterExit=yes, Requires=docker.service and "
                     "After=docker.service",
                 )
-            return Confirmation(
+            return FaultConfirmation(
                 True, f"{self.target}: {', '.join(projects)} was redeployed by the host itself"
             )
 
@@ -169,11 +169,11 @@ def _projects_on(inventory: Inventory, host: str) -> tuple[str, ...]:
     return tuple(name for name, project in inventory.compose.items() if project.host == host)
 
 
-def _projects_of(plan: FaultPlan) -> Iterator[RedeployComposeProject]:
-    return (action for action in plan.undo if isinstance(action, RedeployComposeProject))
+def _projects_of(plan: FaultPlan) -> Iterator[RedeployComposeProjectStep]:
+    return (action for action in plan.undo if isinstance(action, RedeployComposeProjectStep))
 
 
-def find_deployers(jobs: str, project: RedeployComposeProject) -> list[str]:
+def find_deployers(jobs: str, project: RedeployComposeProjectStep) -> list[str]:
     """Return the enabled services that run ``compose up`` for a project, given ``BOOT_JOBS``.
 
     Raises ``Rejected`` if only cron does that: the drill would fail a host that recovers at boot.
@@ -198,7 +198,7 @@ def find_deployers(jobs: str, project: RedeployComposeProject) -> list[str]:
 
 
 def _require_safe_restart(
-    unit: str, settings: list[tuple[str, str]], project: RedeployComposeProject
+    unit: str, settings: list[tuple[str, str]], project: RedeployComposeProjectStep
 ) -> None:
     for key, command in settings:
         for pattern, effect in _IRREVERSIBLE.items():
@@ -210,7 +210,7 @@ def _require_safe_restart(
                 )
 
 
-def _deploys(command: str, project: RedeployComposeProject) -> bool:
+def _deploys(command: str, project: RedeployComposeProjectStep) -> bool:
     """Return whether a command line runs ``compose up`` in a project's directory or on its file."""
     places = "|".join(map(re.escape, (project.directory, *project.files)))
     return bool(
@@ -219,9 +219,9 @@ def _deploys(command: str, project: RedeployComposeProject) -> bool:
     )
 
 
-def remove_compose_containers(host: str) -> ComposeContainerRemoval:
+def remove_compose_containers(host: str) -> ContainerRemovalFault:
     """Remove the containers of a host's Compose projects; the host must redeploy them by itself.
 
     A guest is also stopped hard and started again. A node stays up, and Docker is restarted.
     """
-    return ComposeContainerRemoval(host)
+    return ContainerRemovalFault(host)

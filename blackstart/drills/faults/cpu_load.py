@@ -10,12 +10,12 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.on_host import HostFault
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, scenario_error
 from blackstart.model.faults.steps import Answers, FaultStep, SimulatedHostProtocol, UndoStep
-from blackstart.model.faults.undo import StopTransientUnit
+from blackstart.model.faults.undo import StopTransientUnitStep
 from blackstart.pace import paced
 
 UNIT = "blackstart-cpu-load.service"
@@ -31,7 +31,7 @@ USAGE = f"grep -c '^cpu[0-9]' /proc/stat && {_READING} && sleep 0.5 && {_READING
 """A command that prints the CPU count, then two samples of /proc/stat and the unit's CPU time."""
 
 
-class StartBusyLoops(FaultStep):
+class StartBusyLoopsStep(FaultStep):
     """Run ``count`` busy shell loops in a transient unit (systemd-run(1))."""
 
     kind: Literal["spin-loops"] = "spin-loops"
@@ -42,7 +42,7 @@ class StartBusyLoops(FaultStep):
 
     def possible(self) -> str:
         """Return a test that the load unit is not running yet and that systemd-run exists."""
-        return f"{StopTransientUnit(unit=UNIT).proof()} && command -v systemd-run >/dev/null"
+        return f"{StopTransientUnitStep(unit=UNIT).proof()} && command -v systemd-run >/dev/null"
 
     def command(self) -> str:
         """Return the command that starts the loops in the background. systemd reads ``$$`` as
@@ -55,11 +55,11 @@ class StartBusyLoops(FaultStep):
         )
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (StopTransientUnit(unit=UNIT),)
+        return (StopTransientUnitStep(unit=UNIT),)
 
 
 @dataclass(frozen=True)
-class CpuLoad(HostFault):
+class CpuLoadFault(HostFault):
     """Keep the given number of ``processors`` on ``target`` busy, or all if ``None``."""
 
     target: str
@@ -71,29 +71,29 @@ class CpuLoad(HostFault):
         answer = self.read(site, PROCESSORS).strip()
         if not answer.isdecimal() or int(answer) < (self.processors or 1):
             raise Rejected(f"{self.target} has too few processors: {PROCESSORS} prints {answer!r}")
-        return (StartBusyLoops(count=self.processors or int(answer)),)
+        return (StartBusyLoopsStep(count=self.processors or int(answer)),)
 
     def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return only the target, which becomes slow but stays up."""
         return (self.target,)
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 30 s that enough processors are busy and that the load unit uses CPU."""
         count = int(plan.parameters["changes"][0]["count"])
 
-        def check_cpus_busy() -> Confirmation:
+        def check_cpus_busy() -> FaultConfirmation:
             try:
                 total, first, ours_first, second, ours = self.read(site, USAGE).splitlines()
                 busy, grew = int(total) * _busy_share(first, second), int(ours) > int(ours_first)
             except (ValueError, ZeroDivisionError):
-                return Confirmation(False, f"systemd reports no CPU time for {UNIT}")
+                return FaultConfirmation(False, f"systemd reports no CPU time for {UNIT}")
             if not grew:
-                return Confirmation(False, f"{UNIT} is not using any CPU time")
+                return FaultConfirmation(False, f"{UNIT} is not using any CPU time")
             detail = (
                 f"{self.target}: {busy:.1f} of {total} processors are busy (the fault loads "
                 f"{count})"
             )
-            return Confirmation(busy >= LEAST_BUSY * count, detail)
+            return FaultConfirmation(busy >= LEAST_BUSY * count, detail)
 
         late = f"{self.target}: the requested CPU load was not reached within {EFFECT_S:.0f} s"
         return poll_until_proven(
@@ -112,20 +112,20 @@ def _busy_share(first: str, second: str) -> float:
     return 1 - (idle + iowait) / sum(ticks)
 
 
-def load_cpu(host: str, processors: int | None = None) -> CpuLoad:
+def load_cpu(host: str, processors: int | None = None) -> CpuLoadFault:
     """Keep all processors of a node or guest busy, or the given number, for at most an hour.
 
     Raises ``ScenarioError`` unless ``processors`` is a positive integer.
     """
     if processors is not None and (type(processors) is not int or processors < 1):
         raise scenario_error(f"{processors!r} is not a number of processors; write 1 or more")
-    return CpuLoad(host, processors)
+    return CpuLoadFault(host, processors)
 
 
 def _simulated_usage(host: SimulatedHostProtocol) -> str:
-    busy = 50 * sum(loops.count for loops in host.in_effect(StartBusyLoops))
+    busy = 50 * sum(loops.count for loops in host.in_effect(StartBusyLoopsStep))
     return f"4\ncpu 0 0 0 0 0 0 0 0\n0\ncpu {busy} 0 0 {200 - busy} 0 0 0 0\n{busy * 10**7}\n"
 
 
-CHANGES = (StartBusyLoops(count=735),)
+CHANGES = (StartBusyLoopsStep(count=735),)
 ANSWERS: Answers = {PROCESSORS: lambda _: "4\n", USAGE: _simulated_usage}

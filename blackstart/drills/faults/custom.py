@@ -13,10 +13,10 @@ from typing import Any, Literal
 
 from pydantic import ValidationError
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S, HostFault
 from blackstart.drivers.base import SiteDrivers
-from blackstart.model.faults.changes import RunCustomCommand
+from blackstart.model.faults.changes import RunCustomCommandStep
 from blackstart.model.faults.parameters import DURATION
 from blackstart.model.faults.steps import FaultStep
 from blackstart.model.faults.table import FaultKind, Kind, add
@@ -32,7 +32,7 @@ class CustomFault(HostFault):
 
     target: str
     name: str
-    step: RunCustomCommand
+    step: RunCustomCommandStep
 
     def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the step that runs the user's ``inject`` command."""
@@ -46,16 +46,18 @@ class CustomFault(HostFault):
         """Record nothing; the user's ``active_if`` test needs no earlier state."""
         return {}
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the user's ``active_if`` command exits with 0 within 60 s."""
 
-        def check_active() -> Confirmation:
+        def check_active() -> FaultConfirmation:
             result = site.runner.run(self.target, self.step.active(), timeout_s=LOOK_TIMEOUT_S)
             if result.ok:
-                return Confirmation(
+                return FaultConfirmation(
                     True, f"{self.target}: the fault's active_if test passed: {self.step.active_if}"
                 )
-            return Confirmation(False, f"{self.step.active_if!r} exited with {result.exit_code}")
+            return FaultConfirmation(
+                False, f"{self.step.active_if!r} exited with {result.exit_code}"
+            )
 
         late = f"{self.target}: the fault did not take effect within {BITE_S:.0f} s"
         return poll_until_proven(
@@ -98,7 +100,7 @@ def custom_fault(  # noqa: PLR0913 - one argument per shell command
             f"{name}: on={on!r} is invalid; write on=['node'], on=['guest'] or on=['node', 'guest']"
         )
     try:
-        step = RunCustomCommand(
+        step = RunCustomCommandStep(
             line=inject,
             possible_if=possible_if or undone_if,
             active_if=active_if,

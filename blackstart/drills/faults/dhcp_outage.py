@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from blackstart.drills.faults.service_stop import ServiceStop
+from blackstart.drills.faults.service_stop import ServiceStopFault
 from blackstart.drills.faults.units import full_unit_names
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.parameters import DURATION
-from blackstart.model.faults.strength import ParameterRequirement, RealEventRequirements
+from blackstart.model.faults.strength import FaultParameterRequirement, RealisticFaultCriteria
 from blackstart.model.network.lease_time import lease_to_outlast_s
 from blackstart.model.values.durations import format_duration
 
@@ -18,25 +18,25 @@ MARGIN_S = 30.0
 
 
 @dataclass(frozen=True)
-class DhcpOutage(ServiceStop):
+class DhcpOutageFault(ServiceStopFault):
     """Stop the first active one of ``units`` for longer than the leases that ``target`` grants."""
 
-    def real_event(self, site: SiteDrivers) -> RealEventRequirements:
+    def real_event(self, site: SiteDrivers) -> RealisticFaultCriteria:
         """Derive the duration from the lease time. Raises ``Rejected`` if that is unusable."""
         try:
             lease_s = lease_to_outlast_s(site.facts(), self.target)
         except ValueError as error:
             raise Rejected(f"the outage cannot be made longer than a lease: {error}") from None
         expiry = f"the expiry of every lease; a lease lasts up to {format_duration(lease_s)}"
-        return RealEventRequirements(
-            (ParameterRequirement(DURATION.name, float(lease_s), expiry),),
+        return RealisticFaultCriteria(
+            (FaultParameterRequirement(DURATION.name, float(lease_s), expiry),),
             duration_s=lease_s + MARGIN_S,
         )
 
 
-def stop_dhcp_until_leases_expire(host: str, *units: str) -> DhcpOutage:
+def stop_dhcp_until_leases_expire(host: str, *units: str) -> DhcpOutageFault:
     """Stop a host's DHCP server, the first active one of ``units``, until all leases expire.
 
     The outage lasts for the longest lease time plus 30 s, or for the consent's ``max_duration``.
     """
-    return DhcpOutage(host, full_unit_names(units))
+    return DhcpOutageFault(host, full_unit_names(units))

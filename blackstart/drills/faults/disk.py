@@ -9,10 +9,10 @@ from typing import Annotated, Any, ClassVar, Literal, Self
 
 from pydantic import Field
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S, HostFault
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Rejected, scenario_error
 from blackstart.model.faults.parameters import Value, number
 from blackstart.model.faults.steps import ANY, Answers, FaultStep, SimulatedHostProtocol, UndoStep
@@ -21,11 +21,11 @@ FILL = ".blackstart-fill"
 LEAST_SEEN = 0.9
 """The share of the filler's size by which free space must drop; other processes write too."""
 LAST_MIB = 64
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 FillPath = Annotated[str, Field(pattern=r"^/([A-Za-z0-9_-][A-Za-z0-9._-]*/)*\.blackstart-fill$")]
 
 
-class RemoveFillerFile(UndoStep):
+class RemoveFillerFileStep(UndoStep):
     """Undo step: delete the filler file, whose fixed name identifies it as blackstart's."""
 
     kind: Literal["remove-fill"] = "remove-fill"
@@ -39,7 +39,7 @@ class RemoveFillerFile(UndoStep):
         return f"! [ -e '{self.path}' ]"
 
 
-class FillDisk(FaultStep):
+class FillDiskStep(FaultStep):
     """Occupy ``mib`` MiB of a file system with a filler file (fallocate(1)).
 
     If that does not fit, the last part is written with ``head``, since metadata needs space too.
@@ -77,11 +77,11 @@ class FillDisk(FaultStep):
         )
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (RemoveFillerFile(path=self.path),)
+        return (RemoveFillerFileStep(path=self.path),)
 
 
 @dataclass(frozen=True)
-class DiskFill(HostFault):
+class DiskFillFault(HostFault):
     """Fill the file system of ``directory`` to ``share`` (0 to 1) of its unreserved space."""
 
     target: str
@@ -109,7 +109,7 @@ class DiskFill(HostFault):
             raise Rejected(
                 f"{self.target}: {self.directory} is already at least {self.share:.0%} full"
             )
-        return (FillDisk(path=f"{self.directory.rstrip('/')}/{FILL}", mib=missing_mib),)
+        return (FillDiskStep(path=f"{self.directory.rstrip('/')}/{FILL}", mib=missing_mib),)
 
     def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return only the target, which stays up although its services may fail."""
@@ -119,7 +119,7 @@ class DiskFill(HostFault):
         """Record the free space before the fault."""
         return {"free_mib": self._read_space_mib(site)[1]}
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that free space has dropped by about the filler's size.
 
         This is measured because some file systems do not reserve space for empty blocks.
@@ -130,7 +130,7 @@ class DiskFill(HostFault):
             f"{self.target}: free space in {self.directory} went from {before_mib} MiB to "
             f"{free_mib} MiB"
         )
-        return Confirmation(before_mib - free_mib >= LEAST_SEEN * int(fill["mib"]), said)
+        return FaultConfirmation(before_mib - free_mib >= LEAST_SEEN * int(fill["mib"]), said)
 
     def _reject_kubelet_file_system(self, site: SiteDrivers) -> None:
         """Raise ``Rejected`` if a kubelet would react to the full disk, which no undo reverts.
@@ -177,7 +177,7 @@ def kubelet_command(directory: str) -> str:
     return _SH("kubelet", DIRECTORY=directory)
 
 
-def fill_disk(host: str, share: str, directory: str = "/") -> DiskFill:
+def fill_disk(host: str, share: str, directory: str = "/") -> DiskFillFault:
     """Fill the file system of ``directory`` on a node or guest to ``share``, such as ``"95%"``.
 
     Raises ``ScenarioError`` for a share outside 1% to 100%, or a directory that is not absolute or
@@ -191,11 +191,11 @@ def fill_disk(host: str, share: str, directory: str = "/") -> DiskFill:
             f"{directory!r} is not a directory that can be filled; use a plain absolute path such "
             "as /var"
         )
-    return DiskFill(host, directory, int(match[1]) / 100)
+    return DiskFillFault(host, directory, int(match[1]) / 100)
 
 
 def _simulated_space(host: SimulatedHostProtocol) -> str:
-    used_mib = 1000 + sum(fill.mib for fill in host.in_effect(FillDisk))
+    used_mib = 1000 + sum(fill.mib for fill in host.in_effect(FillDiskStep))
     return f" Used Avail\n{used_mib} {4000 - used_mib}\n"
 
 
@@ -204,5 +204,5 @@ def _simulated_kubelet(host: SimulatedHostProtocol) -> str:
     return "/var/lib/kubelet\n" if k3s is not None and host.name in k3s.servers else ""
 
 
-CHANGES = (FillDisk(path=f"/example/{FILL}", mib=735173),)
+CHANGES = (FillDiskStep(path=f"/example/{FILL}", mib=735173),)
 ANSWERS: Answers = {df_command(ANY): _simulated_space, kubelet_command(ANY): _simulated_kubelet}

@@ -9,9 +9,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from blackstart.drills.faults.base import (
-    Confirmation,
+    FaultConfirmation,
     FaultPlan,
-    Reversibility,
+    FaultReversibility,
     manual_command,
     poll_until_proven,
 )
@@ -27,7 +27,7 @@ LATER_S = 3.0
 
 
 @dataclass(frozen=True, slots=True)
-class GuestReboot:
+class GuestRebootFault:
     """Reboot the guest ``target``."""
 
     target: str
@@ -43,7 +43,7 @@ class GuestReboot:
         return FaultPlan(
             fault=self.name,
             target=self.target,
-            reversibility=Reversibility.SELF_HEALING,
+            reversibility=FaultReversibility.SELF_HEALING,
             blast_radius=(self.target,),
             manual_undo_commands=(
                 f"# if {self.target} stays off, start it:",
@@ -57,7 +57,7 @@ class GuestReboot:
         """Request the reboot and wait for the hypervisor's task. Raises ``DriverError``."""
         site.guests.reboot(self.target, timeout_s=REBOOT_S)
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm, within the guest's recovery budget, that the reboot happened.
 
         It did if the guest has a new start time. It also did if the guest shut down and stays off;
@@ -67,24 +67,24 @@ class GuestReboot:
         bound_s = float(plan.parameters["budget_s"])
         off = False
 
-        def check_restarted() -> Confirmation:
+        def check_restarted() -> FaultConfirmation:
             nonlocal off
             off = False  # if the query fails, the guest is not known to be off
             vitals = site.guests.uptime_and_memory(self.target)
             if off := not vitals.running:
-                return Confirmation(False, "the guest is off")
+                return FaultConfirmation(False, "the guest is off")
             if site.clock.monotonic() - vitals.uptime_s - before < LATER_S:
-                return Confirmation(
+                return FaultConfirmation(
                     False,
                     f"the guest has been running for {vitals.uptime_s:.0f} s, since before the "
                     "reboot",
                 )
-            return Confirmation(True, f"{self.target} was started {vitals.uptime_s:.0f} s ago")
+            return FaultConfirmation(True, f"{self.target} was started {vitals.uptime_s:.0f} s ago")
 
         late = f"{self.target} did not restart within {bound_s:.0f} s"
         proof = poll_until_proven(site, check_restarted, bound_s=bound_s, otherwise=late)
         if off:
-            return Confirmation(
+            return FaultConfirmation(
                 True, f"{self.target} was shut down and is still off {bound_s:.0f} s later"
             )
         return proof
@@ -92,16 +92,16 @@ class GuestReboot:
     def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Do nothing: the drill tests whether the guest comes back by itself."""
 
-    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within the guest's budget that it is running and has booted."""
         bound_s = float(plan.parameters["budget_s"])
 
-        def check_booted() -> Confirmation:
+        def check_booted() -> FaultConfirmation:
             guest = site.guests.observe()[self.target]
             if guest.status.value == "running" and guest.booted.value is True:
-                return Confirmation(True, f"{self.target} is running and has booted")
+                return FaultConfirmation(True, f"{self.target} is running and has booted")
             status = guest.status.value or guest.status.error
-            return Confirmation(
+            return FaultConfirmation(
                 False, f"the guest is {status}, booted: {guest.booted.value or guest.booted.error}"
             )
 
@@ -109,6 +109,6 @@ class GuestReboot:
         return poll_until_proven(site, check_booted, bound_s=bound_s, otherwise=late)
 
 
-def reboot_guest(guest: str) -> GuestReboot:
+def reboot_guest(guest: str) -> GuestRebootFault:
     """Reboot a guest gracefully through its hypervisor."""
-    return GuestReboot(guest)
+    return GuestRebootFault(guest)

@@ -10,16 +10,21 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan, manual_command, poll_until_proven
+from blackstart.drills.faults.base import (
+    FaultConfirmation,
+    FaultPlan,
+    manual_command,
+    poll_until_proven,
+)
 from blackstart.drills.faults.on_host import HostFault
-from blackstart.drills.faults.planned_undo import PlannedUndoReverter, run_undo_actions
+from blackstart.drills.faults.planned_undo import UndoStepReverter, run_undo_actions
 from blackstart.drills.faults.redeploying import plan_redeployment
 from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
-from blackstart.model.faults.changes import StopGuest
+from blackstart.model.faults.changes import StopGuestStep
 from blackstart.model.faults.steps import FaultStep
-from blackstart.model.faults.undo import COMPOSE, RedeployComposeProject
+from blackstart.model.faults.undo import COMPOSE, RedeployComposeProjectStep
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
@@ -32,7 +37,7 @@ REDEPLOY_S = paced(120.0)
 
 
 @dataclass(frozen=True)
-class GuestStop(HostFault):
+class GuestStopFault(HostFault):
     """The fault that forces the guest ``target`` off.
 
     If ``wipe`` names Compose projects, their containers are deleted first. That variant is called
@@ -67,7 +72,7 @@ class GuestStop(HostFault):
             if seen.tool == own.tool.name and own.id in seen.ids:
                 refuse_transient_guests(node, [seen])
                 mac = guest.mac if guest.mac in seen.cards else next(iter(seen.cards), None)
-                return (StopGuest(vmid=own.id, tool=seen.tool, mac=mac),)
+                return (StopGuestStep(vmid=own.id, tool=seen.tool, mac=mac),)
         raise Rejected(f"{self.target} ({own}) is not running on {node}")
 
     def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
@@ -122,14 +127,14 @@ class GuestStop(HostFault):
                 )
         super().inject(site, plan)
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 30 s that the hypervisor reports the guest as stopped."""
 
-        def check_stopped() -> Confirmation:
+        def check_stopped() -> FaultConfirmation:
             status = site.guests.status(self.target)
             if status == "stopped":
-                return Confirmation(True, f"{self.target} is stopped")
-            return Confirmation(False, status)
+                return FaultConfirmation(True, f"{self.target} is stopped")
+            return FaultConfirmation(False, status)
 
         return poll_until_proven(
             site,
@@ -140,15 +145,17 @@ class GuestStop(HostFault):
 
     def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Start the guest, but leave redeploying its containers to the site."""
-        ours = [action for action in plan.undo if not isinstance(action, RedeployComposeProject)]
+        ours = [
+            action for action in plan.undo if not isinstance(action, RedeployComposeProjectStep)
+        ]
         run_undo_actions(site, plan, ours)
 
-    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the guest runs within 60 s, and a wiped project again within 120 s."""
         ours = tuple(
-            action for action in plan.undo if not isinstance(action, RedeployComposeProject)
+            action for action in plan.undo if not isinstance(action, RedeployComposeProjectStep)
         )
-        proof = PlannedUndoReverter.prove_reverted(self, site, replace(plan, undo=ours))
+        proof = UndoStepReverter.prove_reverted(self, site, replace(plan, undo=ours))
         if not proof.holds:
             return proof
         lost = _redeploy_actions(plan)
@@ -156,31 +163,31 @@ class GuestStop(HostFault):
             if not self._wait_for_redeploy(site, plan, action):
                 by_person = manual_command(site.inventory, self.target, action.by_hand())
                 fix = f"; redeploy it with: {by_person}; or run: {blackstart_command('recover')}"
-                return Confirmation(
+                return FaultConfirmation(
                     False,
                     f"{self.target} is running, but did not redeploy the Compose project "
                     f"{name} within {REDEPLOY_S:.0f} s{'' if site.twin else fix}",
                 )
         names = ", ".join(self._projects)
         healed = f"; {names} was redeployed without help from the drill" if lost else ""
-        return Confirmation(True, f"{proof.detail}{healed}")
+        return FaultConfirmation(True, f"{proof.detail}{healed}")
 
     def _wait_for_redeploy(
-        self, site: SiteDrivers, plan: FaultPlan, action: RedeployComposeProject
+        self, site: SiteDrivers, plan: FaultPlan, action: RedeployComposeProjectStep
     ) -> bool:
-        def check_containers_running() -> Confirmation:
-            return Confirmation(
+        def check_containers_running() -> FaultConfirmation:
+            return FaultConfirmation(
                 self._test_succeeds(site, plan, action.proof(), action), action.kind
             )
 
         return poll_until_proven(site, check_containers_running, bound_s=REDEPLOY_S).holds
 
 
-def _redeploy_actions(plan: FaultPlan) -> tuple[RedeployComposeProject, ...]:
-    return tuple(action for action in plan.undo if isinstance(action, RedeployComposeProject))
+def _redeploy_actions(plan: FaultPlan) -> tuple[RedeployComposeProjectStep, ...]:
+    return tuple(action for action in plan.undo if isinstance(action, RedeployComposeProjectStep))
 
 
-def wipe_command(again: RedeployComposeProject) -> str:
+def wipe_command(again: RedeployComposeProjectStep) -> str:
     """Return the command that removes a project's containers but keeps volumes and images.
 
     One-off containers of ``docker compose run`` are kept too. The command succeeds if no service
@@ -190,6 +197,6 @@ def wipe_command(again: RedeployComposeProject) -> str:
     return f'ids=$({found}) && docker rm --force $ids >/dev/null && [ -z "$({found})" ]'
 
 
-def stop_guest(guest: str, wipe: str | None = None) -> GuestStop:
+def stop_guest(guest: str, wipe: str | None = None) -> GuestStopFault:
     """Stop a guest hard; with ``wipe``, also delete that Compose project's containers."""
-    return GuestStop(guest, wipe)
+    return GuestStopFault(guest, wipe)

@@ -10,9 +10,9 @@ import shlex
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.boot_state import COMMAND_TIMEOUT_S
-from blackstart.drills.faults.reboot import Reboot
+from blackstart.drills.faults.reboot import RebootFault
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Refusal, Rejected, TimedOut, Unreachable
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE, SHARES_KERNEL
@@ -44,7 +44,7 @@ def reset_command(boot_id: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class HardReset(Reboot):
+class HardResetFault(RebootFault):
     """A reset of the node ``target`` through SysRq."""
 
     @property
@@ -60,7 +60,7 @@ class HardReset(Reboot):
         if obstacle != "none":
             unknown = "blackstart could not check whether {node} supports SysRq"
             raise Refusal([f"{NAME}: {OBSTACLES.get(obstacle, unknown).format(node=node)}"])
-        plan, here = Reboot.plan(self, site), site.circumstances.describe_local_machine().value
+        plan, here = RebootFault.plan(self, site), site.circumstances.describe_local_machine().value
         if here is not None and here.boot_id == plan.state_before["boot_id"]:
             raise Refusal([f"{NAME}: blackstart itself runs on {node}; run it on another machine"])
         notice = (
@@ -80,21 +80,21 @@ class HardReset(Reboot):
             why = result.stderr.strip() or "the node has rebooted since the drill was planned"
             raise Rejected(f"{self.target} was not reset: {why}")
 
-    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Wait until the node has booted, and quote its journal's record of the unclean stop."""
-        proof = Reboot.prove_reverted(self, site, plan)
+        proof = RebootFault.prove_reverted(self, site, plan)
         if proof.holds:
             with suppress(DriverError):
                 result = site.runner.run(
                     self.target, FIND_UNCLEAN_STOP, timeout_s=COMMAND_TIMEOUT_S
                 )
                 if line := result.stdout.strip():
-                    return Confirmation(
+                    return FaultConfirmation(
                         True, f"{proof.detail}; its journal shows an unclean stop: {line}"
                     )
         return proof
 
 
-def hard_reset(node: str) -> HardReset:
+def hard_reset(node: str) -> HardResetFault:
     """Reset a node at once through SysRq, without syncing its disks or shutting it down."""
-    return HardReset(node)
+    return HardResetFault(node)

@@ -13,9 +13,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 
 from blackstart.drills.faults.base import (
-    Confirmation,
+    FaultConfirmation,
     FaultPlan,
-    Reversibility,
+    FaultReversibility,
     manual_command,
     poll_until_proven,
 )
@@ -27,7 +27,7 @@ from blackstart.drills.faults.memory_readings import (
     start_actions_for_running_guests,
 )
 from blackstart.drills.faults.oom_victims import read_workloads
-from blackstart.drills.faults.planned_undo import PlannedUndoReverter
+from blackstart.drills.faults.planned_undo import UndoStepReverter
 from blackstart.drills.faults.restore.plan import undo_for_any_victim
 from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.drivers.base import ImageImportControl, SiteDrivers
@@ -44,7 +44,7 @@ QUIET_S = 30.0
 
 
 @dataclass(frozen=True)
-class BootImageSync(PlannedUndoReverter):
+class MaasImageSyncFault(UndoStepReverter):
     """Import boot images on the MAAS that runs on ``target``, a guest or a node."""
 
     target: str
@@ -68,7 +68,7 @@ class BootImageSync(PlannedUndoReverter):
         plan = FaultPlan(
             fault=self.name,
             target=self.target,
-            reversibility=Reversibility.SELF_HEALING,
+            reversibility=FaultReversibility.SELF_HEALING,
             blast_radius=tuple(site.inventory.guests_of(node)),
             manual_undo_commands=(
                 "# if the import is still running: maas ADMIN boot-resources stop-import",
@@ -132,12 +132,12 @@ class BootImageSync(PlannedUndoReverter):
         site.deadmen.renew(plan.deadman)
         _require_image_driver(site).start_import()
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm the import by MAAS's status, an incomplete image, or an OOM kill of its guest."""
         signs = [self._check_oom_kill] if self.target in site.inventory.guests else []
         signs.append(self._check_maas_reports_import)
 
-        def check_import_began() -> Confirmation:
+        def check_import_began() -> FaultConfirmation:
             details = []
             for sign in signs:
                 try:
@@ -145,9 +145,9 @@ class BootImageSync(PlannedUndoReverter):
                 except DriverError as error:
                     holds, detail = False, str(error)
                 if holds:
-                    return Confirmation(True, detail)
+                    return FaultConfirmation(True, detail)
                 details.append(detail)
-            return Confirmation(False, "; ".join(details))
+            return FaultConfirmation(False, "; ".join(details))
 
         return poll_until_proven(
             site,
@@ -189,7 +189,7 @@ class BootImageSync(PlannedUndoReverter):
         except DriverError:
             return
 
-    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within the host's budget that nothing stays killed and the import has ended.
 
         If MAAS does not respond, memory use that has stopped growing counts as the end of the
@@ -203,17 +203,17 @@ class BootImageSync(PlannedUndoReverter):
             float(plan.parameters["bound_s"]),
         )
 
-        def check_import_ended() -> Confirmation:
+        def check_import_ended() -> FaultConfirmation:
             try:
                 _require_image_driver(site).stop_import()
                 if _require_image_driver(site).is_importing():
-                    return Confirmation(False, "MAAS is still importing images")
+                    return FaultConfirmation(False, "MAAS is still importing images")
             except DriverError as error:
                 if not quiet():
-                    return Confirmation(False, str(error))
+                    return FaultConfirmation(False, str(error))
                 stable = f"the memory use of {self.target} has not grown for {QUIET_S:.0f} s"
-                return Confirmation(True, f"{proof.detail}; {stable} ({error})")
-            return Confirmation(True, f"{proof.detail}; MAAS is not importing images")
+                return FaultConfirmation(True, f"{proof.detail}; {stable} ({error})")
+            return FaultConfirmation(True, f"{proof.detail}; MAAS is not importing images")
 
         unknown = "could not confirm that the MAAS image import has ended"
         return poll_until_proven(site, check_import_ended, bound_s=bound_s, otherwise=unknown)
@@ -283,6 +283,6 @@ def _require_image_driver(site: SiteDrivers) -> ImageImportControl:
     return site.images
 
 
-def sync_maas_images(guest: str) -> BootImageSync:
+def sync_maas_images(guest: str) -> MaasImageSyncFault:
     """Import boot images on the MAAS that runs on a guest or node."""
-    return BootImageSync(guest)
+    return MaasImageSyncFault(guest)

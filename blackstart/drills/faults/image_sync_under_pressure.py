@@ -12,15 +12,15 @@ from dataclasses import dataclass, replace
 from typing import Self
 
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.faults.image_sync import BootImageSync
-from blackstart.drills.faults.memory import MemoryPressure, fill_memory
+from blackstart.drills.faults.image_sync import MaasImageSyncFault
+from blackstart.drills.faults.memory import MemoryPressureFault, fill_memory
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.parameters import Value, number
 
 
 @dataclass(frozen=True)
-class ImageSyncUnderMemoryPressure(BootImageSync):
+class LowMemoryImageSyncFault(MaasImageSyncFault):
     """Raise the node's memory use to ``share``, such as ``"75%"``, then import images."""
 
     share: str = "75%"
@@ -62,10 +62,10 @@ class ImageSyncUnderMemoryPressure(BootImageSync):
             )
         super().inject(site, plan)
 
-    def _memory_fault(self, site: SiteDrivers) -> MemoryPressure:
+    def _memory_fault(self, site: SiteDrivers) -> MemoryPressureFault:
         return fill_memory(self.node(site), self.share)
 
 
-def sync_maas_images_under_memory_pressure(guest: str, share: str) -> ImageSyncUnderMemoryPressure:
+def sync_maas_images_under_memory_pressure(guest: str, share: str) -> LowMemoryImageSyncFault:
     """Import MAAS boot images with ``share``, such as ``"75%"``, of the node's memory in use."""
-    return ImageSyncUnderMemoryPressure(guest, share=share)
+    return LowMemoryImageSyncFault(guest, share=share)

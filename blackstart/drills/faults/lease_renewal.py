@@ -18,22 +18,22 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from blackstart.drills.faults.address_restore import ROUTE_AND_BOOT, RestoreAddress
+from blackstart.drills.faults.address_restore import ROUTE_AND_BOOT, RestoreAddressStep
 from blackstart.drills.faults.base import (
-    Confirmation,
     Fault,
+    FaultConfirmation,
     FaultPlan,
-    FinalConfirmation,
-    Reversibility,
+    FaultReversibility,
+    FinalFaultConfirmation,
     manual_command,
     poll_until_proven,
 )
 from blackstart.drills.faults.on_host import run_guarded
-from blackstart.drills.faults.planned_undo import PlannedUndoReverter
+from blackstart.drills.faults.planned_undo import UndoStepReverter
 from blackstart.drills.faults.units import first_active_unit, read_invocation_id
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.faults.changes import RestartUnit
+from blackstart.model.faults.changes import RestartUnitStep
 from blackstart.model.outages.subjects import MAAS_API, subject
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.dhcp_clients import INFINITE_LIFETIME, READ_ADDRESSES
@@ -49,7 +49,7 @@ FOR_EVER = INFINITE_LIFETIME
 
 
 @dataclass(frozen=True, slots=True)
-class HostLease:
+class HostDhcpLease:
     """A host's DHCP address, which expires at uptime ``ends_at``, in ``left_s`` seconds.
 
     ``device`` is its interface, and ``others`` are that interface's other IPv4 addresses.
@@ -63,7 +63,7 @@ class HostLease:
     prefix: int = 32
 
 
-def read_current_lease(site: SiteDrivers, guest: str) -> HostLease | None:
+def read_current_lease(site: SiteDrivers, guest: str) -> HostDhcpLease | None:
     """Return the longest-lasting lease on a host's NIC, or ``None``.
 
     For a guest, that is the NIC with the declared MAC address. For a node, it is the NIC with the
@@ -74,13 +74,13 @@ def read_current_lease(site: SiteDrivers, guest: str) -> HostLease | None:
     return parse_lease(site, guest, site.runner.run(guest, LOOK, timeout_s=LOOK_TIMEOUT_S).stdout)
 
 
-def parse_lease(site: SiteDrivers, guest: str, said: str) -> HostLease | None:
+def parse_lease(site: SiteDrivers, guest: str, said: str) -> HostDhcpLease | None:
     """Parse a lease from the output of ``ip -j address``. Raises ``Rejected`` if it is invalid."""
     try:
         text, _, uptime = said.strip().rpartition("\n")
         now = float(uptime)
         held = [
-            HostLease(
+            HostDhcpLease(
                 address=str(item["local"]),
                 ends_at=now + int(item["valid_life_time"]),
                 left_s=item["valid_life_time"],
@@ -142,17 +142,17 @@ MOVED_S = 2.0
 
 
 @dataclass
-class LeaseRenewal:
+class DhcpRenewalFault:
     """Make the guest ``target`` renew its DHCP lease."""
 
     target: str
     name: str = "lease-renewal"
-    _lease_at_injection: HostLease | None = field(default=None, init=False, repr=False)
+    _lease_at_injection: HostDhcpLease | None = field(default=None, init=False, repr=False)
     """The lease at the moment of injection; the guest may have renewed since the plan."""
 
     def adapt_to_target(self, site: SiteDrivers) -> Fault:
         """Return the variant for a node, or this fault for a guest."""
-        return NodeLeaseRenewal(self.target) if self.target in site.inventory.nodes else self
+        return NodeDhcpRenewalFault(self.target) if self.target in site.inventory.nodes else self
 
     def plan(self, site: SiteDrivers) -> FaultPlan:
         """Record the client's invocation id and the current lease in a plan.
@@ -174,7 +174,7 @@ class LeaseRenewal:
             )
         return self._plan_renewal(site, held)
 
-    def _plan_renewal(self, site: SiteDrivers, held: HostLease) -> FaultPlan:
+    def _plan_renewal(self, site: SiteDrivers, held: HostDhcpLease) -> FaultPlan:
         inventory, unit = site.inventory, _find_dhcp_client_unit(site, self.target, held)
         command = _renew_command(unit, held.device)
         servers = inventory.dhcp
@@ -182,7 +182,7 @@ class LeaseRenewal:
         return FaultPlan(
             fault=self.name,
             target=self.target,
-            reversibility=Reversibility.SELF_HEALING,
+            reversibility=FaultReversibility.SELF_HEALING,
             blast_radius=(self.target,),
             manual_undo_commands=(
                 f"# if {self.target} stays unreachable, restart {unit} from its console",
@@ -222,16 +222,16 @@ class LeaseRenewal:
             )
         self._lease_at_injection = parse_lease(site, self.target, result.stdout)
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the renewal took place.
 
         It did if the lease now expires later, or the hypervisor sees a new address. It also counts
         as an effect if the guest has no address at all when the wait ends.
         """
         bound_s = float(plan.parameters["bound_s"])
-        outside: Confirmation | None = None
+        outside: FaultConfirmation | None = None
 
-        def check_renewed() -> Confirmation:
+        def check_renewed() -> FaultConfirmation:
             nonlocal outside
             outside = None
             try:
@@ -239,24 +239,26 @@ class LeaseRenewal:
             except DriverError as error:
                 site.runner.forget(self.target)
                 outside = self._confirm_via_hypervisor(site, plan)
-                return outside if outside and outside.holds else Confirmation(False, str(error))
+                return (
+                    outside if outside and outside.holds else FaultConfirmation(False, str(error))
+                )
 
         late = f"{self.target} got no new DHCP lease within {bound_s:.0f} s"
         proof = poll_until_proven(site, check_renewed, bound_s=bound_s, otherwise=late)
         if not proof.holds and outside is not None:
-            return Confirmation(True, f"{outside.detail} after {bound_s:.0f} s")
+            return FaultConfirmation(True, f"{outside.detail} after {bound_s:.0f} s")
         return proof
 
-    def _confirm_over_ssh(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def _confirm_over_ssh(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm the renewal over ssh. Raises ``DriverError``."""
         unit, before = str(plan.parameters["unit"]), str(plan.state_before["invocation"])
         if unit not in RENEWS and read_invocation_id(site, self.target, unit) == before:
-            return Confirmation(
+            return FaultConfirmation(
                 False, f"{unit} has not restarted (its invocation id is still {before})"
             )
         held = read_current_lease(site, self.target)
         if held is None:
-            return Confirmation(
+            return FaultConfirmation(
                 False, f"{unit} was asked to renew the DHCP lease and has no lease yet"
             )
         ended_at = (
@@ -265,11 +267,15 @@ class LeaseRenewal:
             else float(plan.state_before["ends_at"])
         )
         if held.address == plan.state_before["address"] and held.ends_at < ended_at + MOVED_S:
-            return Confirmation(False, f"{unit} was asked to renew but still has its old lease")
+            return FaultConfirmation(
+                False, f"{unit} was asked to renew but still has its old lease"
+            )
         said = f"{self.target} renewed its lease: {held.address} for {held.left_s:.0f} s"
-        return Confirmation(True, f"{said} ({unit})")
+        return FaultConfirmation(True, f"{said} ({unit})")
 
-    def _confirm_via_hypervisor(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation | None:
+    def _confirm_via_hypervisor(
+        self, site: SiteDrivers, plan: FaultPlan
+    ) -> FaultConfirmation | None:
         """Ask the hypervisor whether the guest's address has changed since the renewal.
 
         Returns ``None`` if it is unchanged or unknown, and a positive proof for a new address. If
@@ -286,21 +292,21 @@ class LeaseRenewal:
         )
         if plan.state_before["address"] in addresses:
             return None
-        return Confirmation(bool(addresses), f"{said} ({seen.source})")
+        return FaultConfirmation(bool(addresses), f"{said} ({seen.source})")
 
     def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Do nothing: the drill tests whether the client gets a lease by itself."""
 
-    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the guest has a lease, or that its hypervisor reports an address for it."""
         bound_s = float(plan.parameters["bound_s"])
 
-        def has_address() -> Confirmation:
+        def has_address() -> FaultConfirmation:
             try:
                 held = read_current_lease(site, self.target)
                 if first_active_unit(site, self.target, (plan.parameters["unit"],)) and held:
-                    return Confirmation(True, f"{self.target} has a lease for {held.address}")
-                return Confirmation(False, "the guest has no DHCP lease")
+                    return FaultConfirmation(True, f"{self.target} has a lease for {held.address}")
+                return FaultConfirmation(False, "the guest has no DHCP lease")
             except (Unreachable, TimedOut) as error:  # ssh fails if the address changed
                 site.runner.forget(self.target)
                 cards = site.guests.observe()[self.target].interfaces
@@ -308,8 +314,8 @@ class LeaseRenewal:
                     cards.value or {}, site.inventory.guests[self.target].mac
                 )
                 if not addresses:
-                    return Confirmation(False, str(error))
-                return Confirmation(
+                    return FaultConfirmation(False, str(error))
+                return FaultConfirmation(
                     True, f"{self.target} has {', '.join(addresses)} ({cards.source})"
                 )
 
@@ -324,7 +330,7 @@ VERDICT_S = paced(60.0)
 
 
 @dataclass
-class NodeLeaseRenewal(LeaseRenewal):
+class NodeDhcpRenewalFault(DhcpRenewalFault):
     """Make the node ``target`` renew its DHCP lease, with a dead-man timer for its address."""
 
     _injected_at: float = field(default=0.0, init=False, repr=False)
@@ -356,14 +362,14 @@ class NodeLeaseRenewal(LeaseRenewal):
             unreachable_s=LOST_S + VERDICT_S,
         )
 
-    def _plan_undo(self, site: SiteDrivers, held: HostLease) -> RestoreAddress:
+    def _plan_undo(self, site: SiteDrivers, held: HostDhcpLease) -> RestoreAddressStep:
         result = site.runner.run(self.target, ROUTE_AND_BOOT, timeout_s=LOOK_TIMEOUT_S)
         boot_id, _, routes = result.stdout.partition("\n")
         route = re.search(
             rf"^default via (\S+) dev {re.escape(held.device)}\s", routes, re.MULTILINE
         )
         try:
-            return RestoreAddress(
+            return RestoreAddressStep(
                 device=held.device,
                 address=f"{held.address}/{held.prefix}",
                 gateway=route[1] if route else "",
@@ -386,11 +392,11 @@ class NodeLeaseRenewal(LeaseRenewal):
             return
         self._lease_at_injection = parse_lease(site, self.target, output)
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the lease was renewed, or that the node has stopped answering."""
         address, answered_at = plan.state_before["address"], self._injected_at
 
-        def check_renewed() -> Confirmation:
+        def check_renewed() -> FaultConfirmation:
             nonlocal answered_at
             try:
                 proof = self._confirm_over_ssh(site, plan)
@@ -399,7 +405,7 @@ class NodeLeaseRenewal(LeaseRenewal):
                 if silent_s < LOST_S:
                     raise
                 self._loss = f"{self.target} did not answer at {address} for {silent_s:.0f} s"
-                return FinalConfirmation(True, f"{self._loss} after it asked for a new lease")
+                return FinalFaultConfirmation(True, f"{self._loss} after it asked for a new lease")
             answered_at = site.clock.monotonic()
             return proof
 
@@ -409,32 +415,34 @@ class NodeLeaseRenewal(LeaseRenewal):
             site, check_renewed, bound_s=bound_s, host=self.target, otherwise=late
         )
 
-    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the node has a lease for its old address, before the undo restores that."""
         address = plan.state_before["address"]
         if not self._loss:
             held = read_current_lease(site, self.target)
             if held is not None and held.address == address:
-                return Confirmation(True, f"{self.target} kept its address, {address}")
+                return FaultConfirmation(True, f"{self.target} kept its address, {address}")
             self._loss = f"{self.target} has {held.address if held else 'no lease'}, not {address}"
-        return Confirmation(False, f"{self._loss}; reserve that address for it on the DHCP server")
+        return FaultConfirmation(
+            False, f"{self._loss}; reserve that address for it on the DHCP server"
+        )
 
     def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Restore the address if the node has lost it and can still be reached."""
-        PlannedUndoReverter().revert(site, plan)
+        UndoStepReverter().revert(site, plan)
 
-    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the node has its address, waiting for its dead-man timer if need be."""
         (undo,) = plan.undo
-        assert isinstance(undo, RestoreAddress)
+        assert isinstance(undo, RestoreAddressStep)
 
-        def has_address() -> Confirmation:
+        def has_address() -> FaultConfirmation:
             if not site.runner.run(self.target, undo.proof(), timeout_s=LOOK_TIMEOUT_S).ok:
-                return Confirmation(False, f"{undo.device} does not have {undo.address}")
+                return FaultConfirmation(False, f"{undo.device} does not have {undo.address}")
             held = read_current_lease(site, self.target)
             if held is not None and held.address == plan.state_before["address"]:
-                return Confirmation(True, f"{self.target} has a lease for {held.address}")
-            return Confirmation(
+                return FaultConfirmation(True, f"{self.target} has a lease for {held.address}")
+            return FaultConfirmation(
                 True,
                 f"{self.target} has {undo.address} again, but without a lease, and only until it "
                 "reboots; fix the DHCP server, then restart the DHCP client",
@@ -447,7 +455,7 @@ class NodeLeaseRenewal(LeaseRenewal):
         )
 
 
-def _find_dhcp_client_unit(site: SiteDrivers, guest: str, held: HostLease) -> str:
+def _find_dhcp_client_unit(site: SiteDrivers, guest: str, held: HostDhcpLease) -> str:
     """Return the unit that manages the lease. Raises ``Rejected`` if restarting it is unsafe."""
     units: tuple[str, ...] = DHCP_CLIENT
     managed = f"networkctl --no-legend list {shlex.quote(held.device)} | grep -q configur"
@@ -469,7 +477,7 @@ def _find_dhcp_client_unit(site: SiteDrivers, guest: str, held: HostLease) -> st
 
 def _renew_command(unit: str, device: str) -> str:
     renews = RENEWS.get(unit)
-    return f"{renews} {shlex.quote(device)}" if renews else RestartUnit(unit=unit).command()
+    return f"{renews} {shlex.quote(device)}" if renews else RestartUnitStep(unit=unit).command()
 
 
 def _addresses_of_mac(interfaces: dict[str, Any], mac: str) -> tuple[str, ...]:
@@ -477,15 +485,15 @@ def _addresses_of_mac(interfaces: dict[str, Any], mac: str) -> tuple[str, ...]:
     return tuple(str(address).partition("/")[0] for address in found)
 
 
-def renew_lease(guest: str) -> LeaseRenewal:
+def renew_lease(guest: str) -> DhcpRenewalFault:
     """Make the DHCP client of a guest or node renew its lease.
 
     On a node this is a network change: it needs a BMC or a waiver, and cannot be a follow-up fault.
     """
-    return LeaseRenewal(guest)
+    return DhcpRenewalFault(guest)
 
 
-def renew_all_leases(inventory: Inventory) -> tuple[LeaseRenewal, ...]:
+def renew_all_leases(inventory: Inventory) -> tuple[DhcpRenewalFault, ...]:
     """Return a lease renewal for every guest that should be running and has consented to it."""
     return tuple(
         renew_lease(name)

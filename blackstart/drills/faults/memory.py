@@ -17,17 +17,17 @@ from typing import Any, Self, TypeVar
 
 from blackstart.drills.faults.base import (
     ONLY_BY_NAME,
-    Confirmation,
     Fault,
+    FaultConfirmation,
     FaultPlan,
-    FinalConfirmation,
+    FinalFaultConfirmation,
     UnobservedFaultResult,
     manual_command,
     poll_until_proven,
 )
 from blackstart.drills.faults.memory_fill import (
     FILL_BOUND_S,
-    FillMemory,
+    FillMemoryStep,
 )
 from blackstart.drills.faults.memory_readings import (
     ACTS_BELOW,
@@ -45,25 +45,25 @@ from blackstart.drills.faults.oom_advice import advise
 from blackstart.drills.faults.oom_restart import (
     RETURN_S,
     SETTLE_S,
-    MissingProcesses,
-    RestartKilledServices,
+    RestartKilledServicesStep,
+    UnrecoveredProcesses,
     describe_missing,
     read_missing,
 )
 from blackstart.drills.faults.oom_victims import (
-    StartKilledServices,
+    StartKilledServicesStep,
     read_workloads,
     victim_of,
 )
 from blackstart.drills.faults.planned_undo import run_undo_actions
 from blackstart.drills.faults.restore.plan import undo_for_any_victim
-from blackstart.drills.faults.restore.steps import RestoreService, unwrap
+from blackstart.drills.faults.restore.steps import RestoreServiceStep, unwrap
 from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable, scenario_error
 from blackstart.model.faults.parameters import Value, number
 from blackstart.model.faults.steps import FaultStep, UndoStep
-from blackstart.model.faults.undo import StartGuest
+from blackstart.model.faults.undo import StartGuestStep
 from blackstart.model.hosts.oom import killed_cgroup
 from blackstart.model.hypervisors.guest_ids import name_of_oom_killed_guest
 from blackstart.model.hypervisors.guest_tools import TOOLS
@@ -100,7 +100,7 @@ class _MemoryFault(HostFault):
         require_protected_sshd(site, self.target)
         if self.share_left_free < ACTS_BELOW:
             require_no_userspace_oom_killer(site, self.target)
-        return (FillMemory(name=NAME, mib=self.mib_to_fill(site)),)
+        return (FillMemoryStep(name=NAME, mib=self.mib_to_fill(site)),)
 
     def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the fault, adding a warning if the host has free swap, which fills slowly.
@@ -141,7 +141,7 @@ class _FillUntilOomFault(_MemoryFault):
 
 
 @dataclass(frozen=True)
-class MemoryUntilOom(_FillUntilOomFault):
+class GuestOomFault(_FillUntilOomFault):
     """Fill a hypervisor's memory until its kernel kills a guest."""
 
     def adapt_to_target(self, site: SiteDrivers) -> Fault:
@@ -153,7 +153,7 @@ class MemoryUntilOom(_FillUntilOomFault):
             with suppress(DriverError):
                 if running_guests(site, self.target):
                     return self
-        return MemoryUntilServiceKilled(self.target)
+        return ServiceOomFault(self.target)
 
     def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return the node and all its guests, since the kernel may pick any of them."""
@@ -183,7 +183,7 @@ class MemoryUntilOom(_FillUntilOomFault):
             unreachable_s=UNREACHABLE_S,
         )
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the kernel has OOM-killed a guest during the fault, and that it is down.
 
         If something other than the kernel kills a guest, the wait ends at once, so that no further
@@ -193,12 +193,12 @@ class MemoryUntilOom(_FillUntilOomFault):
         bound_s = _fill_timeout_s(int(fill["mib"]))
         gone = False
 
-        def check_guest_killed() -> Confirmation:
+        def check_guest_killed() -> FaultConfirmation:
             nonlocal gone
             try:
                 kernel = read_oom_kills(site, self.target)
                 if kernel.boot_id != plan.state_before["boot_id"]:
-                    return FinalConfirmation(False, f"{self.target} has rebooted")
+                    return FinalFaultConfirmation(False, f"{self.target} has rebooted")
                 kills = [kill for kill in kernel.kills if kill.number > plan.state_before["newest"]]
                 taken = [kill for kill in kills if self._is_killed_guest_down(site, plan, kill)]
                 # The kernel may log a kill just after this poll, so the next poll decides.
@@ -208,7 +208,7 @@ class MemoryUntilOom(_FillUntilOomFault):
             if taken:
                 return self._describe_kills(site, taken)
             if gone and was_gone and not kills:
-                return FinalConfirmation(
+                return FinalFaultConfirmation(
                     False,
                     f"a guest on {self.target} stopped, but the kernel's OOM killer did not kill "
                     "it",
@@ -218,7 +218,7 @@ class MemoryUntilOom(_FillUntilOomFault):
                 if kills
                 else f"nothing within {bound_s:.0f} s"
             )
-            return Confirmation(False, f"the kernel of {self.target} killed {what}")
+            return FaultConfirmation(False, f"the kernel of {self.target} killed {what}")
 
         return poll_until_proven(site, check_guest_killed, bound_s=bound_s, host=self.target)
 
@@ -227,19 +227,19 @@ class MemoryUntilOom(_FillUntilOomFault):
     ) -> bool:
         """Return whether the kill stopped a guest; a container can survive losing a process."""
         for start in plan.undo:
-            if isinstance(start, StartGuest) and kill.killed_process_of(start.vmid):
+            if isinstance(start, StartGuestStep) and kill.killed_process_of(start.vmid):
                 tool = TOOLS[start.tool]
                 status = tool.status.format(id=start.vmid)
                 result = site.runner.run(self.target, status, timeout_s=LOOK_TIMEOUT_S)
                 return result.ok and tool.stopped in result.stdout
         return False
 
-    def _describe_kills(self, site: SiteDrivers, taken: list[OomKillRecord]) -> Confirmation:
+    def _describe_kills(self, site: SiteDrivers, taken: list[OomKillRecord]) -> FaultConfirmation:
         killed = dict.fromkeys(kill.guest for kill in taken if kill.guest is not None)
         guests = ", ".join(
             name_of_oom_killed_guest(site.inventory, self.target, it) for it in killed
         )
-        return Confirmation(
+        return FaultConfirmation(
             True,
             f"the kernel of {self.target} killed {guests}, which stays down until the drill "
             f"starts it: {taken[0].line}; no other guest or service was tested",
@@ -250,7 +250,7 @@ MAX_NAMES = 8
 
 
 @dataclass(frozen=True)
-class MemoryUntilServiceKilled(_FillUntilOomFault):
+class ServiceOomFault(_FillUntilOomFault):
     """Fill the memory of a node without guests until its kernel kills a service or container."""
 
     def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
@@ -296,7 +296,7 @@ class MemoryUntilServiceKilled(_FillUntilOomFault):
         victims: dict[str, OomKillRecord] = {}
         containers, units = (
             plan.state_before["containers"],
-            _undo_step(plan, StartKilledServices).units,
+            _undo_step(plan, StartKilledServicesStep).units,
         )
         for kill in kernel.kills:
             victim = victim_of(killed_cgroup(kill.line) or "", units, containers)
@@ -304,43 +304,43 @@ class MemoryUntilServiceKilled(_FillUntilOomFault):
                 victims.setdefault(containers.get(victim, victim), kill)
         return victims
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm from the kernel's log that it has killed a process of a service or container."""
         (fill,) = plan.parameters["changes"]
         bound_s = _fill_timeout_s(int(fill["mib"]))
 
-        def check_killed() -> Confirmation:
+        def check_killed() -> FaultConfirmation:
             victims = self._read_victims(site, plan)
             if victims is None:
-                return FinalConfirmation(False, f"{self.target} has rebooted")
+                return FinalFaultConfirmation(False, f"{self.target} has rebooted")
             if not victims:
-                return Confirmation(
+                return FaultConfirmation(
                     False, f"no service or container was killed within {bound_s:.0f} s"
                 )
             killed = ", ".join(f"{kill.task} of {name}" for name, kill in victims.items())
             untested = _describe_untested(plan, victims)
-            return Confirmation(True, f"the kernel of {self.target} killed {killed}{untested}")
+            return FaultConfirmation(True, f"the kernel of {self.target} killed {killed}{untested}")
 
         return poll_until_proven(site, check_killed, bound_s=bound_s, host=self.target)
 
-    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Free the memory, and confirm that each killed process returns before the undo.
 
         The same applies to whatever crashed for lack of memory, or of a killed service.
         """
         host = self.target
-        start, restart = _undo_step(plan, StartKilledServices), _all_restarts(plan)
-        starts = (RestoreService, StartKilledServices, RestartKilledServices)
+        start, restart = _undo_step(plan, StartKilledServicesStep), _all_restarts(plan)
+        starts = (RestoreServiceStep, StartKilledServicesStep, RestartKilledServicesStep)
         run_undo_actions(site, plan, (step for step in plan.undo if not isinstance(step, starts)))
-        missing: list[MissingProcesses] = []
+        missing: list[UnrecoveredProcesses] = []
         crashed: list[str] = []
 
-        def check_running() -> Confirmation:
+        def check_running() -> FaultConfirmation:
             missing.clear()
             crashed.clear()
             victims = self._read_victims(site, plan)
             if victims is None:
-                return FinalConfirmation(False, "it has rebooted")
+                return FinalFaultConfirmation(False, "it has rebooted")
             missing.extend(read_missing(site, host, restart))
             skipped = {
                 *(item.expected.service for item in missing),
@@ -349,11 +349,11 @@ class MemoryUntilServiceKilled(_FillUntilOomFault):
             failed = self.read(site, start.list_crashed_command()).split()
             crashed.extend(name for name in failed if name not in skipped)
             if missing or crashed:
-                return Confirmation(False, "something is not running")
+                return FaultConfirmation(False, "something is not running")
             required = {entry.service for entry in restart.expected}
             back = ", ".join(name for name in victims if name in required)
             back = back or "nothing that must restart was killed"
-            return Confirmation(True, f"{host}: running without help from the drill: {back}")
+            return FaultConfirmation(True, f"{host}: running without help from the drill: {back}")
 
         site.clock.sleep(SETTLE_S)
         late = f"{host}, {RETURN_S:.0f} s after its memory was freed"
@@ -367,20 +367,20 @@ class MemoryUntilServiceKilled(_FillUntilOomFault):
             service = name if is_unit else f"the container {name}"
             problems.append(f"crashed and not running: {service} ({fix})")
         is_certain = crashed or any(item.state != "optional" for item in missing)
-        return (Confirmation if is_certain else UnobservedFaultResult)(
+        return (FaultConfirmation if is_certain else UnobservedFaultResult)(
             False, f"{late}: {'; '.join(problems)}"
         )
 
-    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm nothing more: a kill cannot be undone early."""
-        return Confirmation(True, "the kernel's log has the kill")
+        return FaultConfirmation(True, "the kernel's log has the kill")
 
 
 def _describe_untested(plan: FaultPlan, victims: Collection[str]) -> str:
     """Name the containers and services that the kernel spared, and how to test them."""
     running = (
         *plan.state_before["containers"].values(),
-        *_undo_step(plan, StartKilledServices).units,
+        *_undo_step(plan, StartKilledServicesStep).units,
     )
     spared = [name for name in running if name not in victims]
     if not spared:
@@ -395,15 +395,15 @@ def _undo_step(plan: FaultPlan, kind: type[U]) -> U:
     return next(step for step in map(unwrap, plan.undo) if isinstance(step, kind))
 
 
-def _all_restarts(plan: FaultPlan) -> RestartKilledServices:
+def _all_restarts(plan: FaultPlan) -> RestartKilledServicesStep:
     """Combine the steps that restart killed processes; a former primary has one of its own."""
-    steps = [step for step in map(unwrap, plan.undo) if isinstance(step, RestartKilledServices)]
+    steps = [step for step in map(unwrap, plan.undo) if isinstance(step, RestartKilledServicesStep)]
     expected = tuple(entry for step in steps for entry in step.expected)
     return steps[0].model_copy(update={"expected": expected})
 
 
 @dataclass(frozen=True)
-class MemoryPressure(_MemoryFault):
+class MemoryPressureFault(_MemoryFault):
     """Raise the memory use of ``target`` to ``share`` (0 to 1) of its total, and hold it there."""
 
     target: str
@@ -444,7 +444,7 @@ class MemoryPressure(_MemoryFault):
         memory = read_memory_use(site, self.target)
         return {"available_mib": memory.available_mib, "tmpfs_mib": memory.tmpfs_mib}
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that MemAvailable has dropped by about the amount filled.
 
         A service that dies of the shortage frees its memory, so it is enough if the filler is in
@@ -453,17 +453,17 @@ class MemoryPressure(_MemoryFault):
         (fill,) = plan.parameters["changes"]
         held_mib, before_mib = int(fill["mib"]), int(plan.state_before["available_mib"])
 
-        def check_memory_filled() -> Confirmation:
+        def check_memory_filled() -> FaultConfirmation:
             now = read_memory_use(site, self.target)
             fell_mib = before_mib - now.available_mib
             filled_mib = now.tmpfs_mib - int(plan.state_before["tmpfs_mib"])
             if fell_mib >= LEAST_SEEN * held_mib:
                 fell = f"available memory fell from {before_mib} MiB to {now.available_mib} MiB"
-                return Confirmation(True, f"{self.target}: {fell}; {self.share:.0%} in use")
+                return FaultConfirmation(True, f"{self.target}: {fell}; {self.share:.0%} in use")
             if filled_mib >= LEAST_SEEN * held_mib:
                 left = f"{now.available_mib} of {now.total_mib} MiB remain available"
-                return Confirmation(True, f"{self.target}: filled {filled_mib} MiB; {left}")
-            return Confirmation(
+                return FaultConfirmation(True, f"{self.target}: filled {filled_mib} MiB; {left}")
+            return FaultConfirmation(
                 False, f"available memory fell by only {fell_mib} MiB instead of {held_mib} MiB"
             )
 
@@ -480,16 +480,16 @@ def _fill_timeout_s(mib: int) -> float:
     return min(BITE_BASE_S + mib / SLOWEST_FILL_MIB_S, float(FILL_BOUND_S))
 
 
-def fill_memory_until_oom(node: str) -> MemoryUntilOom:
+def fill_memory_until_oom(node: str) -> GuestOomFault:
     """Fill a node's memory until the kernel kills a guest; without guests, a service or container.
 
     A killed guest is started by the drill. A service or container must return by itself, and that
     drill runs only when its scenario is selected by name.
     """
-    return MemoryUntilOom(node)
+    return GuestOomFault(node)
 
 
-def fill_memory(host: str, share: str) -> MemoryPressure:
+def fill_memory(host: str, share: str) -> MemoryPressureFault:
     """Keep ``share``, such as ``"80%"``, of a node's or guest's memory in use.
 
     Raises ``ScenarioError`` for a share outside 1% to 95%; sshd needs the rest.
@@ -497,4 +497,4 @@ def fill_memory(host: str, share: str) -> MemoryPressure:
     match = re.fullmatch(r"(\d{1,2})%", str(share))
     if match is None or not 1 <= int(match[1]) <= 95:
         raise scenario_error(f"{share!r} is not a percentage; write it as 80%, from 1% to 95%")
-    return MemoryPressure(host, int(match[1]) / 100)
+    return MemoryPressureFault(host, int(match[1]) / 100)

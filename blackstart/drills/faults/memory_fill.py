@@ -16,7 +16,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from blackstart.model.faults.steps import FaultStep, SimulatedHostProtocol, UndoStep
-from blackstart.model.faults.undo import StopTransientUnit
+from blackstart.model.faults.undo import StopTransientUnitStep
 
 FILL_BOUND_S = 600
 OwnPath = Annotated[str, Field(pattern=r"^/run/blackstart/[a-z0-9-]{1,60}$")]
@@ -114,7 +114,7 @@ def fill_script(path: str, mib: int, *, services: bool = False) -> str:
     )
 
 
-class UnmountMemoryFiller(UndoStep):
+class UnmountMemoryFillerStep(UndoStep):
     """Undo step: unmount the filler's tmpfs, which frees its memory (umount(8))."""
 
     kind: Literal["unmount"] = "unmount"
@@ -131,7 +131,7 @@ class UnmountMemoryFiller(UndoStep):
         return f"! mountpoint -q {self.path} && ! [ -e {self.path} ]"
 
 
-class FillMemory(FaultStep):
+class FillMemoryStep(FaultStep):
     """Fill a tmpfs until it holds ``mib`` MiB or the OOM killer has acted.
 
     A tmpfs belongs to no process, so the kernel picks another victim (proc(5): ``oom_score``), as
@@ -158,7 +158,8 @@ class FillMemory(FaultStep):
 
     def possible(self) -> str:
         """Return a test that the tmpfs is not mounted yet and that systemd-run exists."""
-        return f"{UnmountMemoryFiller(path=self.path).proof()} && command -v systemd-run >/dev/null"
+        unmounted = UnmountMemoryFillerStep(path=self.path).proof()
+        return f"{unmounted} && command -v systemd-run >/dev/null"
 
     def command(self) -> str:
         """Return the command that mounts the tmpfs and starts a unit that fills it."""
@@ -176,7 +177,7 @@ class FillMemory(FaultStep):
 
     def undo(self) -> tuple[UndoStep, ...]:
         """Return the undo steps: stop the writer, then free the memory."""
-        return (StopTransientUnit(unit=self.unit), UnmountMemoryFiller(path=self.path))
+        return (StopTransientUnitStep(unit=self.unit), UnmountMemoryFillerStep(path=self.path))
 
     def simulate(self, host: SimulatedHostProtocol) -> None:
         super().simulate(host)
@@ -184,4 +185,4 @@ class FillMemory(FaultStep):
             host.run_out_of_memory()
 
 
-CHANGES = tuple(FillMemory(name="example", mib=7351735, services=it) for it in (False, True))
+CHANGES = tuple(FillMemoryStep(name="example", mib=7351735, services=it) for it in (False, True))

@@ -15,7 +15,7 @@ from blackstart.drills.faults.memory_fill import COUNT_GUESTS
 from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
-from blackstart.model.faults.undo import StartGuest
+from blackstart.model.faults.undo import StartGuestStep
 from blackstart.model.hosts.oom import killed_guest
 from blackstart.model.hypervisors.guest_ids import matches_kernel_log_id
 from blackstart.model.hypervisors.guest_tools import GuestId
@@ -214,7 +214,7 @@ def count_guests(site: SiteDrivers, host: str) -> int:
     return int(result.stdout)
 
 
-def start_actions_for_running_guests(site: SiteDrivers, node: str) -> tuple[StartGuest, ...]:
+def start_actions_for_running_guests(site: SiteDrivers, node: str) -> tuple[StartGuestStep, ...]:
     """Return a start action for each guest now running on a node, to undo an OOM kill.
 
     Undeclared guests are included. Raises ``DriverError``, also if no guest is running.

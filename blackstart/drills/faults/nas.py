@@ -18,7 +18,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import Field, ValidationError
 
 from blackstart.drills.faults import nas_servers
-from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.nas_clients import (
     HEALTHY_PROBE_S,
     Mounts,
@@ -29,14 +29,14 @@ from blackstart.drills.faults.nas_clients import (
     simulated_mount_table,
     timeout_requirements,
 )
-from blackstart.drills.faults.nas_exports import Unexport
+from blackstart.drills.faults.nas_exports import NfsUnexportStep
 from blackstart.drills.faults.on_host import HostFault
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.parameters import PROTOCOLS, Value
 from blackstart.model.faults.steps import Answers, Export, FaultStep, UndoStep
-from blackstart.model.faults.strength import ParameterRequirement, RealEventRequirements
-from blackstart.model.faults.undo import DeleteNftTable, OwnTable
+from blackstart.model.faults.strength import FaultParameterRequirement, RealisticFaultCriteria
+from blackstart.model.faults.undo import DeleteNftTableStep, OwnTable
 from blackstart.model.hosts.client_mounts import READ_TABLE
 from blackstart.model.hosts.mount_probe import PORTS, MountProbeResult, MountState
 from blackstart.model.outages.subjects import mounts_to_probe, subject
@@ -57,7 +57,7 @@ _ROOT = re.compile(r"[(,]fsid=(?:0|root)[,)]")
 _EXPORT = re.compile(r"^(\S+)\s+([^\s(]+)\((\S*)\)$")
 
 
-class BlockTcpPort(FaultStep):
+class BlockTcpPortStep(FaultStep):
     """Drop every packet to one TCP port of the host, so that its clients hang (nft(8)).
 
     The rule is in a separate table with priority -300, so existing rules are untouched and deleting
@@ -74,7 +74,7 @@ class BlockTcpPort(FaultStep):
 
     def possible(self) -> str:
         """Return a test that nft works and that the table does not exist yet."""
-        return DeleteNftTable(table=self.table).proof()
+        return DeleteNftTableStep(table=self.table).proof()
 
     def command(self) -> str:
         """Return the command that creates the table and its rule in one transaction."""
@@ -85,7 +85,7 @@ class BlockTcpPort(FaultStep):
         return f"printf '%s\\n' '{rules}' | nft -f -"
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (DeleteNftTable(table=self.table),)
+        return (DeleteNftTableStep(table=self.table),)
 
     def drops(self, peer: str | None, port: int) -> bool:
         return peer is None and port == self.port
@@ -122,11 +122,11 @@ class NasFault(HostFault):
             )
         return mounts
 
-    def real_event(self, site: SiteDrivers) -> RealEventRequirements:
+    def real_event(self, site: SiteDrivers) -> RealisticFaultCriteria:
         """Require an outage that outlasts the clients' timeouts and a reboot of the server."""
         mounts = self.mounts(site)
         servers = tuple(dict.fromkeys(mount.server for mount in mounts.values()))
-        return RealEventRequirements(tuple(timeout_requirements(site, mounts)), servers=servers)
+        return RealisticFaultCriteria(tuple(timeout_requirements(site, mounts)), servers=servers)
 
     def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return the affected mounts and the Compose projects that use them."""
@@ -164,12 +164,12 @@ class NasFault(HostFault):
             prior[_IDLE_TIMEOUTS] = idle_timeouts
         return prior
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 20 s that each client shows the fault, for each protocol."""
         witnesses = choose_witnesses(self.mounts(site), idle_timeouts_of(plan))
         return self._wait_for_mount_states(site, witnesses, self.expected_states)[0]
 
-    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the clients' mounts are still affected by the fault.
 
         A client that has rebooted has no mount to test, and an automount is not triggered again.
@@ -187,14 +187,16 @@ class NasFault(HostFault):
             action.kind for action in plan.undo if self.command_succeeds(site, action.proof())
         ]
         if undone:
-            return Confirmation(
+            return FaultConfirmation(
                 False, f"{self.target}: the fault was undone early: {', '.join(undone)}"
             )
-        return Confirmation(True, shown.detail or f"{self.target}: the fault is still in place")
+        return FaultConfirmation(
+            True, shown.detail or f"{self.target}: the fault is still in place"
+        )
 
     def _wait_for_mount_states(
         self, site: SiteDrivers, mounts: Mounts, states: frozenset[MountState]
-    ) -> tuple[Confirmation, set[MountState]]:
+    ) -> tuple[FaultConfirmation, set[MountState]]:
         """Wait up to 20 s until each mount has been in one of ``states``.
 
         Returns the proof, and the states that the mounts were last seen in.
@@ -205,14 +207,14 @@ class NasFault(HostFault):
             answer = answers.get(name)
             return isinstance(answer, MountProbeResult) and answer.state in states
 
-        def all_affected() -> Confirmation:
+        def all_affected() -> FaultConfirmation:
             pending = {name: mount for name, mount in mounts.items() if not is_affected(name)}
             answers.update(probe_mounts(site, pending))
             for name, mount in pending.items():
                 if isinstance(answers[name], DriverError):
                     site.runner.forget(mount.host)
             details = (_describe(name, mount, answers[name]) for name, mount in mounts.items())
-            return Confirmation(all(map(is_affected, mounts)), "; ".join(details))
+            return FaultConfirmation(all(map(is_affected, mounts)), "; ".join(details))
 
         late = f"not every client was affected within {EFFECT_TIMEOUT_S:.0f} s of {self.name}"
         proof = poll_until_proven(site, all_affected, bound_s=EFFECT_TIMEOUT_S, otherwise=late)
@@ -239,7 +241,7 @@ def idle_timeouts_of(plan: FaultPlan) -> Mapping[str, int]:
 
 
 @dataclass(frozen=True)
-class NasOutage(NasFault):
+class NasOutageFault(NasFault):
     """Base class of the faults that make a server unavailable over the chosen ``protocols``."""
 
     protocols: tuple[str, ...] = field(default=("nfs",), kw_only=True)
@@ -257,16 +259,16 @@ class NasOutage(NasFault):
         assert isinstance(protocols, tuple)
         return replace(self, protocols=protocols)
 
-    def real_event(self, site: SiteDrivers) -> RealEventRequirements:
+    def real_event(self, site: SiteDrivers) -> RealisticFaultCriteria:
         """Require every protocol that a declared mount uses, for as long as a real outage."""
         mounts = self._served_mounts(site)
         protocols = (
-            ParameterRequirement(
+            FaultParameterRequirement(
                 PROTOCOLS.name, (name,), f"an outage of {name.upper()}, which keeps running"
             )
             for name in sorted({mount.protocol for mount in mounts.values()})
         )
-        return RealEventRequirements(
+        return RealisticFaultCriteria(
             (*timeout_requirements(site, mounts), *protocols), servers=(self.target,)
         )
 
@@ -283,7 +285,7 @@ class NasOutage(NasFault):
 
 
 @dataclass(frozen=True)
-class NasStop(NasOutage):
+class NasStopFault(NasOutageFault):
     """Stop the file servers' units. Stopping NFS also removes its exports (nfs.systemd(7))."""
 
     name: str = field(default="nas-stop", init=False)
@@ -318,7 +320,7 @@ class NasStop(NasOutage):
 
 
 @dataclass(frozen=True)
-class NasBlock(NasOutage):
+class NasPortBlockFault(NasOutageFault):
     """Drop all packets to the servers' ports, so that they seem healthy while clients hang."""
 
     name: str = field(default="nas-block", init=False)
@@ -327,14 +329,14 @@ class NasBlock(NasOutage):
         """Return the steps that add an nftables rule for each port."""
         self.mounts(site)
         return tuple(
-            BlockTcpPort(table=table, port=port)
+            BlockTcpPortStep(table=table, port=port)
             for protocol in self.protocols
             for table, port in BLOCKED_PORTS[protocol].items()
         )
 
 
 @dataclass(frozen=True)
-class NasStale(NasFault):
+class NasStaleHandleFault(NasFault):
     """Remove the declared exports while the server runs: handles go stale."""
 
     spared: tuple[str, ...] = field(default=(), kw_only=True)
@@ -344,11 +346,11 @@ class NasStale(NasFault):
         default=frozenset({MountState.STALE}), init=False
     )
 
-    def real_event(self, site: SiteDrivers) -> RealEventRequirements:
+    def real_event(self, site: SiteDrivers) -> RealisticFaultCriteria:
         """Require the length of a reboot. The server responds, so no client times out."""
         reason = "stays exported, because an open disk image or database on it would be corrupted"
         untested = tuple(f"{export}, which {reason}" for export in self.spared)
-        return RealEventRequirements(servers=(self.target,), untested=untested)
+        return RealisticFaultCriteria(servers=(self.target,), untested=untested)
 
     def mounts(self, site: SiteDrivers) -> dict[str, NfsMount]:
         """Return the declared NFS mounts, except those of the spared exports."""
@@ -393,7 +395,7 @@ class NasStale(NasFault):
             )
         try:
             return tuple(
-                Unexport(path=match[1], client=match[2], options=match[3])
+                NfsUnexportStep(path=match[1], client=match[2], options=match[3])
                 for match in shown
                 if match[1] in served.values()
             )
@@ -414,19 +416,19 @@ def server_path_of_export(
     return next((path for path in (*below, export) if path in exported), None)
 
 
-def stop_nas_file_server(node: str) -> NasStop:
+def stop_nas_file_server(node: str) -> NasStopFault:
     """Stop the NFS server of a NAS, and its SMB server if the consent allows that."""
-    return NasStop(node)
+    return NasStopFault(node)
 
 
-def block_ports_on_nas(node: str) -> NasBlock:
+def block_ports_on_nas(node: str) -> NasPortBlockFault:
     """Drop every packet to the NFS port of a NAS, and to its SMB ports if the consent allows."""
-    return NasBlock(node)
+    return NasPortBlockFault(node)
 
 
-def unexport_nas_shares(node: str) -> NasStale:
+def unexport_nas_shares(node: str) -> NasStaleHandleFault:
     """Remove the exports that the declared mounts of a NAS use."""
-    return NasStale(node)
+    return NasStaleHandleFault(node)
 
 
 def _format_exports(exports: Iterable[Export]) -> str:
@@ -434,8 +436,8 @@ def _format_exports(exports: Iterable[Export]) -> str:
 
 
 CHANGES = (
-    BlockTcpPort(table="blackstart_example", port=57351),
-    Unexport(path="/example", client="198.51.100.73", options="ro,x73"),
+    BlockTcpPortStep(table="blackstart_example", port=57351),
+    NfsUnexportStep(path="/example", client="198.51.100.73", options="ro,x73"),
 )
 ANSWERS: Answers = {
     **nas_servers.ANSWERS,

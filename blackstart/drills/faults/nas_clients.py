@@ -13,7 +13,7 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.parameters import DURATION, PROTOCOLS
 from blackstart.model.faults.steps import SimulatedHostProtocol
-from blackstart.model.faults.strength import ParameterRequirement, duration_beyond
+from blackstart.model.faults.strength import FaultParameterRequirement, duration_beyond
 from blackstart.model.hosts.client_mounts import READ_TABLE, MountTable
 from blackstart.model.hosts.mount_probe import (
     MountProbeResult,
@@ -90,7 +90,7 @@ def read_idle_timeouts(site: SiteDrivers, mounts: Mounts) -> dict[str, int]:
     }
 
 
-def timeout_requirements(site: SiteDrivers, mounts: Mounts) -> Iterator[ParameterRequirement]:
+def timeout_requirements(site: SiteDrivers, mounts: Mounts) -> Iterator[FaultParameterRequirement]:
     """Yield the duration that exceeds the longest client timeout, for each protocol.
 
     An idle automount is triggered, because the kernel shows only a mounted share's options. Raises
@@ -111,7 +111,7 @@ def timeout_requirements(site: SiteDrivers, mounts: Mounts) -> Iterator[Paramete
         if timeouts:
             seconds, text = max(timeouts, key=lambda timeout: timeout[0])
             length = DURATION.format(seconds) if seconds % 60 == 0 else format_duration(seconds)
-            yield ParameterRequirement(
+            yield FaultParameterRequirement(
                 DURATION.name,
                 duration_beyond(seconds),
                 f"{text} ({length})",

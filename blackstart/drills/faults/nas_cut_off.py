@@ -21,7 +21,7 @@ from blackstart.errors import Rejected
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE, option_values
 from blackstart.model.faults.deadman import HOME
 from blackstart.model.faults.steps import Answers, FaultStep, SimulatedHostProtocol, UndoStep
-from blackstart.model.faults.undo import DeleteNftTable, OwnTable
+from blackstart.model.faults.undo import DeleteNftTableStep, OwnTable
 from blackstart.model.hosts.mount_probe import PORTS, MountState
 from blackstart.model.outages.subjects import mounts_to_probe
 from blackstart.model.site.inventory import NfsMount
@@ -35,7 +35,7 @@ NEEDED = (HOME, "/etc/systemd/system", "/usr/bin")
 _SERVER = re.compile(r"^(//[^/]*|[^/]*:)")
 
 
-class BlockServerTraffic(FaultStep):
+class BlockServerTrafficStep(FaultStep):
     """Drop the host's own packets to and from one port of a server (nft(8)).
 
     Packets that it forwards for its guests, and the server's other ports, are unaffected.
@@ -52,7 +52,7 @@ class BlockServerTraffic(FaultStep):
 
     def possible(self) -> str:
         """Return a test that nft works and that the table does not exist yet."""
-        return DeleteNftTable(table=self.table).proof()
+        return DeleteNftTableStep(table=self.table).proof()
 
     def command(self) -> str:
         """Return the command that creates the table and its rules in one transaction."""
@@ -65,7 +65,7 @@ class BlockServerTraffic(FaultStep):
         return f"printf '%s\\n' 'table inet {self.table} {{ {chains} }}' | nft -f -"
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (DeleteNftTable(table=self.table),)
+        return (DeleteNftTableStep(table=self.table),)
 
     def drops(self, peer: str | None, port: int) -> bool:
         return (peer, port) == (self.address, self.port)
@@ -99,7 +99,7 @@ class MountedShare:
 
 
 @dataclass(frozen=True)
-class NasCutOff(NasFault):
+class NasCutOffFault(NasFault):
     """Cut the client ``target`` off from ``nas``, or from every declared server if ``None``."""
 
     nas: str | None = None
@@ -147,7 +147,7 @@ class NasCutOff(NasFault):
                     "add it to `mounts:`, or unmount it for the drill"
                 )
         return tuple(
-            BlockServerTraffic(table=f"blackstart_nas_cut_{number}", address=address, port=port)
+            BlockServerTrafficStep(table=f"blackstart_nas_cut_{number}", address=address, port=port)
             for number, (address, port) in enumerate(servers)
         )
 
@@ -164,9 +164,9 @@ class NasCutOff(NasFault):
             ) from error
 
 
-def cut_off_from_nas(client: str, nas: str | None = None) -> NasCutOff:
+def cut_off_from_nas(client: str, nas: str | None = None) -> NasCutOffFault:
     """Cut a node or guest off from its NFS and SMB shares, or from those of one ``nas``."""
-    return NasCutOff(client, nas)
+    return NasCutOffFault(client, nas)
 
 
 def _simulated_mounts(host: SimulatedHostProtocol) -> str:
@@ -184,7 +184,7 @@ def _simulated_mounts(host: SimulatedHostProtocol) -> str:
 
 
 CHANGES = tuple(
-    BlockServerTraffic(table="blackstart_example", address=address, port=57351)
+    BlockServerTrafficStep(table="blackstart_example", address=address, port=57351)
     for address in ("198.51.100.73", "2001:db8::73")
 )
 ANSWERS: Answers = {MOUNTED: _simulated_mounts}

@@ -13,7 +13,7 @@ ExportClient = Annotated[str, Field(pattern=r"^[A-Za-z0-9*?@._:/\[\]-]{1,200}$")
 ExportOptions = Annotated[str, Field(pattern=r"^[A-Za-z0-9_=,:.@/+-]{1,400}$")]
 
 
-class Reexport(UndoStep):
+class NfsReexportStep(UndoStep):
     """Undo step: export a path to a client again with its earlier options (exportfs(8)).
 
     ``exportfs -r`` is avoided because it removes manual exports. ``client`` and ``options`` are as
@@ -49,7 +49,7 @@ class Reexport(UndoStep):
         return (self.path, self.client, self.options) in host.exported
 
 
-class Unexport(FaultStep):
+class NfsUnexportStep(FaultStep):
     """Remove one export while the server runs: clients' handles go stale (exportfs(8))."""
 
     kind: Literal["unexport"] = "unexport"
@@ -58,8 +58,8 @@ class Unexport(FaultStep):
     options: ExportOptions
 
     @property
-    def _reexport_step(self) -> Reexport:
-        return Reexport(path=self.path, client=self.client, options=self.options)
+    def _reexport_step(self) -> NfsReexportStep:
+        return NfsReexportStep(path=self.path, client=self.client, options=self.options)
 
     def cuts_network(self) -> bool:
         return False

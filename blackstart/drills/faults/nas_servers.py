@@ -9,7 +9,7 @@ from blackstart.drills.faults.units import stop_steps_for_unit
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.linux.systemd import parse_blocks
-from blackstart.model.faults.changes import StopUnit
+from blackstart.model.faults.changes import StopUnitStep
 from blackstart.model.faults.steps import Answers, SimulatedHostProtocol
 
 NFS_UNITS = ("nfs-server.service", "nfs-kernel-server.service")
@@ -35,7 +35,7 @@ def _active_units(site: SiteDrivers, host: str, units: tuple[str, ...]) -> list[
     return list(dict.fromkeys(unit["Id"] for unit in states if unit.get("ActiveState") == "active"))
 
 
-def nfs_stop_steps(site: SiteDrivers, host: str) -> tuple[StopUnit, ...]:
+def nfs_stop_steps(site: SiteDrivers, host: str) -> tuple[StopUnitStep, ...]:
     """Return the steps that stop the NFS server and the helpers bound to it, such as mountd.
 
     Raises ``DriverError``.
@@ -49,7 +49,7 @@ def nfs_stop_steps(site: SiteDrivers, host: str) -> tuple[StopUnit, ...]:
     return stop_steps_for_unit(site, host, active[0])
 
 
-def smb_stop_steps(site: SiteDrivers, host: str) -> tuple[StopUnit, ...]:
+def smb_stop_steps(site: SiteDrivers, host: str) -> tuple[StopUnitStep, ...]:
     """Return the steps that stop Samba or ksmbd with their sockets, which ends every session.
 
     Raises ``Rejected`` if that would affect logins, or another ``DriverError``.

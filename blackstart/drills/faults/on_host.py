@@ -10,8 +10,13 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from typing import Any
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan, Reversibility, manual_command
-from blackstart.drills.faults.planned_undo import PlannedUndoReverter
+from blackstart.drills.faults.base import (
+    FaultConfirmation,
+    FaultPlan,
+    FaultReversibility,
+    manual_command,
+)
+from blackstart.drills.faults.planned_undo import UndoStepReverter
 from blackstart.drills.faults.registry import changes_of
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
@@ -51,12 +56,12 @@ def run_guarded(
     return result.stdout
 
 
-class HostFault(PlannedUndoReverter, ABC):
+class HostFault(UndoStepReverter, ABC):
     """A fault made of changes on one host, which is the target unless ``host`` is overridden."""
 
     target: str
     name: str
-    reversibility: Reversibility = Reversibility.REVERSIBLE
+    reversibility: FaultReversibility = FaultReversibility.REVERSIBLE
 
     @abstractmethod
     def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
@@ -67,7 +72,7 @@ class HostFault(PlannedUndoReverter, ABC):
         """Return the names of everything that is expected to go down."""
 
     @abstractmethod
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the fault took effect."""
 
     def host(self, site: SiteDrivers) -> str:

@@ -20,10 +20,10 @@ from pydantic import Field
 
 from blackstart.drills.faults.base import (
     SERVICE,
-    Confirmation,
+    FaultConfirmation,
     FaultPlan,
-    FinalConfirmation,
-    Reversibility,
+    FaultReversibility,
+    FinalFaultConfirmation,
     UnobservedFaultResult,
     manual_command,
     poll_until_proven,
@@ -34,13 +34,13 @@ from blackstart.drills.faults.oom_restart import (
     RETURN_S,
     SETTLE_S,
     BootId,
-    MissingProcesses,
-    RestartKilledServices,
+    RestartKilledServicesStep,
+    UnrecoveredProcesses,
     describe_missing,
     read_missing,
 )
 from blackstart.drills.faults.oom_victims import RunningWorkloads, read_workloads
-from blackstart.drills.faults.planned_undo import PlannedUndoReverter, run_undo_actions
+from blackstart.drills.faults.planned_undo import UndoStepReverter, run_undo_actions
 from blackstart.drills.faults.registry import changes_of
 from blackstart.drills.faults.restore.plan import with_side_effects
 from blackstart.drills.faults.restore.steps import unwrap
@@ -54,17 +54,17 @@ from blackstart.drills.faults.service_processes import (
 from blackstart.drills.faults.service_reference import SafeName
 from blackstart.drills.faults.units import find_dependent_units
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Rejected, scenario_error
 from blackstart.linux.cgroups import locate
 from blackstart.linux.virtualisation import SHARES_KERNEL
 from blackstart.model.faults.network_changes import is_network_unit
 from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.model.faults.steps import FaultStep, UndoStep
-from blackstart.model.faults.undo import StartUnit, StopTransientUnit
+from blackstart.model.faults.undo import StartUnitStep, StopTransientUnitStep
 from blackstart.pace import paced
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 DECOY = "blackstart-oom-decoy.service"
 VICTIM_SCORE, DECOY_SCORE, RIVAL_SCORE = 997, 985, 950
 """The victim's score is an unusual one, so that the undo recognises children that inherited it."""
@@ -103,7 +103,7 @@ def _with_obstacles(script: str) -> str:
     return with_process_list(obstacles + script)
 
 
-class ResetOomScore(UndoStep):
+class ResetOomScoreStep(UndoStep):
     """Undo step: restore the score of a victim that survived, and of children that inherited it."""
 
     kind: Literal["reset-oom-score"] = "reset-oom-score"
@@ -127,7 +127,7 @@ class ResetOomScore(UndoStep):
         )
 
 
-class OomKillProcess(FaultStep):
+class OomKillProcessStep(FaultStep):
     """Make the OOM killer kill one process; ``score`` is its own ``oom_score_adj``."""
 
     kind: Literal["oom-kill-process"] = "oom-kill-process"
@@ -154,17 +154,20 @@ class OomKillProcess(FaultStep):
         return shlex.join(["sh", "-c", kill_script(), "sh", *arguments])
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (ResetOomScore(cgroup=self.cgroup, score=self.score), StopTransientUnit(unit=DECOY))
+        return (
+            ResetOomScoreStep(cgroup=self.cgroup, score=self.score),
+            StopTransientUnitStep(unit=DECOY),
+        )
 
 
 @dataclass(frozen=True)
-class OomKill(PlannedUndoReverter):
+class OomKillFault(UndoStepReverter):
     """Have the OOM killer kill the largest process of ``service``, which must return by itself."""
 
     service: ServiceTarget
     within_s: float = RETURN_S
     name: str = "memory"
-    reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
+    reversibility: FaultReversibility = field(default=FaultReversibility.SELF_HEALING, init=False)
 
     @property
     def target(self) -> str:
@@ -188,7 +191,7 @@ class OomKill(PlannedUndoReverter):
         cgroup, table = self._find_cgroup(site, workloads), read_processes(site, host)
         victim = self._choose_victim(table, cgroup)
         kernel = read_oom_kills(site, host)
-        change = OomKillProcess(
+        change = OomKillProcessStep(
             pid=victim.pid,
             cgroup=self._find_podman_container(site, table, victim) or cgroup,
             start_ticks=victim.start_ticks,
@@ -197,13 +200,17 @@ class OomKill(PlannedUndoReverter):
         )
         self._require_no_obstacle(site, change)
         expected = table.expected(service.kind, service.name, cgroup)
-        restart = RestartKilledServices(
+        restart = RestartKilledServicesStep(
             boot_id=kernel.boot_id,
             newest=kernel.newest,
             uptime_s=table.uptime_s,
             expected=tuple(entry for entry in expected if victim.pid in entry.pids),
         )
-        undo: list[UndoStep] = [*change.undo(), restart, *(StartUnit(unit=unit) for unit in along)]
+        undo: list[UndoStep] = [
+            *change.undo(),
+            restart,
+            *(StartUnitStep(unit=unit) for unit in along),
+        ]
         described = f"{victim.name} (PID {victim.pid}, {victim.kib // 1024} MiB) of {self._label}"
         plan = FaultPlan(
             fault=self.name,
@@ -269,7 +276,7 @@ class OomKill(PlannedUndoReverter):
             raise Rejected(f"{self.target}: {self._label} {reason}; remove it from `units:`")
         return max(killable, key=lambda process: process.kib)
 
-    def _require_no_obstacle(self, site: SiteDrivers, change: OomKillProcess) -> None:
+    def _require_no_obstacle(self, site: SiteDrivers, change: OomKillProcessStep) -> None:
         result = site.runner.run(self.target, change.obstacles_command(), timeout_s=READ_TIMEOUT_S)
         kind, _, detail = result.stdout.partition("\n")[0].partition(" ")
         if kind or not result.ok:
@@ -284,7 +291,7 @@ class OomKill(PlannedUndoReverter):
         run_guarded(site, plan, change.command(), change.kind, timeout_s=2 * CHANGE_TIMEOUT_S)
         run_undo_actions(site, plan, change.undo()[:1])
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm from the kernel's log that it has killed the victim, and nothing else."""
         host, victim, pid = (
             self.target,
@@ -294,10 +301,10 @@ class OomKill(PlannedUndoReverter):
         kills: dict[int, str] = {}
         with_group: set[int] = set()
 
-        def check_killed() -> Confirmation:
+        def check_killed() -> FaultConfirmation:
             output = site.runner.run(host, KILL_RECORDS, timeout_s=READ_TIMEOUT_S).stdout
             _collect_kills(output, _restart_step(plan).newest, pid, kills, with_group)
-            return Confirmation(bool(kills), f"the kernel of {host} has recorded no OOM kill")
+            return FaultConfirmation(bool(kills), f"the kernel of {host} has recorded no OOM kill")
 
         proof = poll_until_proven(site, check_killed, bound_s=EFFECT_S, host=host)
         if not proof.holds:
@@ -313,31 +320,33 @@ class OomKill(PlannedUndoReverter):
         rest = ", and nothing else"
         if with_group - {pid}:
             rest = " with the rest of its cgroup, which has memory.oom.group set"
-        return Confirmation(True, f"the OOM killer of {host} killed {victim}{rest}")
+        return FaultConfirmation(True, f"the OOM killer of {host} killed {victim}{rest}")
 
-    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the process returns, in a running service, before the undo restarts it."""
         host, restart = self.target, _restart_step(plan)
-        dependents = [step.unit for step in map(unwrap, plan.undo) if isinstance(step, StartUnit)]
-        missing: list[MissingProcesses] = []
+        dependents = [
+            step.unit for step in map(unwrap, plan.undo) if isinstance(step, StartUnitStep)
+        ]
+        missing: list[UnrecoveredProcesses] = []
 
-        def check_returned() -> Confirmation:
+        def check_returned() -> FaultConfirmation:
             missing.clear()
             if read_oom_kills(site, host).boot_id != restart.boot_id:
-                return FinalConfirmation(False, "it has rebooted")
+                return FinalFaultConfirmation(False, "it has rebooted")
             missing.extend(read_missing(site, host, restart))
             if missing:
-                return Confirmation(False, "the process has not returned")
+                return FaultConfirmation(False, "the process has not returned")
             if down := [unit for unit in dependents if not _is_active(site, host, unit)]:
-                return Confirmation(
+                return FaultConfirmation(
                     False, f"stopped with {self._label}, and still down: {', '.join(down)}"
                 )
             (entry,) = restart.expected
             if not entry.count:
-                return Confirmation(
+                return FaultConfirmation(
                     True, f"{host}: {self._label} is running, and starts workers on demand"
                 )
-            return Confirmation(
+            return FaultConfirmation(
                 True, f"{host}: {entry.name} has returned by itself in {self._label}"
             )
 
@@ -352,12 +361,12 @@ class OomKill(PlannedUndoReverter):
             return UnobservedFaultResult(
                 False, f"{late}: {self._label} starts on demand, and was not needed"
             )
-        result = UnobservedFaultResult if missing[0].state == "optional" else Confirmation
+        result = UnobservedFaultResult if missing[0].state == "optional" else FaultConfirmation
         return result(False, f"{late}: {'; '.join(describe_missing(site, host, missing))}")
 
 
 def _is_active(site: SiteDrivers, host: str, unit: str) -> bool:
-    return site.runner.run(host, StartUnit(unit=unit).proof(), timeout_s=READ_TIMEOUT_S).ok
+    return site.runner.run(host, StartUnitStep(unit=unit).proof(), timeout_s=READ_TIMEOUT_S).ok
 
 
 def _collect_kills(
@@ -377,11 +386,13 @@ def _collect_kills(
             is_group_kill = "memory.oom.group" in record[2] and last == victim
 
 
-def _restart_step(plan: FaultPlan) -> RestartKilledServices:
-    return next(step for step in map(unwrap, plan.undo) if isinstance(step, RestartKilledServices))
+def _restart_step(plan: FaultPlan) -> RestartKilledServicesStep:
+    return next(
+        step for step in map(unwrap, plan.undo) if isinstance(step, RestartKilledServicesStep)
+    )
 
 
-def oom_kill(service: ServiceTarget, *, within_s: float = 120) -> OomKill:
+def oom_kill(service: ServiceTarget, *, within_s: float = 120) -> OomKillFault:
     """Have the kernel's OOM killer kill the largest process of a service, and nothing else.
 
     The process must return by itself within ``within_s`` seconds. The host's memory is not filled.
@@ -391,4 +402,4 @@ def oom_kill(service: ServiceTarget, *, within_s: float = 120) -> OomKill:
         raise scenario_error(f"oom_kill({service!r}): pass it the fixture target_unit_or_container")
     if type(within_s) not in (int, float) or not within_s > 0:
         raise scenario_error(f"within_s={within_s!r}: write a number of seconds, such as 60")
-    return OomKill(service, paced(within_s))
+    return OomKillFault(service, paced(within_s))

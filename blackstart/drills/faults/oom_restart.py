@@ -19,13 +19,13 @@ from blackstart.drills.faults.service_processes import (
     with_process_list,
 )
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Rejected
 from blackstart.linux.systemd import quote_units
 from blackstart.model.faults.steps import UndoStep
 from blackstart.pace import paced
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 RETURN_S = paced(120.0)
 """Seconds within which a killed process must run again, once memory is free."""
 SETTLE_S = 5.0
@@ -38,7 +38,7 @@ def restart_script() -> str:
     return with_process_list(_SH("restart"))
 
 
-class RestartKilledServices(UndoStep):
+class RestartKilledServicesStep(UndoStep):
     """Undo step: start or restart each service that lacks a process which the kernel killed.
 
     Only kills after the kernel's log record ``newest`` count. ``uptime_s`` is the time of the plan.
@@ -83,7 +83,7 @@ class RestartKilledServices(UndoStep):
 
 
 @dataclass(frozen=True, slots=True)
-class MissingProcesses:
+class UnrecoveredProcesses:
     """Killed processes that have not returned.
 
     ``state`` is ``down`` or ``removed`` for the whole service, ``gone`` for a process of a running
@@ -95,20 +95,20 @@ class MissingProcesses:
 
 
 def read_missing(
-    site: SiteDrivers, host: str, undo: RestartKilledServices
-) -> list[MissingProcesses]:
+    site: SiteDrivers, host: str, undo: RestartKilledServicesStep
+) -> list[UnrecoveredProcesses]:
     """Read which killed process of each service has not returned. Raises ``DriverError``."""
     result = site.runner.run(host, undo.list_missing_command(), timeout_s=READ_TIMEOUT_S)
     if not result.ok:
         raise Rejected(f"{host}: the processes could not be listed: {result.stderr.strip()}")
     rows = (line.split() for line in result.stdout.splitlines())
-    missing = [MissingProcesses(undo.expected[int(index)], state) for index, state in rows]
+    missing = [UnrecoveredProcesses(undo.expected[int(index)], state) for index, state in rows]
     missing.sort(key=lambda item: item.state != "optional")
     return list({(item.expected.kind, item.expected.service): item for item in missing}.values())
 
 
 def describe_missing(
-    site: SiteDrivers, host: str, missing: list[MissingProcesses]
+    site: SiteDrivers, host: str, missing: list[UnrecoveredProcesses]
 ) -> Iterator[str]:
     """Yield a sentence for each missing process, with a fix that fits its service."""
     for item in missing:

@@ -14,7 +14,7 @@ from pydantic import Field, TypeAdapter, ValidationError
 
 from blackstart.drills.faults.memory_fill import WORKLOAD_GROUPS
 from blackstart.drills.faults.memory_readings import read_oom_kills
-from blackstart.drills.faults.oom_restart import RestartKilledServices
+from blackstart.drills.faults.oom_restart import RestartKilledServicesStep
 from blackstart.drills.faults.service_processes import read_processes
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
@@ -55,11 +55,11 @@ _OBSTACLES = {
 }
 
 
-class StartKilledServices(UndoStep):
+class StartKilledServicesStep(UndoStep):
     """Undo step: start the listed services that have failed, and containers that have stopped.
 
     A service that ended cleanly, as an idle one does, is left alone, as is a removed container.
-    ``RestartKilledServices`` covers those that the kernel's log names, however they ended.
+    ``RestartKilledServicesStep`` covers those that the kernel's log names, however they ended.
     """
 
     kind: Literal["start-killed"] = "start-killed"
@@ -127,11 +127,11 @@ class RunningWorkloads:
     containers: dict[str, str]
 
     @property
-    def undo(self) -> StartKilledServices:
+    def undo(self) -> StartKilledServicesStep:
         """The step that starts any of them that was killed and did not return."""
-        return StartKilledServices(units=self.units, containers=tuple(self.containers))
+        return StartKilledServicesStep(units=self.units, containers=tuple(self.containers))
 
-    def plan_restart(self, site: SiteDrivers, host: str) -> RestartKilledServices:
+    def plan_restart(self, site: SiteDrivers, host: str) -> RestartKilledServicesStep:
         """Return the step that brings back any process of theirs that is killed from now on.
 
         Raises ``DriverError``.
@@ -141,7 +141,7 @@ class RunningWorkloads:
         expected = [entry for unit in units for entry in table.expected("unit", unit, unit)]
         for container, name in self.containers.items():
             expected += table.expected("container", name.partition(",")[0], container[:12])
-        return RestartKilledServices(
+        return RestartKilledServicesStep(
             boot_id=kernel.boot_id,
             newest=kernel.newest,
             uptime_s=table.uptime_s,

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from blackstart.drills.faults.base import FaultPlan, Reversibility
+from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.drills.faults.boot_state import try_read_boot
 from blackstart.drivers.base import PowerControl, PowerState, SiteDrivers
-from blackstart.drivers.switches.base import OutletSwitch, switch_of
+from blackstart.drivers.switches.base import PowerOutletDriver, switch_of
 from blackstart.errors import DriverError, Refusal, TimedOut, Unreachable
 from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.model.snapshots.readiness import PowerOnSetting
@@ -61,7 +61,9 @@ def add_switches(site: SiteDrivers, plan: FaultPlan, off_s: Mapping[str, float])
     has_timers = all(back_on_by.get(name) == "timer" for name in plan.nodes_down)
     return replace(
         plan,
-        reversibility=Reversibility.SELF_HEALING if has_timers else Reversibility.IRREVERSIBLE,
+        reversibility=FaultReversibility.SELF_HEALING
+        if has_timers
+        else FaultReversibility.IRREVERSIBLE,
         parameters={
             **plan.parameters,
             SWITCHES: identities,
@@ -92,7 +94,7 @@ def _rescue_notices(switches: Mapping[str, PowerSwitch]) -> Iterator[str]:
 
 
 @dataclass(slots=True)
-class Outlet:
+class PowerOutletState:
     """The power supply of one node during a cut. Times are seconds on the drill's clock.
 
     Attributes:
@@ -123,7 +125,7 @@ class Outlet:
         """The name of the switch in messages."""
         return (
             self.control.label
-            if isinstance(self.control, OutletSwitch)
+            if isinstance(self.control, PowerOutletDriver)
             else f"the BMC of {self.node}"
         )
 
@@ -151,8 +153,8 @@ class Outlet:
         return True
 
 
-def outlets_of(site: SiteDrivers, plan: FaultPlan) -> Iterator[Outlet]:
-    """Yield an ``Outlet`` for each node that the plan takes down.
+def outlets_of(site: SiteDrivers, plan: FaultPlan) -> Iterator[PowerOutletState]:
+    """Yield a ``PowerOutletState`` for each node that the plan takes down.
 
     A node is skipped if the inventory no longer declares a power switch or BMC for it.
     """
@@ -161,7 +163,7 @@ def outlets_of(site: SiteDrivers, plan: FaultPlan) -> Iterator[Outlet]:
         if node is None or not (node.power_switch or node.controllers):
             continue
         setting = plan.parameters.get(POWER_ON, {}).get(name)
-        yield Outlet(
+        yield PowerOutletState(
             node=name,
             control=switch_of(site.power, name) if node.power_switch else site.power,
             kind=node.power_switch.kind if node.power_switch else "bmc",

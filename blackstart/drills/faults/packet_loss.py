@@ -15,14 +15,14 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import Field
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.on_host import HostFault
 from blackstart.drills.faults.registry import changes_of
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, scenario_error
 from blackstart.model.faults.parameters import Value, number
 from blackstart.model.faults.steps import ANY, Answers, FaultStep, SimulatedHostProtocol, UndoStep
-from blackstart.model.faults.undo import DeleteNftTable, OwnTable
+from blackstart.model.faults.undo import DeleteNftTableStep, OwnTable
 from blackstart.pace import paced
 
 MOST_PERCENT, MOST_DELAY_MS = 50, 1000
@@ -41,7 +41,7 @@ OUTWARD = frozenset({None, "bond", "team", "vlan", "dsa"})
 Link = Mapping[str, Any]
 
 
-class DropRandomPackets(FaultStep):
+class DropRandomPacketsStep(FaultStep):
     """Drop a share of an interface's incoming packets, using a separate nftables table."""
 
     kind: Literal["drop-some-packets"] = "drop-some-packets"
@@ -54,7 +54,7 @@ class DropRandomPackets(FaultStep):
 
     def possible(self) -> str:
         """Return a test that nft works and that the table does not exist yet."""
-        return DeleteNftTable(table=self.table).proof()
+        return DeleteNftTableStep(table=self.table).proof()
 
     def command(self, nft: str = "nft") -> str:
         """Return the command that adds the rule, on ingress: a sender would notice egress drops."""
@@ -66,7 +66,7 @@ class DropRandomPackets(FaultStep):
         return f"printf '%s\\n' '{rules}' | {nft} -f -"
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (DeleteNftTable(table=self.table),)
+        return (DeleteNftTableStep(table=self.table),)
 
     def counters_command(self) -> str:
         """Return the command that prints the rule with its packet counter."""
@@ -78,13 +78,13 @@ class DropRandomPackets(FaultStep):
         return int(match[1]) if match else None
 
 
-CAN_DROP = DropRandomPackets(table="blackstart_trial", interface="lo", percent=1).command(
+CAN_DROP = DropRandomPacketsStep(table="blackstart_trial", interface="lo", percent=1).command(
     "nft --check"
 )
 """A test that the host accepts the drop rule, which needs Linux 5.10 and nftables 0.9.7."""
 
 
-class RemoveNetem(UndoStep):
+class RemoveNetemStep(UndoStep):
     """Undo step: delete blackstart's qdisc, so that the kernel restores its default (tc(8))."""
 
     kind: Literal["remove-netem"] = "remove-netem"
@@ -100,7 +100,7 @@ class RemoveNetem(UndoStep):
         return f"qdiscs=$(tc qdisc show) && ! echo \"$qdiscs\" | grep -qF '{ours}'"
 
 
-class AddNetem(FaultStep):
+class AddNetemStep(FaultStep):
     """Delay and drop an interface's outgoing packets (tc-netem(8))."""
 
     kind: Literal["add-netem"] = "add-netem"
@@ -126,7 +126,7 @@ class AddNetem(FaultStep):
         )
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (RemoveNetem(interface=self.interface),)
+        return (RemoveNetemStep(interface=self.interface),)
 
     def counters_command(self) -> str:
         """Return the command that prints the root qdisc with its counters."""
@@ -139,7 +139,7 @@ class AddNetem(FaultStep):
 
 
 @dataclass(frozen=True)
-class PacketLoss(HostFault):
+class PacketLossFault(HostFault):
     """Drop ``percent`` of the packets on the uplink of ``target``, and delay the others."""
 
     target: str
@@ -166,7 +166,7 @@ class PacketLoss(HostFault):
         uplinks = self._find_uplinks(site)
         if not self.delay_ms and self.command_succeeds(site, CAN_DROP):
             return tuple(
-                DropRandomPackets(
+                DropRandomPacketsStep(
                     table=f"blackstart_loss_{number}", interface=name, percent=self.percent
                 )
                 for number, name in enumerate(uplinks)
@@ -180,7 +180,7 @@ class PacketLoss(HostFault):
             )
             raise Rejected(f"{self.target}: {lacks}")
         queues = tuple(
-            AddNetem(interface=name, percent=self.percent, delay_ms=self.delay_ms)
+            AddNetemStep(interface=name, percent=self.percent, delay_ms=self.delay_ms)
             for name in uplinks
         )
         for queue in queues:
@@ -225,22 +225,24 @@ class PacketLoss(HostFault):
         """Plan the fault with a longer dead-man timeout, since renewals may be delayed."""
         return replace(super().plan(site), unreachable_s=UNREACHABLE_S)
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 60 s that the kernel has counted dropped or delayed packets."""
-        changes = [it for it in changes_of(plan) if isinstance(it, DropRandomPackets | AddNetem)]
+        changes = [
+            it for it in changes_of(plan) if isinstance(it, DropRandomPacketsStep | AddNetemStep)
+        ]
         verb = "dropped" if self.percent else "delayed"
 
-        def check_packets_affected() -> Confirmation:
+        def check_packets_affected() -> FaultConfirmation:
             counts = {
                 it.interface: it.parse_affected_packets(self.read(site, it.counters_command()))
                 for it in changes
             }
             if missing := [name for name, count in counts.items() if count is None]:
-                return Confirmation(
+                return FaultConfirmation(
                     False, f"the fault's nftables rule or qdisc is missing on {', '.join(missing)}"
                 )
             figures = ", ".join(f"{count} packets on {name}" for name, count in counts.items())
-            return Confirmation(any(counts.values()), f"{self.target} {verb} {figures}")
+            return FaultConfirmation(any(counts.values()), f"{self.target} {verb} {figures}")
 
         late = f"no packet was {verb} within {EFFECT_S:.0f} s"
         return poll_until_proven(
@@ -268,7 +270,7 @@ def _link_kind(link: Link) -> str | None:
 
 def lose_packets(
     node: str, loss: str = "10%", *, delay_ms: int = 0, interface: str | None = None
-) -> PacketLoss:
+) -> PacketLossFault:
     """Drop a share of the packets on a node's uplink, or on ``interface``; a delay needs netem.
 
     Raises ``ScenarioError`` for more than 50% or 1000 ms, or if there is neither loss nor delay.
@@ -286,7 +288,7 @@ def lose_packets(
         raise scenario_error(
             f"{interface!r} is not a valid interface name; use a name such as eno1"
         )
-    return PacketLoss(node, int(match[1]), delay_ms, interface)
+    return PacketLossFault(node, int(match[1]), delay_ms, interface)
 
 
 def _simulated_links(host: SimulatedHostProtocol) -> str:
@@ -296,19 +298,19 @@ def _simulated_links(host: SimulatedHostProtocol) -> str:
 
 def _simulated_rule(host: SimulatedHostProtocol) -> str:
     return "".join(
-        f"counter packets {it.percent} drop\n" for it in host.in_effect(DropRandomPackets)
+        f"counter packets {it.percent} drop\n" for it in host.in_effect(DropRandomPacketsStep)
     )
 
 
 def _simulated_qdisc(host: SimulatedHostProtocol) -> str:
     return "".join(
         f"qdisc netem {HANDLE} root\n Sent 9000 bytes 100 pkt (dropped {it.percent})\n"
-        for it in host.in_effect(AddNetem)
+        for it in host.in_effect(AddNetemStep)
     )
 
 
-_RULE = DropRandomPackets(table="blackstart_example", interface=ANY, percent=37)
-_QDISC = AddNetem(interface=ANY, percent=37, delay_ms=735)
+_RULE = DropRandomPacketsStep(table="blackstart_example", interface=ANY, percent=37)
+_QDISC = AddNetemStep(interface=ANY, percent=37, delay_ms=735)
 CHANGES = (_RULE, _QDISC)
 ANSWERS: Answers = {
     LINKS: _simulated_links,

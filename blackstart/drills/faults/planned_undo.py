@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.restore.roles import find_role_conflict
 from blackstart.drills.faults.restore.status import describe_unrestored, read_statuses
-from blackstart.drills.faults.restore.steps import RestoreService, restore_steps, unwrap
+from blackstart.drills.faults.restore.steps import RestoreServiceStep, restore_steps, unwrap
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.faults.undo import START_BOUND_S, UndoStep
@@ -23,8 +23,8 @@ SETTLE_S = paced(60.0)
 
 
 @dataclass(frozen=True, slots=True)
-class PlannedUndoReverter:
-    """The ``Reverter`` for every fault whose plan lists its undo actions."""
+class UndoStepReverter:
+    """The ``FaultReverterProtocol`` for every fault whose plan lists its undo actions."""
 
     def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Run every undo action; a failure does not stop the next one.
@@ -33,12 +33,12 @@ class PlannedUndoReverter:
         """
         run_undo_actions(site, plan, plan.undo)
 
-    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm each undo action, waiting 60 s, or longer while one is still in progress."""
         waiting = plan.undo
         end = site.clock.monotonic() + START_BOUND_S
 
-        def check_undone() -> Confirmation:
+        def check_undone() -> FaultConfirmation:
             nonlocal waiting
             waiting = tuple(
                 a for a in plan.undo if not self._test_succeeds(site, plan, a.proof(), a)
@@ -48,7 +48,7 @@ class PlannedUndoReverter:
                 run_undo_actions(site, plan, restore_steps(waiting))
             kinds = ", ".join(unwrap(action).kind for action in waiting or plan.undo)
             state = f"undo not confirmed after {SETTLE_S:.0f} s" if waiting else "undo confirmed"
-            return Confirmation(not waiting, f"{undo_host(plan)}: {state}: {kinds}")
+            return FaultConfirmation(not waiting, f"{undo_host(plan)}: {state}: {kinds}")
 
         while not (proof := poll_until_proven(site, check_undone, bound_s=SETTLE_S)).holds:
             if site.clock.monotonic() >= end or not self._is_undo_in_progress(site, plan, waiting):
@@ -57,7 +57,7 @@ class PlannedUndoReverter:
         with suppress(DriverError):
             if reason := describe_unrestored(site, host, services):
                 start = f"{host}:" if len(services) == len(waiting) else f"{proof.detail};"
-                return Confirmation(False, f"{start} {reason}")
+                return FaultConfirmation(False, f"{start} {reason}")
         return proof
 
     def _is_undo_in_progress(
@@ -114,7 +114,7 @@ def run_undo_actions(site: SiteDrivers, plan: FaultPlan, actions: Iterable[UndoS
 
 def _command(site: SiteDrivers, host: str, action: UndoStep) -> str:
     """Return the command of an action; it starts a former primary only if that is safe now."""
-    if isinstance(action, RestoreService) and action.roles:
+    if isinstance(action, RestoreServiceStep) and action.roles:
         (status,) = read_statuses(site, host, [action])
         if status.state == "down" and find_role_conflict(site, action.roles) is None:
             return action.start_command()

@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from functools import partial
 
 from blackstart.drills.faults.base import (
-    Confirmation,
+    FaultConfirmation,
     FaultPlan,
-    FinalConfirmation,
-    Reversibility,
+    FaultReversibility,
+    FinalFaultConfirmation,
     poll_until_proven,
 )
 from blackstart.drills.faults.cold_start import manual_power_on_command, nodes_storage_last
@@ -96,7 +96,7 @@ class PowerSequenceFault:
         return FaultPlan(
             fault=self.name,
             target=self.target,
-            reversibility=Reversibility.REVERSIBLE,
+            reversibility=FaultReversibility.REVERSIBLE,
             blast_radius=(*machines, *inventory.guests, *mounts),
             manual_undo_commands=tuple(
                 manual_power_on_command(inventory, host) for host in reversed(machines)
@@ -122,38 +122,38 @@ class PowerSequenceFault:
         """Send the whole outage sequence to the UPS."""
         _rack_ups(site).start_outage(PowerSequenceRequest.model_validate(plan.parameters["order"]))
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Wait until the sequence has ended, and check that every step ran and NUT reacted.
 
         A machine that stays off is a valid result, even if the site never reached a steady state.
         """
 
-        def check_sequence_ended() -> Confirmation:
+        def check_sequence_ended() -> FaultConfirmation:
             course = _rack_ups(site).outage_progress()
             if course.phase == "playing":
-                return Confirmation(False, _format_state_changes(course))
+                return FaultConfirmation(False, _format_state_changes(course))
             if course.unplayed:
                 missed = f"the step '{course.unplayed[0]}' never happened"
-                return FinalConfirmation(False, f"{missed}; {_format_state_changes(course)}")
+                return FinalFaultConfirmation(False, f"{missed}; {_format_state_changes(course)}")
             if not course.ended:
-                return FinalConfirmation(False, "the UPS has no record of the outage sequence")
+                return FinalFaultConfirmation(False, "the UPS has no record of the outage sequence")
             story = "; ".join(filter(None, [_format_state_changes(course), course.trouble]))
             if course.machines_cut_without_shutdown and not course.lost:
                 silent = ", ".join(course.machines_cut_without_shutdown)
-                return FinalConfirmation(
+                return FinalFaultConfirmation(
                     False, f"{silent} lost power before any shutdown began; {story}"
                 )
-            return FinalConfirmation(bool(course.lost) or not course.trouble, story)
+            return FinalFaultConfirmation(bool(course.lost) or not course.trouble, story)
 
         bound_s = plan.parameters["order"]["bound_s"] + ANSWER_S
         late = f"the outage sequence did not finish within {bound_s:.0f} s"
         return poll_until_proven(site, check_sequence_ended, bound_s=bound_s, otherwise=late)
 
-    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Always succeed, because a finished sequence cannot be reverted early."""
-        return Confirmation(True, "the outage sequence ran to its end")
+        return FaultConfirmation(True, "the outage sequence ran to its end")
 
-    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Check that every machine came back by itself, and compare that with the prediction."""
         course = _rack_ups(site).outage_progress()
         lost = course.lost
@@ -167,8 +167,8 @@ class PowerSequenceFault:
                 f"; lost power before shutting down: {', '.join(course.machines_cut_before_halt)}"
             )
         if lost:
-            return Confirmation(False, f"{', '.join(sorted(lost))} stayed off ({score})")
-        return Confirmation(True, f"every machine came back by itself ({score})")
+            return FaultConfirmation(False, f"{', '.join(sorted(lost))} stayed off ({score})")
+        return FaultConfirmation(True, f"every machine came back by itself ({score})")
 
     def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """End the sequence; the UPS clears a forced shutdown and switches on any machine that is
@@ -176,14 +176,14 @@ class PowerSequenceFault:
         """
         _rack_ups(site).end_outage()
 
-    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Wait until the UPS is idle and on mains power, and every machine has finished booting."""
         booted: set[str] = set()
 
-        def check_power_restored() -> Confirmation:
+        def check_power_restored() -> FaultConfirmation:
             course = _rack_ups(site).outage_progress()
             if course.phase != "idle":
-                return Confirmation(False, f"the UPS is {course.phase}")
+                return FaultConfirmation(False, f"the UPS is {course.phase}")
             for host in (it for it in plan.nodes_down if it not in booted):
                 if not (seen := _wait_for_boot(site, host)).holds:
                     return seen
@@ -191,10 +191,12 @@ class PowerSequenceFault:
             for supply in site.inventory.supplies.values():
                 status = site.circumstances.ups_status(supply.host, supply.name)
                 if advice_for(status.value or ""):
-                    return Confirmation(False, f"{status.source}: {status.value or status.error}")
+                    return FaultConfirmation(
+                        False, f"{status.source}: {status.value or status.error}"
+                    )
             helped = ", ".join(course.switched_on)
             by_hand = f"; had to be switched on afterwards: {helped}" if helped else ""
-            return Confirmation(
+            return FaultConfirmation(
                 True, f"the UPS is on mains power, and every machine has booted{by_hand}"
             )
 
@@ -203,10 +205,12 @@ class PowerSequenceFault:
         return poll_until_proven(site, check_power_restored, bound_s=bound_s, otherwise=late)
 
 
-def _wait_for_boot(site: SiteDrivers, host: str) -> Confirmation:
-    def check_boot_finished() -> Confirmation:
+def _wait_for_boot(site: SiteDrivers, host: str) -> FaultConfirmation:
+    def check_boot_finished() -> FaultConfirmation:
         seen = read_boot(site, host)
-        return Confirmation(seen.has_finished_booting, f"{host}: systemd state is {seen.state}")
+        return FaultConfirmation(
+            seen.has_finished_booting, f"{host}: systemd state is {seen.state}"
+        )
 
     return poll_until_proven(site, check_boot_finished, bound_s=ANSWER_S, host=host)
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.boot_state import try_read_boot
-from blackstart.drills.faults.outlets import MAINS_KINDS, Outlet
+from blackstart.drills.faults.outlets import MAINS_KINDS, PowerOutletState
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -25,8 +25,8 @@ TIMER_GRACE_S = paced(15.0)
 
 
 @dataclass(frozen=True, slots=True)
-class PowerCutConfirmation(Confirmation):
-    """The ``Confirmation`` of a power cut that was made with power switches.
+class PowerCutConfirmation(FaultConfirmation):
+    """The ``FaultConfirmation`` of a power cut that was made with power switches.
 
     ``off_s`` is the measured time without power, which does not count against recovery budgets.
     ``reason`` is the judgement to record if the cut did harm, or if a plug may stay off after a
@@ -48,7 +48,7 @@ class OutletCutObserver:
 
     site: SiteDrivers
     plan: FaultPlan
-    outlets: Sequence[Outlet]
+    outlets: Sequence[PowerOutletState]
     started_at: float
     incomplete: str = ""
     boot_ids: dict[str, str] = field(default_factory=dict)
@@ -118,7 +118,7 @@ class OutletCutObserver:
                 outlet.timer_failed = True
                 outlet.try_switch_on(self._now)
 
-    def _read_target(self, outlet: Outlet) -> None:
+    def _read_target(self, outlet: PowerOutletState) -> None:
         is_early = self._now < outlet.due_at
         if outlet.node in self.boot_ids or (is_early and not outlet.is_manual):
             return

@@ -12,10 +12,10 @@ from dataclasses import dataclass, field, replace
 from typing import Self
 
 from blackstart.drills.faults.base import (
-    Confirmation,
+    FaultConfirmation,
     FaultPlan,
-    FinalConfirmation,
-    Reversibility,
+    FaultReversibility,
+    FinalFaultConfirmation,
     UnobservedFaultResult,
     manual_command,
     poll_until_proven,
@@ -28,7 +28,7 @@ from blackstart.drills.faults.boot_state import (
     read_boot,
 )
 from blackstart.drills.faults.outlets import add_switches, uses_switches
-from blackstart.drills.faults.switched_cut import SwitchedPowerCut
+from blackstart.drills.faults.switched_cut import OutletPowerCutter
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.switches.base import CYCLE_S
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
@@ -41,7 +41,7 @@ __all__ = [
     "COMMAND_TIMEOUT_S",
     "LOOK",
     "BootStatus",
-    "Reboot",
+    "RebootFault",
     "has_booted",
     "power_cut",
     "read_boot",
@@ -67,14 +67,14 @@ def has_booted(site: SiteDrivers, node: str) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Reboot:
+class RebootFault:
     """A reboot of the node ``target``: through systemd or, with ``power_cut``, by a power cut."""
 
     target: str
     power_cut: bool = False
     off_s: float = CYCLE_S
-    _switched: SwitchedPowerCut = field(
-        default_factory=SwitchedPowerCut, init=False, repr=False, compare=False
+    _switched: OutletPowerCutter = field(
+        default_factory=OutletPowerCutter, init=False, repr=False, compare=False
     )
 
     @property
@@ -102,7 +102,7 @@ class Reboot:
         plan = FaultPlan(
             fault=self.name,
             target=self.target,
-            reversibility=Reversibility.SELF_HEALING,
+            reversibility=FaultReversibility.SELF_HEALING,
             blast_radius=(self.target, *site.inventory.guests_of(self.target)),
             manual_undo_commands=(inspect, switch_on),
             needs_out_of_band=self.power_cut,
@@ -135,7 +135,7 @@ class Reboot:
         if not result.ok:
             raise Rejected(f"{self.target}: {command!r} failed: {result.stderr.strip()}")
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Wait for a new boot ID, within the node's boot budget.
 
         The wait ends early if the node still has the old ID after 30 s and is not shutting down.
@@ -145,20 +145,20 @@ class Reboot:
         before = plan.state_before["boot_id"]
         began = site.clock.monotonic()
 
-        def check_rebooted() -> Confirmation:
+        def check_rebooted() -> FaultConfirmation:
             try:
                 now = read_boot(site, self.target)
             except DriverError as error:
                 raise Unreachable(f"the node does not respond: {error}") from error
             if now.boot_id != before:
-                return Confirmation(True, f"boot ID {before} became {now.boot_id}")
+                return FaultConfirmation(True, f"boot ID {before} became {now.boot_id}")
             if now.state != "stopping" and site.clock.monotonic() - began > BITE_WINDOW_S:
-                return FinalConfirmation(
+                return FinalFaultConfirmation(
                     False,
                     f"{self.target} is still running with boot ID {before} "
                     f"{BITE_WINDOW_S:.0f} s after the {self.name}",
                 )
-            return Confirmation(False, "the node is still shutting down")
+            return FaultConfirmation(False, "the node is still shutting down")
 
         timeout_s = float(plan.parameters["boot_budget_s"])
         late = f"{self.target} was not seen to boot again within {timeout_s:.0f} s"
@@ -177,7 +177,7 @@ class Reboot:
         if uses_switches(plan):
             self._switched.revert(site, plan)
 
-    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Wait until the node responds and has finished booting, within its boot budget.
 
         If the boot ID is unchanged, the node must stay up for 30 s to count as restored. A shutdown
@@ -188,17 +188,19 @@ class Reboot:
         timeout_s = float(plan.parameters["boot_budget_s"])
         began = site.clock.monotonic()
 
-        def check_booted() -> Confirmation:
+        def check_booted() -> FaultConfirmation:
             now = read_boot(site, self.target)
             if now.boot_id != plan.state_before.get("boot_id"):
                 if now.has_finished_booting:
-                    return Confirmation(True, f"{self.target} has finished booting: {now.state}")
-                return Confirmation(False, f"systemd reports {now.state}")
+                    return FaultConfirmation(
+                        True, f"{self.target} has finished booting: {now.state}"
+                    )
+                return FaultConfirmation(False, f"systemd reports {now.state}")
             if now.has_finished_booting and site.clock.monotonic() - began > BITE_WINDOW_S:
-                return Confirmation(
+                return FaultConfirmation(
                     True, f"{self.target} was not rebooted and is still up: {now.state}"
                 )
-            return Confirmation(
+            return FaultConfirmation(
                 False, f"systemd reports {now.state}, and the boot ID has not changed"
             )
 
@@ -208,11 +210,11 @@ class Reboot:
         )
 
 
-def reboot(node: str) -> Reboot:
+def reboot(node: str) -> RebootFault:
     """Reboot a node gracefully."""
-    return Reboot(node)
+    return RebootFault(node)
 
 
-def power_cut(node: str) -> Reboot:
+def power_cut(node: str) -> RebootFault:
     """Cut and restore a node's power, through its power switch or its BMC."""
-    return Reboot(node, power_cut=True)
+    return RebootFault(node, power_cut=True)

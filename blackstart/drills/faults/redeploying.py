@@ -22,7 +22,7 @@ from ruamel.yaml.error import YAMLError
 
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
-from blackstart.model.faults.undo import RedeployComposeProject
+from blackstart.model.faults.undo import RedeployComposeProjectStep
 from blackstart.model.hosts.docker import compose_inspect_script
 from blackstart.model.site.inventory import ComposeProject
 from blackstart.model.values.text import join_first
@@ -238,7 +238,7 @@ _LOCAL_PULL_POLICIES = ("missing", "if_not_present", "never")
 """The values of ``pull_policy`` with which ``compose up`` uses an image that the host has."""
 
 
-def compose_config_command(again: RedeployComposeProject) -> str:
+def compose_config_command(again: RedeployComposeProjectStep) -> str:
     """Return the command that prints the project's resolved definition, or fails if invalid.
 
     Compose 1 has no JSON output, and includes services with a profile by default.
@@ -250,7 +250,7 @@ def compose_config_command(again: RedeployComposeProject) -> str:
 
 def plan_redeployment(
     site: SiteDrivers, name: str, declared: ComposeProject
-) -> RedeployComposeProject:
+) -> RedeployComposeProjectStep:
     """Return the action that redeploys a declared project as it runs now, with its data.
 
     Raises ``Rejected``, with a fix, if the project is not running, is ambiguous, cannot be
@@ -302,7 +302,7 @@ def _find_project_containers(
 
 def _redeploy_from_labels(
     name: str, declared: ComposeProject, containers: tuple[InspectedContainer, ...]
-) -> RedeployComposeProject:
+) -> RedeployComposeProjectStep:
     """Build the redeploy action from the Compose labels of the running containers."""
     first = next(item for item in containers if item.running)
     directory = first.label("project.working_dir")
@@ -313,7 +313,7 @@ def _redeploy_from_labels(
 
     services = dict.fromkeys(item.service for item in containers if item.running)
     try:
-        return RedeployComposeProject(
+        return RedeployComposeProjectStep(
             guest=declared.guest,
             directory=directory,
             services=tuple(sorted(services)),
@@ -331,8 +331,8 @@ def _redeploy_from_labels(
 
 
 def _read_definition(
-    site: SiteDrivers, name: str, again: RedeployComposeProject
-) -> tuple[RedeployComposeProject, Mapping[str, Any]]:
+    site: SiteDrivers, name: str, again: RedeployComposeProjectStep
+) -> tuple[RedeployComposeProjectStep, Mapping[str, Any]]:
     """Return the redeploy action adapted to the host's Compose version, and its definition."""
     result = site.runner.run(again.guest, compose_config_command(again), timeout_s=LOOK_TIMEOUT_S)
     if not result.ok and site.runner.run(again.guest, ONLY_FIRST, timeout_s=LOOK_TIMEOUT_S).ok:
@@ -356,13 +356,13 @@ def _read_definition(
     return again, definition if isinstance(definition, dict) else {}
 
 
-def _parse_definition(again: RedeployComposeProject, text: str) -> Any:
+def _parse_definition(again: RedeployComposeProjectStep, text: str) -> Any:
     return YAML(typ="safe", pure=True).load(text) if "-" in again.program else json.loads(text)
 
 
 def _require_same_definition(
     name: str,
-    again: RedeployComposeProject,
+    again: RedeployComposeProjectStep,
     containers: tuple[InspectedContainer, ...],
     definition: Mapping[str, Any],
 ) -> None:
@@ -408,7 +408,7 @@ def image_ids_command(images: Iterable[str]) -> str:
 def _require_same_images(
     site: SiteDrivers,
     name: str,
-    again: RedeployComposeProject,
+    again: RedeployComposeProjectStep,
     containers: tuple[InspectedContainer, ...],
     services: Mapping[str, Any],
 ) -> None:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.errors import Rejected
-from blackstart.model.faults.undo import StartGuest
+from blackstart.model.faults.undo import StartGuestStep
 from blackstart.model.hypervisors.guest_ids import hypervisor_of
 from blackstart.model.hypervisors.guest_network import nic_macs
 from blackstart.model.hypervisors.guest_tools import TOOLS, GuestId, Tool
@@ -42,9 +42,9 @@ class RunningGuest:
         return self.ids[0]
 
     @property
-    def start(self) -> StartGuest:
+    def start(self) -> StartGuestStep:
         """The undo action that starts this guest again."""
-        return StartGuest(vmid=self.id, tool=self.tool, mac=next(iter(self.cards), None))
+        return StartGuestStep(vmid=self.id, tool=self.tool, mac=next(iter(self.cards), None))
 
 
 def running_guests(site: SiteDrivers, node: str) -> tuple[RunningGuest, ...]:

@@ -11,10 +11,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from blackstart.drills.faults.base import (
-    Confirmation,
+    FaultConfirmation,
     FaultPlan,
-    FinalConfirmation,
-    Reversibility,
+    FaultReversibility,
+    FinalFaultConfirmation,
     poll_until_proven,
 )
 from blackstart.drills.faults.daemons import (
@@ -33,7 +33,7 @@ from blackstart.drills.faults.units import (
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.libvirt.hooks import require_guests_survive_restart
 from blackstart.errors import Rejected
-from blackstart.model.faults.changes import RestartUnit, StopUnit
+from blackstart.model.faults.changes import RestartUnitStep, StopUnitStep
 from blackstart.model.faults.steps import FaultStep
 from blackstart.model.hosts.service_units import (
     DHCP_SERVER_UNITS,
@@ -59,13 +59,13 @@ TWIN_START_S = paced(900.0)
 
 
 @dataclass(frozen=True)
-class ServiceRestart(ServiceFault):
+class ServiceRestartFault(ServiceFault):
     """Restart the service of the first of ``units`` that is active on ``target``."""
 
     target: str
     units: tuple[str, ...]
     name: str = "service-restart"
-    reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
+    reversibility: FaultReversibility = field(default=FaultReversibility.SELF_HEALING, init=False)
 
     def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return a step for each unit. Raises ``Rejected`` as ``find_service_units`` does.
@@ -75,7 +75,9 @@ class ServiceRestart(ServiceFault):
         """
         units = find_service_units(site, self.target, self.units)
         left_to_maas = (*MAAS_DHCP, MAAS_AGENT) if len(units) > 1 else ()
-        return tuple((StopUnit if it in left_to_maas else RestartUnit)(unit=it) for it in units)
+        return tuple(
+            (StopUnitStep if it in left_to_maas else RestartUnitStep)(unit=it) for it in units
+        )
 
     def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Record the service's units, and the invocation or process ids of its daemons."""
@@ -89,29 +91,29 @@ class ServiceRestart(ServiceFault):
         now = read_daemons(site, self.target, plan.state_before["units"])
         return {name: now.get(name, DaemonState()) for name in plan.state_before["daemons"]}
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 180 s that no daemon still has its old process."""
         before = plan.state_before["daemons"]
 
-        def check_ended() -> Confirmation:
+        def check_ended() -> FaultConfirmation:
             now = self._read_daemons(site, plan)
             if old := [name for name, it in now.items() if it.still_runs_as(before[name])]:
-                return Confirmation(False, f"the old process still runs for {', '.join(old)}")
-            return Confirmation(
+                return FaultConfirmation(False, f"the old process still runs for {', '.join(old)}")
+            return FaultConfirmation(
                 True, f"{self.target}: the old process has ended for {', '.join(now)}"
             )
 
         late = f"{self.target}: the service did not restart within {END_S:.0f} s"
         return poll_until_proven(site, check_ended, bound_s=END_S, host=self.target, otherwise=late)
 
-    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that every daemon runs again, or report those that do not with their errors."""
         began_at = site.clock.monotonic()
         steady_s = MAAS_STEADY_S if len(plan.state_before["daemons"]) > 1 else 0.0
         last: dict[str, DaemonState] = {}
         changed_at, failed_at = began_at, dict[str, float]()
 
-        def check_running() -> Confirmation:
+        def check_running() -> FaultConfirmation:
             nonlocal last, changed_at
             daemons, now = self._read_daemons(site, plan), site.clock.monotonic()
             if daemons != last:
@@ -121,14 +123,16 @@ class ServiceRestart(ServiceFault):
             failed_since = min((failed_at.setdefault(name, now) for name in failed), default=now)
             down = [f"{name} is {it.state}" for name, it in daemons.items() if it.state != "active"]
             if down:
-                return (FinalConfirmation if now - failed_since >= FAILED_S else Confirmation)(
-                    False, ", ".join(down)
-                )
+                return (
+                    FinalFaultConfirmation if now - failed_since >= FAILED_S else FaultConfirmation
+                )(False, ", ".join(down))
             if now - changed_at < steady_s:
-                return Confirmation(
+                return FaultConfirmation(
                     False, f"the daemons have not yet run together for {steady_s:.0f} s"
                 )
-            return Confirmation(True, f"{self.target}: a new process runs for {', '.join(daemons)}")
+            return FaultConfirmation(
+                True, f"{self.target}: a new process runs for {', '.join(daemons)}"
+            )
 
         bound_s = self._start_timeout_s(site) + steady_s
         proof = poll_until_proven(site, check_running, bound_s=bound_s, host=self.target)
@@ -136,7 +140,9 @@ class ServiceRestart(ServiceFault):
             return proof
         waited_s = site.clock.monotonic() - began_at
         causes = self._find_causes(site, plan, last, waited_s + END_S)
-        return Confirmation(False, "; ".join([f"after {waited_s:.0f} s, {proof.detail}", *causes]))
+        return FaultConfirmation(
+            False, "; ".join([f"after {waited_s:.0f} s, {proof.detail}", *causes])
+        )
 
     def _start_timeout_s(self, site: SiteDrivers) -> float:
         """Return the longest budget of the target and of the services on it."""
@@ -197,9 +203,9 @@ def first_restartable_unit(site: SiteDrivers, host: str, units: tuple[str, ...])
     return unit
 
 
-def restart_service(host: str, *units: str) -> ServiceRestart:
+def restart_service(host: str, *units: str) -> ServiceRestartFault:
     """Restart a service on a node or guest: the first of ``units`` that is active there.
 
     With ``*MAAS_UNITS``, every daemon of MAAS on that host is restarted.
     """
-    return ServiceRestart(host, full_unit_names(units))
+    return ServiceRestartFault(host, full_unit_names(units))

@@ -27,7 +27,7 @@ class ServiceFault(HostFault):
         return with_side_effects(site, super().plan(site))
 
 
-class OneServiceFault(ServiceFault):
+class SingleServiceFault(ServiceFault):
     """Declares its service in the plan, for the guards ``consent`` and ``out-of-band``."""
 
     @property

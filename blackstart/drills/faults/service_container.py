@@ -12,15 +12,20 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan, Reversibility, poll_until_proven
+from blackstart.drills.faults.base import (
+    FaultConfirmation,
+    FaultPlan,
+    FaultReversibility,
+    poll_until_proven,
+)
 from blackstart.drills.faults.container_steps import (
-    KillContainer,
-    RestartContainer,
-    StopContainer,
+    KillContainerStep,
+    RestartContainerStep,
+    StopContainerStep,
     inspect_command,
 )
 from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
-from blackstart.drills.faults.service_base import OneServiceFault
+from blackstart.drills.faults.service_base import SingleServiceFault
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.service_target import ServiceTarget
@@ -46,7 +51,7 @@ class _ContainerState:
 
 
 @dataclass(frozen=True)
-class _ContainerFault(OneServiceFault):
+class _ContainerFault(SingleServiceFault):
     target: str
     container: str
 
@@ -92,14 +97,14 @@ class _ContainerFault(OneServiceFault):
         timeout_s = plan.state_before["stop_s"] + CHANGE_TIMEOUT_S
         run_guarded(site, plan, change.command(), change.kind, timeout_s=timeout_s)
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 30 s that the container's old process has ended."""
 
-        def check_ended() -> Confirmation:
+        def check_ended() -> FaultConfirmation:
             state, name = self.read_state(site), f"{self.target}: the container {self.container}"
             if state.started_at != plan.state_before["started_at"]:
-                return Confirmation(True, f"{name} has a new process")
-            return Confirmation(state.status != "running", f"{name} is {state.status}")
+                return FaultConfirmation(True, f"{name} has a new process")
+            return FaultConfirmation(state.status != "running", f"{name} is {state.status}")
 
         return poll_until_proven(site, check_ended, bound_s=EFFECT_S, host=self.target)
 
@@ -107,20 +112,20 @@ class _ContainerFault(OneServiceFault):
 @dataclass(frozen=True)
 class _SelfHealingContainerFault(_ContainerFault):
     within_s: float
-    reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
+    reversibility: FaultReversibility = field(default=FaultReversibility.SELF_HEALING, init=False)
 
-    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the container runs again before the undo would start it."""
 
-        def check_running() -> Confirmation:
+        def check_running() -> FaultConfirmation:
             state, name = self.read_state(site), f"the container {self.container}"
             if state.status == "running":
-                return Confirmation(True, f"{self.target}: {name} runs again")
+                return FaultConfirmation(True, f"{self.target}: {name} runs again")
             if state.policy not in ("", "no"):
-                return Confirmation(
+                return FaultConfirmation(
                     False, f"{name} is {state.status}; see: docker logs {self.container}"
                 )
-            return Confirmation(
+            return FaultConfirmation(
                 False,
                 f"{name} is {state.status}, and has no restart policy; set `restart:` in its "
                 f"Compose file, or run: docker update --restart unless-stopped {self.container}",
@@ -134,37 +139,37 @@ class _SelfHealingContainerFault(_ContainerFault):
 
 
 @dataclass(frozen=True)
-class ContainerRestart(_SelfHealingContainerFault):
+class ContainerRestartFault(_SelfHealingContainerFault):
     """Restart a container on ``target``."""
 
     name: str = "service-restart"
 
     def change(self) -> FaultStep:
-        return RestartContainer(container=self.container)
+        return RestartContainerStep(container=self.container)
 
 
 @dataclass(frozen=True)
-class ContainerKill(_SelfHealingContainerFault):
+class ContainerKillFault(_SelfHealingContainerFault):
     """Kill a container on ``target``; it must run again within ``within_s``."""
 
     name: str = "service-kill"
 
     def change(self) -> FaultStep:
-        return KillContainer(container=self.container)
+        return KillContainerStep(container=self.container)
 
 
 @dataclass(frozen=True)
-class ContainerStop(_ContainerFault):
+class ContainerStopFault(_ContainerFault):
     """Stop a container on ``target``, and keep it down."""
 
     name: str = "service-stop"
 
     def change(self) -> FaultStep:
-        return StopContainer(container=self.container)
+        return StopContainerStep(container=self.container)
 
-    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that nothing has started the container again."""
         state, name = self.read_state(site), f"the container {self.container}"
         if state.status == "running" or state.started_at != plan.state_before["started_at"]:
-            return Confirmation(False, f"{self.target}: something else restarted {name}")
-        return Confirmation(True, f"{self.target}: {name} is {state.status}")
+            return FaultConfirmation(False, f"{self.target}: something else restarted {name}")
+        return FaultConfirmation(True, f"{self.target}: {name} is {state.status}")

@@ -10,10 +10,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan, Reversibility, poll_until_proven
+from blackstart.drills.faults.base import (
+    FaultConfirmation,
+    FaultPlan,
+    FaultReversibility,
+    poll_until_proven,
+)
 from blackstart.drills.faults.service import first_restartable_unit
 from blackstart.drills.faults.service_base import ServiceFault
-from blackstart.drills.faults.unit_steps import UnitChainChange, kill_command
+from blackstart.drills.faults.unit_steps import SystemdUnitFaultStep, kill_command
 from blackstart.drills.faults.units import (
     find_dependent_units,
     full_unit_names,
@@ -29,7 +34,7 @@ from blackstart.pace import paced
 EFFECT_S = paced(30.0)
 
 
-class KillMainProcess(UnitChainChange):
+class KillMainProcessStep(SystemdUnitFaultStep):
     """Send SIGKILL to the main process of a unit."""
 
     kind: Literal["kill-main-process"] = "kill-main-process"
@@ -48,40 +53,40 @@ class KillMainProcess(UnitChainChange):
 
 
 @dataclass(frozen=True)
-class ServiceKill(ServiceFault):
+class ServiceKillFault(ServiceFault):
     """Kill the first active one of ``units`` on ``target``; it must restart within ``within_s``."""
 
     target: str
     units: tuple[str, ...]
     within_s: float
     name: str = "service-kill"
-    reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
+    reversibility: FaultReversibility = field(default=FaultReversibility.SELF_HEALING, init=False)
 
     def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the kill step. Raises ``Rejected`` if the unit could not be stopped safely."""
         chain = find_dependent_units(
             site, self.target, first_restartable_unit(site, self.target, self.units)
         )
-        return (KillMainProcess(unit=chain.unit, along=chain.along),)
+        return (KillMainProcessStep(unit=chain.unit, along=chain.along),)
 
     def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Record the active unit and its invocation id."""
         unit = first_restartable_unit(site, self.target, self.units)
         return {"unit": unit, "invocation": read_invocation_id(site, self.target, unit)}
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 30 s that the unit is down or has a new invocation id."""
         unit, before = str(plan.state_before["unit"]), str(plan.state_before["invocation"])
 
-        def check_process_died() -> Confirmation:
+        def check_process_died() -> FaultConfirmation:
             state = read_unit_states(site, self.target, [unit])[unit].state
             if state not in ("active", "reloading"):
-                return Confirmation(True, f"{self.target}: {unit} was killed, and is {state}")
+                return FaultConfirmation(True, f"{self.target}: {unit} was killed, and is {state}")
             if read_invocation_id(site, self.target, unit) != before:
-                return Confirmation(
+                return FaultConfirmation(
                     True, f"{self.target}: {unit} was killed and has already restarted"
                 )
-            return Confirmation(
+            return FaultConfirmation(
                 False, f"{unit} is still running with the same invocation id, {before}"
             )
 
@@ -90,16 +95,18 @@ class ServiceKill(ServiceFault):
             site, check_process_died, bound_s=EFFECT_S, host=self.target, otherwise=late
         )
 
-    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the unit and its dependents are active again before the undo runs."""
         (change,) = plan.parameters["changes"]
         units = [change["unit"], *change["along"]]
 
-        def check_active_again() -> Confirmation:
+        def check_active_again() -> FaultConfirmation:
             states = read_unit_states(site, self.target, units).values()
             if down := [f"{it.name} is {it.state}" for it in states if it.state != "active"]:
-                return Confirmation(False, f"{', '.join(down)}; see Restart= in systemd.service(5)")
-            return Confirmation(True, f"{self.target}: {units[0]} came back by itself")
+                return FaultConfirmation(
+                    False, f"{', '.join(down)}; see Restart= in systemd.service(5)"
+                )
+            return FaultConfirmation(True, f"{self.target}: {units[0]} came back by itself")
 
         bound_s = paced(self.within_s)
         late = f"{self.target}, {bound_s:.0f} s after the service was killed"
@@ -108,13 +115,13 @@ class ServiceKill(ServiceFault):
         )
 
 
-def kill_service(host: str, *units: str, within_s: float = 60) -> ServiceKill:
+def kill_service(host: str, *units: str, within_s: float = 60) -> ServiceKillFault:
     """Kill the main process of the first active one of ``units``; it must restart by itself.
 
     ``within_s`` is the time allowed for that. Raises ``ScenarioError`` unless it is positive.
     """
     check_time_allowed(within_s)
-    return ServiceKill(host, full_unit_names(units), within_s)
+    return ServiceKillFault(host, full_unit_names(units), within_s)
 
 
 def check_time_allowed(within_s: float) -> None:
@@ -123,4 +130,4 @@ def check_time_allowed(within_s: float) -> None:
         raise scenario_error(f"within_s={within_s!r}: write a number of seconds, such as 60")
 
 
-CHANGES = (KillMainProcess(unit="example.service"),)
+CHANGES = (KillMainProcessStep(unit="example.service"),)

@@ -16,12 +16,12 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from blackstart.drills.faults.service_reference import SafeName
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Rejected
 from blackstart.model.faults.service_target import ServiceKind
 from blackstart.pace import paced
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 READ_TIMEOUT_S = paced(60.0)
 TICKS_PER_S = 100
 LONG_LIVED_S = 60

@@ -9,10 +9,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.service import BITE_S, find_service_units
 from blackstart.drills.faults.service_base import ServiceFault
-from blackstart.drills.faults.unit_hold import LIST_EDITED_UNITS, AllowUnitStart, BlockUnitStart
+from blackstart.drills.faults.unit_hold import (
+    LIST_EDITED_UNITS,
+    AllowUnitStartStep,
+    BlockUnitStartStep,
+)
 from blackstart.drills.faults.units import (
     STOPPED,
     full_unit_names,
@@ -25,7 +29,7 @@ from blackstart.observe.hoststate.changes import join_first_names
 
 
 @dataclass(frozen=True)
-class ServiceStop(ServiceFault):
+class ServiceStopFault(ServiceFault):
     """Stop the first active one of ``units`` on ``target``, and the units that trigger it."""
 
     target: str
@@ -43,7 +47,7 @@ class ServiceStop(ServiceFault):
         stops = (step for unit in units for step in stop_steps_for_unit(site, self.target, unit))
         main = [unit for unit in units if unit in self.units]
         held = [] if self._edited_units(site) else main
-        return (*dict.fromkeys(stops), *(BlockUnitStart(unit=unit) for unit in held))
+        return (*dict.fromkeys(stops), *(BlockUnitStartStep(unit=unit) for unit in held))
 
     def _edited_units(self, site: SiteDrivers) -> list[str]:
         return self.read(site, LIST_EDITED_UNITS).split()
@@ -51,7 +55,7 @@ class ServiceStop(ServiceFault):
     def plan(self, site: SiteDrivers) -> FaultPlan:
         """Plan the stop, with a notice if the service cannot be held down."""
         plan = super().plan(site)
-        if any(isinstance(action, AllowUnitStart) for action in plan.undo):
+        if any(isinstance(action, AllowUnitStartStep) for action in plan.undo):
             return plan
         notice = (
             "the service is not protected from being started again, because that would load the "
@@ -61,27 +65,29 @@ class ServiceStop(ServiceFault):
         notices = [*plan.parameters.get("notices", ()), notice]
         return replace(plan, parameters={**plan.parameters, "notices": notices})
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 90 s that systemd reports all the units as stopped."""
 
-        def all_stopped() -> Confirmation:
+        def all_stopped() -> FaultConfirmation:
             running, states = self._read_unit_states(site, plan)
             if running:
-                return Confirmation(False, f"still running: {', '.join(running)}")
-            return Confirmation(True, f"{self.target}: {states}")
+                return FaultConfirmation(False, f"still running: {', '.join(running)}")
+            return FaultConfirmation(True, f"{self.target}: {states}")
 
         late = f"{self.target}: the service did not stop within {BITE_S:.0f} s"
         return poll_until_proven(
             site, all_stopped, bound_s=BITE_S, host=self.target, otherwise=late
         )
 
-    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that none of the units has been started again."""
         running, stopped = self._read_unit_states(site, plan)
         if running:
             restarted = f"{self.target}: something else restarted {', '.join(running)}"
-            return Confirmation(False, "; ".join([restarted, *plan.parameters.get("notices", ())]))
-        return Confirmation(True, f"{self.target}: {stopped}")
+            return FaultConfirmation(
+                False, "; ".join([restarted, *plan.parameters.get("notices", ())])
+            )
+        return FaultConfirmation(True, f"{self.target}: {stopped}")
 
     def _read_unit_states(self, site: SiteDrivers, plan: FaultPlan) -> tuple[list[str], str]:
         """Return the units that are not stopped, and a description of all units' states.
@@ -95,6 +101,6 @@ class ServiceStop(ServiceFault):
         return running, said
 
 
-def stop_service(host: str, *units: str) -> ServiceStop:
+def stop_service(host: str, *units: str) -> ServiceStopFault:
     """Stop a service on a node or guest: the first of ``units`` that is active there."""
-    return ServiceStop(host, full_unit_names(units))
+    return ServiceStopFault(host, full_unit_names(units))

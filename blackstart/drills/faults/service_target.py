@@ -10,18 +10,18 @@ import re
 from blackstart.drills.faults.base import Fault
 from blackstart.drills.faults.container_steps import (
     CONTAINER_NAME,
-    KillContainer,
-    RestartContainer,
-    StopContainer,
+    KillContainerStep,
+    RestartContainerStep,
+    StopContainerStep,
 )
 from blackstart.drills.faults.service_container import (
-    ContainerKill,
-    ContainerRestart,
-    ContainerStop,
+    ContainerKillFault,
+    ContainerRestartFault,
+    ContainerStopFault,
 )
 from blackstart.drills.faults.service_kill import check_time_allowed
-from blackstart.drills.faults.service_unit import UnitKill, UnitRestart, UnitStop
-from blackstart.drills.faults.unit_steps import KillUnit, RestartUnitChain
+from blackstart.drills.faults.service_unit import UnitKillFault, UnitRestartFault, UnitStopFault
+from blackstart.drills.faults.unit_steps import KillUnitStep, RestartUnitChainStep
 from blackstart.drills.faults.units import full_unit_names
 from blackstart.errors import scenario_error
 from blackstart.model.faults.service_target import ServiceTarget
@@ -32,23 +32,23 @@ RETURN_S = 60.0
 def restart_unit(service: ServiceTarget) -> Fault:
     """Restart a unit or container. It must return, and so must the units that stop with it."""
     if _is_container(service):
-        return ContainerRestart(service.host, service.name, RETURN_S)
-    return UnitRestart(service.host, full_unit_names((service.name,)))
+        return ContainerRestartFault(service.host, service.name, RETURN_S)
+    return UnitRestartFault(service.host, full_unit_names((service.name,)))
 
 
 def stop_unit(service: ServiceTarget) -> Fault:
     """Stop a unit or container, and keep it down until the drill starts it again."""
     if _is_container(service):
-        return ContainerStop(service.host, service.name)
-    return UnitStop(service.host, full_unit_names((service.name,)))
+        return ContainerStopFault(service.host, service.name)
+    return UnitStopFault(service.host, full_unit_names((service.name,)))
 
 
 def kill_unit(service: ServiceTarget, *, within_s: float = RETURN_S) -> Fault:
     """Kill the main process of a unit or container; it must return by itself in ``within_s``."""
     check_time_allowed(within_s)
     if _is_container(service):
-        return ContainerKill(service.host, service.name, within_s)
-    return UnitKill(service.host, full_unit_names((service.name,)), within_s)
+        return ContainerKillFault(service.host, service.name, within_s)
+    return UnitKillFault(service.host, full_unit_names((service.name,)), within_s)
 
 
 def _is_container(service: object) -> bool:
@@ -63,7 +63,10 @@ def _is_container(service: object) -> bool:
 
 
 CHANGES = (
-    RestartUnitChain(unit="example.service"),
-    KillUnit(unit="example.service"),
-    *(step(container="example") for step in (RestartContainer, StopContainer, KillContainer)),
+    RestartUnitChainStep(unit="example.service"),
+    KillUnitStep(unit="example.service"),
+    *(
+        step(container="example")
+        for step in (RestartContainerStep, StopContainerStep, KillContainerStep)
+    ),
 )

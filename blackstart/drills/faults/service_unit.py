@@ -5,12 +5,16 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan, poll_until_proven
-from blackstart.drills.faults.service import ServiceRestart, first_restartable_unit
-from blackstart.drills.faults.service_base import OneServiceFault
-from blackstart.drills.faults.service_kill import EFFECT_S, ServiceKill
-from blackstart.drills.faults.service_stop import ServiceStop
-from blackstart.drills.faults.unit_steps import KillUnit, RestartUnitChain, StartMainProcess
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
+from blackstart.drills.faults.service import ServiceRestartFault, first_restartable_unit
+from blackstart.drills.faults.service_base import SingleServiceFault
+from blackstart.drills.faults.service_kill import EFFECT_S, ServiceKillFault
+from blackstart.drills.faults.service_stop import ServiceStopFault
+from blackstart.drills.faults.unit_steps import (
+    KillUnitStep,
+    RestartUnitChainStep,
+    StartMainProcessStep,
+)
 from blackstart.drills.faults.units import (
     find_dependent_units,
     find_units_stopping_with,
@@ -18,14 +22,14 @@ from blackstart.drills.faults.units import (
 )
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
-from blackstart.model.faults.changes import StopUnit
+from blackstart.model.faults.changes import StopUnitStep
 from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.model.faults.steps import FaultStep
 from blackstart.model.faults.undo import unit_argument
 from blackstart.pace import paced
 
 
-class _UnitFault(OneServiceFault):
+class _UnitFault(SingleServiceFault):
     units: tuple[str, ...]
 
     @property
@@ -45,23 +49,23 @@ def _inactive_dependents(site: SiteDrivers, plan: FaultPlan) -> list[str]:
 
 
 @dataclass(frozen=True)
-class UnitRestart(_UnitFault, ServiceRestart):
+class UnitRestartFault(_UnitFault, ServiceRestartFault):
     """Restart a unit. It and its dependents must be active again before the undo."""
 
     def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the restart. Raises ``Rejected`` if a dependent could not be started again."""
         along = _dependents(site, self.target, self.units)
-        return (RestartUnitChain(unit=self.units[0], along=along),)
+        return (RestartUnitChainStep(unit=self.units[0], along=along),)
 
-    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the unit runs again, and then that its dependents do."""
         proof = super().prove_healed(site, plan)
         if not proof.holds:
             return proof
 
-        def check_dependents() -> Confirmation:
+        def check_dependents() -> FaultConfirmation:
             down = _inactive_dependents(site, plan)
-            return Confirmation(False, ", ".join(down)) if down else proof
+            return FaultConfirmation(False, ", ".join(down)) if down else proof
 
         late = f"{self.units[0]} has restarted, but what stopped with it has not"
         timeout_s = self._start_timeout_s(site)
@@ -71,7 +75,7 @@ class UnitRestart(_UnitFault, ServiceRestart):
 
 
 @dataclass(frozen=True)
-class UnitStop(_UnitFault, ServiceStop):
+class UnitStopFault(_UnitFault, ServiceStopFault):
     """Stop a unit, its dependents and its triggers, and keep it down."""
 
     def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
@@ -79,7 +83,7 @@ class UnitStop(_UnitFault, ServiceStop):
         changes = super().changes(site)
         triggers = find_dependent_units(site, self.target, self.units[0]).triggers
         stops = (
-            StopUnit(unit=unit)
+            StopUnitStep(unit=unit)
             for trigger in triggers
             for unit in find_units_stopping_with(site, self.target, trigger)
         )
@@ -87,38 +91,38 @@ class UnitStop(_UnitFault, ServiceStop):
 
 
 @dataclass(frozen=True)
-class UnitKill(_UnitFault, ServiceKill):
+class UnitKillFault(_UnitFault, ServiceKillFault):
     """Kill a unit's main process. A new one must run, also if the unit stays active without."""
 
     def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the kill. Raises ``Rejected`` if a dependent could not be started again."""
-        return (KillUnit(unit=self.units[0], along=_dependents(site, self.target, self.units)),)
+        return (KillUnitStep(unit=self.units[0], along=_dependents(site, self.target, self.units)),)
 
     def _has_process(self, site: SiteDrivers) -> bool:
-        return self.command_succeeds(site, StartMainProcess(unit=self.units[0]).proof())
+        return self.command_succeeds(site, StartMainProcessStep(unit=self.units[0]).proof())
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 30 s that the unit has lost its main process, or has been restarted."""
         unit = self.units[0]
 
-        def check_died() -> Confirmation:
+        def check_died() -> FaultConfirmation:
             invocation = read_unit_states(site, self.target, [unit])[unit].invocation
             if invocation == plan.state_before["invocation"] and self._has_process(site):
-                return Confirmation(False, f"{self.target}: {unit} still has its main process")
-            return Confirmation(True, f"{self.target}: the main process of {unit} was killed")
+                return FaultConfirmation(False, f"{self.target}: {unit} still has its main process")
+            return FaultConfirmation(True, f"{self.target}: the main process of {unit} was killed")
 
         return poll_until_proven(site, check_died, bound_s=EFFECT_S, host=self.target)
 
-    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the unit has a main process again, and that its dependents are active."""
         unit = self.units[0]
 
-        def check_returned() -> Confirmation:
+        def check_returned() -> FaultConfirmation:
             if not self._has_process(site):
-                return Confirmation(False, f"{unit} has no main process{self._advise(site)}")
+                return FaultConfirmation(False, f"{unit} has no main process{self._advise(site)}")
             if down := _inactive_dependents(site, plan):
-                return Confirmation(False, f"{unit} came back, but {', '.join(down)}")
-            return Confirmation(True, f"{self.target}: {unit} came back by itself")
+                return FaultConfirmation(False, f"{unit} came back, but {', '.join(down)}")
+            return FaultConfirmation(True, f"{self.target}: {unit} came back by itself")
 
         timeout_s = paced(self.within_s)
         late = f"{self.target}, {timeout_s:.0f} s after the kill"

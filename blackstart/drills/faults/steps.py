@@ -16,20 +16,25 @@ from typing import Annotated, Any
 
 from pydantic import Field, TypeAdapter
 
-from blackstart.model.faults.changes import RestartUnit, RunCustomCommand, StopGuest, StopUnit
-from blackstart.model.faults.steps import Answers, FaultStep, HostStep, UndoStep
+from blackstart.model.faults.changes import (
+    RestartUnitStep,
+    RunCustomCommandStep,
+    StopGuestStep,
+    StopUnitStep,
+)
+from blackstart.model.faults.steps import Answers, FaultStep, HostCommandStep, UndoStep
 from blackstart.model.faults.table import SHIPPED
 from blackstart.model.faults.undo import (
-    RedeployComposeProject,
-    RunCustomUndo,
-    StartGuest,
-    StartUnit,
+    RedeployComposeProjectStep,
+    RunCustomUndoStep,
+    StartGuestStep,
+    StartUnitStep,
 )
 
-SHARED: tuple[type[HostStep], ...] = (
-    *(StopUnit, RestartUnit, StartUnit),
-    *(StopGuest, StartGuest, RedeployComposeProject),
-    *(RunCustomCommand, RunCustomUndo),
+SHARED: tuple[type[HostCommandStep], ...] = (
+    *(StopUnitStep, RestartUnitStep, StartUnitStep),
+    *(StopGuestStep, StartGuestStep, RedeployComposeProjectStep),
+    *(RunCustomCommandStep, RunCustomUndoStep),
 )
 """The steps defined in ``blackstart.model``, which several faults, drivers or invariants share."""
 
@@ -52,9 +57,9 @@ def simulated_answers() -> Answers:
 
 
 @cache
-def step_classes_by_kind(base: type[HostStep]) -> Mapping[str, type[HostStep]]:
+def step_classes_by_kind(base: type[HostCommandStep]) -> Mapping[str, type[HostCommandStep]]:
     """Return every allowed subclass of ``FaultStep`` or ``UndoStep``, by its name in journals."""
-    named: Iterable[type[HostStep]] = (
+    named: Iterable[type[HostCommandStep]] = (
         resolve_name(name) for row in SHIPPED.values() for name in row.steps
     )
     classes = (it for it in (*SHARED, *named, *map(type, example_steps())) if issubclass(it, base))
@@ -62,7 +67,7 @@ def step_classes_by_kind(base: type[HostStep]) -> Mapping[str, type[HostStep]]:
 
 
 @cache
-def _step_parser(base: type[HostStep]) -> TypeAdapter[Any]:
+def _step_parser(base: type[HostCommandStep]) -> TypeAdapter[Any]:
     union: Any = reduce(or_, step_classes_by_kind(base).values())
     return TypeAdapter(Annotated[union, Field(discriminator="kind")])
 

@@ -12,12 +12,12 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from blackstart.drills.faults.base import Confirmation, FaultPlan
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.boot_state import BITE_WINDOW_S, try_read_boot
-from blackstart.drills.faults.outlets import SWITCHES, Outlet, outlets_of
+from blackstart.drills.faults.outlets import SWITCHES, PowerOutletState, outlets_of
 from blackstart.drills.faults.power_loss import POLL_S, TIMER_GRACE_S, OutletCutObserver
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.switches.base import OutletSwitch
+from blackstart.drivers.switches.base import PowerOutletDriver
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 
@@ -28,10 +28,10 @@ SILENT_READS = 2
 
 
 @dataclass
-class SwitchedPowerCut:
+class OutletPowerCutter:
     """One cut through power switches. A new instance can revert the cut of a dead process."""
 
-    _outlets: list[Outlet] | None = None
+    _outlets: list[PowerOutletState] | None = None
     """The outlets, if this process began the injection."""
     _watch: OutletCutObserver | None = None
     _notes: set[str] = field(default_factory=set)
@@ -70,7 +70,7 @@ class SwitchedPowerCut:
                 )
         self._watch = OutletCutObserver(site, plan, cut, started_at, incomplete)
 
-    def prove_active(self) -> Confirmation:
+    def prove_active(self) -> FaultConfirmation:
         """Restore the power when it is due, and return which nodes lost it and came back."""
         assert self._watch is not None
         return self._watch.run()
@@ -97,14 +97,14 @@ class SwitchedPowerCut:
         if errors:
             raise Rejected("; ".join(errors))
 
-    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Wait until every outlet is on and every node is running, within the longest boot budget.
 
         An outlet that reports off meanwhile is switched on again.
         """
         outlets = {it.node: it for it in self._outlets_at_risk(site, plan)}
         if self._outlets is not None and not outlets:
-            return Confirmation(True, "no outlet was switched off")
+            return FaultConfirmation(True, "no outlet was switched off")
         began = site.clock.monotonic()
         waiting = {
             name: "" for name in plan.state_before["boot_ids"] if name in site.inventory.nodes
@@ -124,19 +124,28 @@ class SwitchedPowerCut:
         timers_s = max([began, *self._timers_end_at.values()]) - began
         timeout_s = timers_s + max(plan.parameters["boot_budgets_s"].values())
         if wait_for(site.clock, poll, bound_s=timeout_s, poll_s=POLL_S) is None:
-            return Confirmation(False, f"after {timeout_s:.0f} s: {'; '.join(waiting.values())}")
+            return FaultConfirmation(
+                False, f"after {timeout_s:.0f} s: {'; '.join(waiting.values())}"
+            )
         notes = sorted(self._notes)
         notes += _describe_replaced_switches(plan, outlets) if self._outlets is None else ()
-        return Confirmation(True, "; ".join(["the power is on and every node is running", *notes]))
+        return FaultConfirmation(
+            True, "; ".join(["the power is on and every node is running", *notes])
+        )
 
-    def _outlets_at_risk(self, site: SiteDrivers, plan: FaultPlan) -> list[Outlet]:
+    def _outlets_at_risk(self, site: SiteDrivers, plan: FaultPlan) -> list[PowerOutletState]:
         """Return the outlets that this process tried to cut, or all of them after a crash."""
         if self._outlets is None:
             return list(outlets_of(site, plan))
         return [outlet for outlet in self._outlets if outlet.cut_at is not None]
 
     def _find_obstacle(
-        self, site: SiteDrivers, plan: FaultPlan, node: str, outlet: Outlet | None, began: float
+        self,
+        site: SiteDrivers,
+        plan: FaultPlan,
+        node: str,
+        outlet: PowerOutletState | None,
+        began: float,
     ) -> str:
         """Return why a node does not yet count as restored, or an empty string."""
         state = outlet.try_read_state() if outlet and not outlet.is_manual else "on"
@@ -173,9 +182,9 @@ class SwitchedPowerCut:
                     self._notes.add(f"blackstart started {node} through its BMC")
 
 
-def _require_same_device(outlet: Outlet, plan: FaultPlan) -> None:
+def _require_same_device(outlet: PowerOutletState, plan: FaultPlan) -> None:
     """Raise ``DriverError`` unless the switch responds and is the one that the guards approved."""
-    if isinstance(outlet.control, OutletSwitch):
+    if isinstance(outlet.control, PowerOutletDriver):
         planned, found = plan.parameters[SWITCHES][outlet.node], outlet.control.outlet_identity()
         if found != planned:
             raise Rejected(
@@ -184,7 +193,7 @@ def _require_same_device(outlet: Outlet, plan: FaultPlan) -> None:
             )
 
 
-def _switch_off(site: SiteDrivers, outlet: Outlet) -> None:
+def _switch_off(site: SiteDrivers, outlet: PowerOutletState) -> None:
     """Switch one outlet off.
 
     If the outlet has a timer, a lost response is only recorded: the power returns either way.
@@ -201,7 +210,7 @@ def _switch_off(site: SiteDrivers, outlet: Outlet) -> None:
         outlet.error = str(error)
 
 
-def _have_plugs_pulled(site: SiteDrivers, plan: FaultPlan, outlets: list[Outlet]) -> str:
+def _have_plugs_pulled(site: SiteDrivers, plan: FaultPlan, outlets: list[PowerOutletState]) -> str:
     """Ask a person to pull these plugs, and wait until their nodes stop responding.
 
     Returns why that did not happen, or an empty string.
@@ -235,12 +244,14 @@ def _have_plugs_pulled(site: SiteDrivers, plan: FaultPlan, outlets: list[Outlet]
     return problem
 
 
-def _describe_replaced_switches(plan: FaultPlan, outlets: dict[str, Outlet]) -> Iterator[str]:
+def _describe_replaced_switches(
+    plan: FaultPlan, outlets: dict[str, PowerOutletState]
+) -> Iterator[str]:
     """Yield a warning for each node whose power switch is no longer the one that cut it."""
     for node, planned in plan.parameters[SWITCHES].items():
         control = outlets[node].control if node in outlets else None
         with suppress(DriverError):
-            if not isinstance(control, OutletSwitch) or control.outlet_identity() != planned:
+            if not isinstance(control, PowerOutletDriver) or control.outlet_identity() != planned:
                 yield (
                     f"the drill used another power switch for {node} ({planned}); check "
                     "that it is on"

@@ -33,7 +33,7 @@ def _drop_in(unit: str) -> str:
     return f"{_directory(unit)}/zz-blackstart-hold.conf"
 
 
-class AllowUnitStart(UndoStep):
+class AllowUnitStartStep(UndoStep):
     """Undo step: allow a held unit to start again."""
 
     kind: Literal["release-unit"] = "release-unit"
@@ -50,7 +50,7 @@ class AllowUnitStart(UndoStep):
         return f"[ ! -e '{_drop_in(self.unit)}' ]"
 
 
-class BlockUnitStart(FaultStep):
+class BlockUnitStartStep(FaultStep):
     """Make systemd skip every start of a unit."""
 
     kind: Literal["hold-unit"] = "hold-unit"
@@ -61,7 +61,7 @@ class BlockUnitStart(FaultStep):
 
     def possible(self) -> str:
         """Return a shell test that succeeds if the unit is not held already."""
-        return AllowUnitStart(unit=self.unit).proof()
+        return AllowUnitStartStep(unit=self.unit).proof()
 
     def command(self) -> str:
         """Return the command that adds the condition, and stops the unit if it has restarted."""
@@ -73,8 +73,8 @@ class BlockUnitStart(FaultStep):
         )
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (AllowUnitStart(unit=self.unit),)
+        return (AllowUnitStartStep(unit=self.unit),)
 
 
-CHANGES = (BlockUnitStart(unit="example.service"),)
+CHANGES = (BlockUnitStartStep(unit="example.service"),)
 ANSWERS: Answers = {LIST_EDITED_UNITS: lambda _: ""}

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Literal
 
-from blackstart.model.faults.changes import RestartUnit
+from blackstart.model.faults.changes import RestartUnitStep
 from blackstart.model.faults.network_changes import is_network_unit
 from blackstart.model.faults.steps import PATIENCE_S, FaultStep, SimulatedHostProtocol, UndoStep
-from blackstart.model.faults.undo import StartUnit, Unit, unit_argument
+from blackstart.model.faults.undo import StartUnitStep, Unit, unit_argument
 
 
 def kill_command(unit: str) -> str:
@@ -25,7 +25,7 @@ def kill_command(unit: str) -> str:
     )
 
 
-class UnitChainChange(FaultStep):
+class SystemdUnitFaultStep(FaultStep):
     """Base of the changes to a unit; ``along`` are the units that may stop with it."""
 
     unit: Unit
@@ -35,23 +35,23 @@ class UnitChainChange(FaultStep):
         return any(map(is_network_unit, (self.unit, *self.along)))
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return tuple(StartUnit(unit=unit) for unit in (self.unit, *self.along))
+        return tuple(StartUnitStep(unit=unit) for unit in (self.unit, *self.along))
 
 
-class RestartUnitChain(UnitChainChange):
+class RestartUnitChainStep(SystemdUnitFaultStep):
     """Restart a unit."""
 
     kind: Literal["restart-unit-chain"] = "restart-unit-chain"
 
     def possible(self) -> str:
         """Return a shell test that succeeds if the unit is active."""
-        return RestartUnit(unit=self.unit).possible()
+        return RestartUnitStep(unit=self.unit).possible()
 
     def command(self) -> str:
-        return RestartUnit(unit=self.unit).command()
+        return RestartUnitStep(unit=self.unit).command()
 
 
-class StartMainProcess(UndoStep):
+class StartMainProcessStep(UndoStep):
     """Give a unit a main process again.
 
     ``systemctl start`` is not enough: it does nothing if ``RemainAfterExit=`` keeps the unit
@@ -75,11 +75,11 @@ class StartMainProcess(UndoStep):
 
     def under_way(self) -> str:
         """Return a shell test that succeeds while systemd has a job for the unit."""
-        return StartUnit(unit=self.unit).under_way()
+        return StartUnitStep(unit=self.unit).under_way()
 
     def proof(self) -> str:
         pid = f"$(systemctl show --property=MainPID --value {unit_argument(self.unit)})"
-        return f'{{ {StartUnit(unit=self.unit).proof()} && [ "{pid}" -gt 0 ]; }}'
+        return f'{{ {StartUnitStep(unit=self.unit).proof()} && [ "{pid}" -gt 0 ]; }}'
 
     def simulate(self, host: SimulatedHostProtocol) -> None:
         host.start(self.unit)
@@ -88,20 +88,23 @@ class StartMainProcess(UndoStep):
         return host.active(self.unit)
 
 
-class KillUnit(UnitChainChange):
+class KillUnitStep(SystemdUnitFaultStep):
     """Send SIGKILL to the main process of a unit."""
 
     kind: Literal["kill-unit"] = "kill-unit"
 
     def possible(self) -> str:
         """Return a shell test that succeeds if the unit is active and has a main process."""
-        return StartMainProcess(unit=self.unit).proof()
+        return StartMainProcessStep(unit=self.unit).proof()
 
     def command(self) -> str:
         return f"{self.possible()} && {kill_command(self.unit)}"
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (StartMainProcess(unit=self.unit), *(StartUnit(unit=unit) for unit in self.along))
+        return (
+            StartMainProcessStep(unit=self.unit),
+            *(StartUnitStep(unit=unit) for unit in self.along),
+        )
 
     def simulate(self, host: SimulatedHostProtocol) -> None:
         host.restart(self.unit)

@@ -11,7 +11,7 @@ from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, scenario_error
 from blackstart.linux.systemd import listed_units, parse_blocks
-from blackstart.model.faults.changes import RestartUnit, StopUnit
+from blackstart.model.faults.changes import RestartUnitStep, StopUnitStep
 from blackstart.model.faults.undo import Unit, unit_argument
 
 UNIT_TYPES = frozenset(
@@ -24,7 +24,7 @@ UNIT_TYPES = frozenset(
 def first_active_unit(site: SiteDrivers, host: str, units: tuple[str, ...]) -> str:
     """Return the first of the units that is active on a host. Raises ``Rejected`` if none is."""
     for unit in units:
-        active = RestartUnit(unit=unit).possible()
+        active = RestartUnitStep(unit=unit).possible()
         if site.runner.run(host, active, timeout_s=LOOK_TIMEOUT_S).ok:
             return unit
     raise Rejected(f"{host}: none of these units is active: {', '.join(units)}")
@@ -86,7 +86,7 @@ _UNIT: TypeAdapter[str] = TypeAdapter(Unit)
 
 
 @dataclass(frozen=True, slots=True)
-class UnitState:
+class SystemdUnitState:
     """The state of a systemd unit, the units that stop with it, and those that trigger it.
 
     A ``transient`` unit was created by systemd-run(1) and disappears when it stops.
@@ -125,12 +125,16 @@ def _quoted(unit: str) -> str:
     return "'" + unit.replace("'", "") + "'"
 
 
-def read_unit_states(site: SiteDrivers, host: str, units: Iterable[str]) -> Mapping[str, UnitState]:
+def read_unit_states(
+    site: SiteDrivers, host: str, units: Iterable[str]
+) -> Mapping[str, SystemdUnitState]:
     """Read the state and dependencies of units, keyed by the given name. Raises ``DriverError``."""
     return _read_states(site, host, tuple(_require_supported_unit(host, unit) for unit in units))
 
 
-def _read_states(site: SiteDrivers, host: str, asked: tuple[str, ...]) -> Mapping[str, UnitState]:
+def _read_states(
+    site: SiteDrivers, host: str, asked: tuple[str, ...]
+) -> Mapping[str, SystemdUnitState]:
     result = site.runner.run(host, unit_state_command(asked), timeout_s=LOOK_TIMEOUT_S)
     blocks = parse_blocks(result.stdout.splitlines())
     if not result.ok or len(blocks) != len(asked):
@@ -166,9 +170,9 @@ def find_units_stopping_with(site: SiteDrivers, host: str, unit: str) -> tuple[s
     return tuple(state.name for state in along)
 
 
-def _read_stop_propagation(site: SiteDrivers, host: str, unit: str) -> dict[str, UnitState]:
+def _read_stop_propagation(site: SiteDrivers, host: str, unit: str) -> dict[str, SystemdUnitState]:
     """Read a unit and every unit to which its stop propagates, whether running or not."""
-    seen: dict[str, UnitState] = {}
+    seen: dict[str, SystemdUnitState] = {}
     waiting = [_require_supported_unit(host, unit)]
     while waiting:
         found = _read_states(site, host, tuple(waiting))
@@ -180,7 +184,7 @@ def _read_stop_propagation(site: SiteDrivers, host: str, unit: str) -> dict[str,
     return seen
 
 
-def _require_startable(host: str, units: Iterable[UnitState]) -> None:
+def _require_startable(host: str, units: Iterable[SystemdUnitState]) -> None:
     for unit in units:
         _require_supported_unit(host, unit.name)
         if unit.transient:
@@ -190,7 +194,7 @@ def _require_startable(host: str, units: Iterable[UnitState]) -> None:
             )
 
 
-def stop_steps_for_unit(site: SiteDrivers, host: str, unit: str) -> tuple[StopUnit, ...]:
+def stop_steps_for_unit(site: SiteDrivers, host: str, unit: str) -> tuple[StopUnitStep, ...]:
     """Return the steps that stop ``unit``, its dependents, and the units that trigger it.
 
     Each gets its own step so that the undo starts it again. The undo runs in reverse, triggers
@@ -198,13 +202,13 @@ def stop_steps_for_unit(site: SiteDrivers, host: str, unit: str) -> tuple[StopUn
     ``Rejected`` if a unit could not be started again.
     """
     chain = find_dependent_units(site, host, unit)
-    return tuple(StopUnit(unit=name) for name in (*chain.along, chain.unit, *chain.triggers))
+    return tuple(StopUnitStep(unit=name) for name in (*chain.along, chain.unit, *chain.triggers))
 
 
-def _parse_unit_state(host: str, unit: str, properties: Mapping[str, str]) -> UnitState:
+def _parse_unit_state(host: str, unit: str, properties: Mapping[str, str]) -> SystemdUnitState:
     if not properties.get("ActiveState"):
         raise Rejected(f"{host}: systemd reports no state for {unit}")
-    return UnitState(
+    return SystemdUnitState(
         name=unit,
         state=properties["ActiveState"],
         falling=listed_units(properties, *FALLING_WITH_IT),

@@ -16,9 +16,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from blackstart.drills.faults.base import (
-    Confirmation,
+    FaultConfirmation,
     FaultPlan,
-    Reversibility,
+    FaultReversibility,
     ShutdownResult,
     manual_command,
     poll_until_proven,
@@ -26,7 +26,7 @@ from blackstart.drills.faults.base import (
 from blackstart.drills.faults.cold_start import manual_power_on_command
 from blackstart.drills.faults.reboot import BootStatus, read_boot
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Refusal, Rejected, TimedOut, Unreachable, scenario_error
 from blackstart.model.values.durations import format_duration
@@ -46,7 +46,7 @@ SWITCH_EVERY_S = 15.0
 ALARM_LATER_S = paced(300.0)
 """Added to the shutdown timeout for the wake alarm, because planning precedes the baseline."""
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 def shutdown_script(root: str = "") -> str:
@@ -87,7 +87,7 @@ class _ShutdownWatcher:
 
 
 @dataclass
-class UpsShutdown:
+class UpsShutdownFault:
     """A fault that shuts ``target`` down as its UPS monitor would, within ``within_s`` seconds."""
 
     target: str
@@ -114,7 +114,7 @@ class UpsShutdown:
         return FaultPlan(
             fault=NAME,
             target=node,
-            reversibility=Reversibility.REVERSIBLE,
+            reversibility=FaultReversibility.REVERSIBLE,
             blast_radius=(node, *inventory.guests_of(node)),
             manual_undo_commands=(
                 manual_power_on_command(inventory, node),
@@ -142,14 +142,14 @@ class UpsShutdown:
             raise Rejected(f"{self.target} was not shut down: {answer.get('refused', 'no answer')}")
         self._ordered_at, self._has_alarm = site.clock.monotonic(), "alarm" in answer
 
-    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Wait until the BMC reports the node as off, and return the shutdown time or a hang."""
         node, clock, watcher = self.target, site.clock, _ShutdownWatcher(site, plan)
         command = f"the shutdown command of {plan.parameters['program']}"
-        no_effect = Confirmation(False, f"{node} is still running after {command}")
+        no_effect = FaultConfirmation(False, f"{node} is still running after {command}")
         logged_in_at = self._ordered_at
 
-        def check_powered_off() -> Confirmation | None:
+        def check_powered_off() -> FaultConfirmation | None:
             nonlocal logged_in_at
             with suppress(DriverError):  # also for a state between on and off
                 if site.power.state(node) == "off":
@@ -166,7 +166,7 @@ class UpsShutdown:
             finally:
                 logged_in_at = clock.monotonic()
             if seen.boot_id != plan.state_before["boot_id"]:
-                return Confirmation(
+                return FaultConfirmation(
                     False, f"{node} rebooted after {command} instead of staying off"
                 )
             return no_effect if stays else None
@@ -183,28 +183,32 @@ class UpsShutdown:
                     site, clock.monotonic() - self._ordered_at, command
                 )
         except DriverError as error:
-            return Confirmation(False, f"could not determine whether {node} powered off: {error}")
+            return FaultConfirmation(
+                False, f"could not determine whether {node} powered off: {error}"
+            )
         late = f"{node} is still on {format_duration(within_s)} after {command}"
         return ShutdownResult(
             True, f"{late}; check its console to see what it is waiting for", None
         )
 
-    def _confirm_powered_off(self, site: SiteDrivers, stop_s: float, command: str) -> Confirmation:
+    def _confirm_powered_off(
+        self, site: SiteDrivers, stop_s: float, command: str
+    ) -> FaultConfirmation:
         """Return the ``ShutdownResult`` of a node reported off, unless it accepts a login."""
         site.runner.forget(self.target)
         with suppress(DriverError):
             read_boot(site, self.target)
-            return Confirmation(
+            return FaultConfirmation(
                 False, f"the BMC reports {self.target} as off, but the node accepts logins"
             )
         alarm = "a wake alarm is set" if self._has_alarm else "blackstart set no wake alarm"
         detail = f"{self.target} was off {format_duration(stop_s)} after {command}; {alarm}"
         return ShutdownResult(True, detail, round(stop_s, 1))
 
-    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Check that the node is still off."""
         state = site.power.state(self.target)
-        return Confirmation(state == "off", f"the BMC reports {self.target} as {state}")
+        return FaultConfirmation(state == "off", f"the BMC reports {self.target} as {state}")
 
     def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Switch the node on if it is off. A node that is still shutting down is left to finish."""
@@ -215,35 +219,37 @@ class UpsShutdown:
             site.power.power_on(self.target)
             self._switched_at = now
 
-    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Switch the node on once it is off, wait for its boot, and clear the wake alarm.
 
         Waits at most for the shutdown timeout plus the boot budget.
         """
         node, watcher = self.target, _ShutdownWatcher(site, plan)
 
-        def check_booted_again() -> Confirmation:
+        def check_booted_again() -> FaultConfirmation:
             with suppress(DriverError):  # a person may have switched it on
                 self.revert(site, plan)
             seen, stays = watcher.poll()
             rebooted = seen.boot_id != plan.state_before["boot_id"]
             if not stays and not (rebooted and seen.has_finished_booting):
-                return Confirmation(False, f"systemd state is {seen.state}")
+                return FaultConfirmation(False, f"systemd state is {seen.state}")
             wake_at = int(plan.parameters["wake_at"])
             if wake_at and _run_script(site, node, f"clear {wake_at}").get("alarm") != "cleared":
-                return Confirmation(False, "blackstart's wake alarm is still set")
+                return FaultConfirmation(False, "blackstart's wake alarm is still set")
             if stays:
-                return Confirmation(True, f"{node} never shut down; systemd state is {seen.state}")
+                return FaultConfirmation(
+                    True, f"{node} never shut down; systemd state is {seen.state}"
+                )
             by = "its BMC" if self._switched_at is not None else "something else"
             boots = f"boot id {plan.state_before['boot_id']} became {seen.boot_id}"
-            return Confirmation(True, f"{node} was switched on by {by}; {boots}: {seen.state}")
+            return FaultConfirmation(True, f"{node} was switched on by {by}; {boots}: {seen.state}")
 
         bound = float(plan.parameters["within_s"]) + float(plan.parameters["boot_budget_s"])
         late = f"{node} did not recover within {bound:.0f} s; blackstart will not force it off"
         return poll_until_proven(site, check_booted_again, bound_s=bound, host=node, otherwise=late)
 
 
-def ups_shutdown(node: str, *, within_s: float | None = None) -> UpsShutdown:
+def ups_shutdown(node: str, *, within_s: float | None = None) -> UpsShutdownFault:
     """Shut a node down as its UPS monitor would, and measure how long that takes.
 
     The node must be off within ``within_s`` seconds: by default ten minutes, or twice its
@@ -252,4 +258,4 @@ def ups_shutdown(node: str, *, within_s: float | None = None) -> UpsShutdown:
     """
     if within_s is not None and not (isinstance(within_s, int | float) and 60 <= within_s <= 3600):
         raise scenario_error(f"within_s={within_s!r}: expected a number of seconds from 60 to 3600")
-    return UpsShutdown(node, within_s)
+    return UpsShutdownFault(node, within_s)

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.model.network.dhcp_assignments import lost_addresses
 from blackstart.model.site.inventory import Guest, Inventory
 from blackstart.model.site.virtual_addresses import without_virtual
@@ -21,7 +21,7 @@ from blackstart.model.values.ip_addresses import format_addresses, same_family_a
 
 
 @dataclass(frozen=True, slots=True)
-class AddressesStable(PerTargetInvariant[Guest]):
+class AddressesStableInvariant(PerTargetInvariant[Guest]):
     """Checks the address, DNS names and certificates of every guest that should be running."""
 
     name: str = "addresses-stable"
@@ -32,7 +32,7 @@ class AddressesStable(PerTargetInvariant[Guest]):
         return {name: guest for name, guest in inventory.guests.items() if guest.running}
 
     def examine(
-        self, findings: TargetFindings, evidence: DrillEvidence, name: str, guest: Guest
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, name: str, guest: Guest
     ) -> str:
         """Compare a guest's address across all sources, reporting both sides of any mismatch."""
         before, after = (
@@ -47,7 +47,7 @@ class AddressesStable(PerTargetInvariant[Guest]):
         return "; ".join(agree)
 
     def _check_addresses_before(
-        self, findings: TargetFindings, facts: SiteFacts, name: str, guest: Guest
+        self, findings: TargetFindingCollector, facts: SiteFacts, name: str, guest: Guest
     ) -> tuple[str, ...] | None:
         """Return the addresses of the guest's NIC before the fault, noting an existing mismatch."""
         interfaces = findings.before(_guest_interfaces(facts, name), f"the NICs of {name}")
@@ -64,7 +64,7 @@ class AddressesStable(PerTargetInvariant[Guest]):
 
     def _check_addresses_after(
         self,
-        findings: TargetFindings,
+        findings: TargetFindingCollector,
         facts: SiteFacts,
         declared: tuple[str, Guest],
         was: tuple[str, ...] | None,
@@ -94,7 +94,7 @@ class AddressesStable(PerTargetInvariant[Guest]):
         return addresses
 
     def _check_next_lease(
-        self, findings: TargetFindings, evidence: DrillEvidence, name: str, guest: Guest
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, name: str, guest: Guest
     ) -> None:
         """Report a guest that a DHCP server would no longer give its declared address."""
         inventory, before, after = evidence.inventory, evidence.before, evidence.after
@@ -106,7 +106,7 @@ class AddressesStable(PerTargetInvariant[Guest]):
                     findings.failed(loss.describe(name))
 
     def _check_dns_names(
-        self, findings: TargetFindings, evidence: DrillEvidence, guest: Guest
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, guest: Guest
     ) -> list[str]:
         """Check that every DNS server resolves the guest's names to its address."""
         dns = evidence.inventory.dns
@@ -132,7 +132,7 @@ class AddressesStable(PerTargetInvariant[Guest]):
 
     def _check_certificates(
         self,
-        findings: TargetFindings,
+        findings: TargetFindingCollector,
         evidence: DrillEvidence,
         declared: tuple[str, Guest],
         now: tuple[str, ...],
@@ -148,7 +148,7 @@ class AddressesStable(PerTargetInvariant[Guest]):
         return [f"certificate {', '.join(ours)} verified"] if ours else []
 
     def _check_certificate_covers_new_address(
-        self, findings: TargetFindings, before: SiteFacts, key: str, now: tuple[str, ...]
+        self, findings: TargetFindingCollector, before: SiteFacts, key: str, now: tuple[str, ...]
     ) -> None:
         """Report a failure if the guest's certificate does not cover its new address."""
         seen = before.certificates.get(key)
@@ -161,7 +161,7 @@ class AddressesStable(PerTargetInvariant[Guest]):
 
     def _check_certificate(
         self,
-        findings: TargetFindings,
+        findings: TargetFindingCollector,
         facts: SiteFacts,
         endpoint: tuple[str, Guest],
         *,
@@ -198,6 +198,6 @@ def _declared_nic_addresses(
     return same_family_addresses((address.partition("/")[0] for address in found), guest.address)
 
 
-def addresses_stable() -> AddressesStable:
+def addresses_stable() -> AddressesStableInvariant:
     """Require that hosts and guests keep their addresses, and that DNS and certificates agree."""
-    return AddressesStable()
+    return AddressesStableInvariant()

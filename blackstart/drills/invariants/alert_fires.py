@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import TargetFindings
+from blackstart.drills.invariants.findings import TargetFindingCollector
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.values.durations import format_duration_compact, parse_duration
 
 
 @dataclass(frozen=True, slots=True)
-class AlertFires:
+class AlertFiresInvariant:
     """Turns a drill's warnings about alerting into failures, and limits the time to the alert."""
 
     within_s: float
@@ -19,7 +19,7 @@ class AlertFires:
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
         """Return one judgement for the fault's target."""
-        findings, alerting = TargetFindings(self.name, evidence.target), evidence.alerting
+        findings, alerting = TargetFindingCollector(self.name, evidence.target), evidence.alerting
         if alerting is None:
             findings.unproven(
                 "no monitor was read; declare yours under `monitors:`, and drill the real site"
@@ -35,10 +35,10 @@ class AlertFires:
         return (findings.judgement(alerting.text),)
 
 
-def alert_fires(*, within: str) -> AlertFires:
+def alert_fires(*, within: str) -> AlertFiresInvariant:
     """Require that your monitoring raises an alert ``within`` a time of the fault, such as ``2m``.
 
     It also fails if no rule covers the outage, if delivery fails, or if the monitor goes down too.
     An outage that ends earlier without an alert is unproven.
     """
-    return AlertFires(parse_duration(within))
+    return AlertFiresInvariant(parse_duration(within))

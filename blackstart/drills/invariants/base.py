@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Protocol, runtime_checkable
 
 from blackstart.model.outages.samples import ProbeSeries
-from blackstart.model.results.host_comparison import HostComparison
+from blackstart.model.results.host_comparison import HostStateDiff
 from blackstart.model.results.monitor_results import AlertingResult
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.inventory import Inventory
@@ -76,9 +76,9 @@ class Invariant(Protocol):
 
 
 @runtime_checkable
-class ComparingInvariant(Protocol):
+class StateComparingInvariant(Protocol):
     """An invariant that compares host states itself."""
 
     @property
-    def comparisons(self) -> list[HostComparison]:
+    def comparisons(self) -> list[HostStateDiff]:
         """The tables of differences for the drill's reports."""

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import TargetFindings, nothing_to_judge
+from blackstart.drills.invariants.findings import TargetFindingCollector, nothing_to_judge
 from blackstart.model.outages.boot_graph import (
     SEEN,
     BootGraph,
@@ -45,7 +45,7 @@ class RecoveryInterval:
 
 
 @dataclass(frozen=True, slots=True)
-class BootOrderAsPredicted:
+class BootOrderInvariant:
     """Compares a drill's recovery with a boot prediction made before the fault."""
 
     prediction: BootPredictionInputs
@@ -53,7 +53,7 @@ class BootOrderAsPredicted:
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
         """Return a judgement per probed boot stage, and one for parts predicted not to start."""
-        seen = _ObservedBoot(self.prediction.graph, evidence)
+        seen = _ObservedBootTimeline(self.prediction.graph, evidence)
         late = {
             part: seconds
             for part, seconds in evidence.extra_downtime_s.items()
@@ -75,9 +75,9 @@ class BootOrderAsPredicted:
         return tuple(judged)
 
     def _judge_stage(
-        self, number: int, parts: Sequence[PredictedReadyTime], seen: _ObservedBoot
+        self, number: int, parts: Sequence[PredictedReadyTime], seen: _ObservedBootTimeline
     ) -> Judgement:
-        findings = TargetFindings(self.name, f"stage {number}")
+        findings = TargetFindingCollector(self.name, f"stage {number}")
         for item in parts:
             near = _with_intermediate_dependencies(self.prediction.graph, item.part)
             for gap in self.prediction.graph.unknown:
@@ -98,10 +98,10 @@ class BootOrderAsPredicted:
 
     def _check_dependency_order(
         self,
-        findings: TargetFindings,
+        findings: TargetFindingCollector,
         item: PredictedReadyTime,
         came: RecoveryInterval,
-        seen: _ObservedBoot,
+        seen: _ObservedBootTimeline,
     ) -> None:
         for link in self.prediction.graph.needs[item.part]:
             earliest = seen.earliest_up_s(link.before)
@@ -113,8 +113,8 @@ class BootOrderAsPredicted:
                     f"{'; '.join(link.evidence)}"
                 )
 
-    def _judge_never_starting(self, parts: Sequence[str], seen: _ObservedBoot) -> Judgement:
-        findings = TargetFindings(self.name, "never")
+    def _judge_never_starting(self, parts: Sequence[str], seen: _ObservedBootTimeline) -> Judgement:
+        findings = TargetFindingCollector(self.name, "never")
         for part in parts:
             came = seen.recovery_time(part)
             if isinstance(came, str):
@@ -137,7 +137,7 @@ def _with_intermediate_dependencies(graph: BootGraph, part: str) -> frozenset[st
 
 
 def _check_boot_time(
-    findings: TargetFindings, item: PredictedReadyTime, came: RecoveryInterval
+    findings: TargetFindingCollector, item: PredictedReadyTime, came: RecoveryInterval
 ) -> None:
     predicted = format_duration(item.at_s)
     least = "at least " if item.lower_bound else ""
@@ -153,7 +153,7 @@ def _check_boot_time(
 
 
 @dataclass(slots=True)
-class _ObservedBoot:
+class _ObservedBootTimeline:
     """Derives from the probe samples when each part of the boot graph came back.
 
     A part without a probe is assumed to be up when its dependencies are.
@@ -226,6 +226,6 @@ def _comeback_from_samples(
     )
 
 
-def boot_order_as_predicted(prediction: BootPredictionInputs) -> BootOrderAsPredicted:
+def boot_order_as_predicted(prediction: BootPredictionInputs) -> BootOrderInvariant:
     """Require that everything comes back in the predicted order, or not at all if so predicted."""
-    return BootOrderAsPredicted(prediction)
+    return BootOrderInvariant(prediction)

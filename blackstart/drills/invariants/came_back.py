@@ -6,21 +6,21 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date
 
-from blackstart.model.hosts.races import LostRace
+from blackstart.model.hosts.races import StartupRaceDiagnosis
 from blackstart.model.results.fixes import (
     append_fix,
 )
-from blackstart.model.results.host_comparison import HostComparison
-from blackstart.model.results.monitor_results import MonitorResults
+from blackstart.model.results.host_comparison import HostStateDiff
+from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.assessment import ItemResult, RecoveryAssessment, assess
+from blackstart.observe.hoststate.assessment import RecoveryAssessment, RecoveryItemResult, assess
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import ComparisonOptions, rules_for
+from blackstart.observe.hoststate.comparison import StateComparisonOptions, rules_for
 from blackstart.observe.hoststate.diagnosis import with_diagnoses
 from blackstart.observe.hoststate.dns_losses import (
-    DnsLoss,
+    DnsRegression,
     describe_symptoms,
     dns_losses,
     group_symptoms,
@@ -57,11 +57,11 @@ class HostStatesAroundFault:
     lockout_risks: Sequence[str] = ()
     is_optional: bool = False
     peers: Mapping[str, str] = field(default_factory=dict)
-    races: Mapping[str, LostRace] = field(default_factory=dict)
+    races: Mapping[str, StartupRaceDiagnosis] = field(default_factory=dict)
     fault: FaultWindow | None = None
-    monitors: MonitorResults = field(default_factory=MonitorResults)
+    monitors: MonitoringComparison = field(default_factory=MonitoringComparison)
 
-    def rules(self, inventory: Inventory, host: str) -> ComparisonOptions:
+    def rules(self, inventory: Inventory, host: str) -> StateComparisonOptions:
         """Return the rules by which this host's states are compared."""
         return replace(rules_for(inventory, host, self.peers), fault=self.fault)
 
@@ -86,7 +86,7 @@ def judge_hosts(
     today: date,
     *,
     twin: bool = False,
-) -> list[tuple[list[Judgement], HostComparison]]:
+) -> list[tuple[list[Judgement], HostStateDiff]]:
     """Judge each host, and report a lost resolver or Kubernetes workload only once."""
     results = {host: record.assess(inventory, host, today) for host, record in records.items()}
     symptoms = group_symptoms(
@@ -108,7 +108,7 @@ def judge_host(
     today: date,
     *,
     twin: bool = False,
-) -> tuple[list[Judgement], HostComparison]:
+) -> tuple[list[Judgement], HostStateDiff]:
     """Return one judgement for each cause of a loss, or one for the host, and the table of both."""
     return judge_hosts(inventory, {host: record}, today, twin=twin)[0]
 
@@ -117,10 +117,10 @@ def _judge_result(
     inventory: Inventory,
     result: RecoveryAssessment,
     reported: set[str],
-    symptoms: Mapping[str, Sequence[DnsLoss]],
+    symptoms: Mapping[str, Sequence[DnsRegression]],
     *,
     twin: bool,
-) -> tuple[list[Judgement], HostComparison]:
+) -> tuple[list[Judgement], HostStateDiff]:
     """Judge one host, without the losses that are ``reported`` with another."""
     host = result.host
     results = result.brief_results(Verdict.UNPROVEN if twin else Verdict.FAIL)
@@ -156,7 +156,7 @@ def judge_damage(
     return [_judge_item(inventory, host, item) for item in results if item.problem.kind == DAMAGED]
 
 
-def _judge_item(inventory: Inventory, host: str, item: ItemResult) -> Judgement:
+def _judge_item(inventory: Inventory, host: str, item: RecoveryItemResult) -> Judgement:
     reason = append_fix(item.reason, for_login_of(host, inventory, item.problem.fix_on(host)))
     return _judgement(host, item.verdict, reason, *item.evidence)
 
@@ -167,11 +167,11 @@ def _judgement(host: str, verdict: Verdict, reason: str, *evidence: str) -> Judg
 
 def judge_unreadable(
     host: str, record: HostStatesAroundFault, *, twin: bool
-) -> tuple[list[Judgement], HostComparison]:
+) -> tuple[list[Judgement], HostStateDiff]:
     """Judge a host that could not be read before the fault, or after it."""
     error = record.error.removeprefix(f"{host}: ") or "the drill ended first"
     if record.before is None and record.is_optional:
-        return [], HostComparison(host=host, uncompared=(f"the inside of the guest: {error}",))
+        return [], HostStateDiff(host=host, uncompared=(f"the inside of the guest: {error}",))
     if record.before is None:
         reason, verdict = f"its state could not be read before the fault: {error}", Verdict.UNPROVEN
     else:
@@ -182,4 +182,4 @@ def judge_unreadable(
         is_lost = bool(record.error) and not twin
         verdict = Verdict.FAIL if is_lost else Verdict.UNPROVEN
     judgement = Judgement(name=NAME, target=host, verdict=verdict, reason=reason)
-    return [judgement], HostComparison(host=host, uncompared=(reason,))
+    return [judgement], HostStateDiff(host=host, uncompared=(reason,))

@@ -11,13 +11,13 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.model.site.inventory import ComposeProject, Inventory
 from blackstart.model.snapshots.facts import ABSENT, ComposeContainer, ComposeFacts
 
 
 @dataclass(frozen=True, slots=True)
-class ContainersRun(PerTargetInvariant[ComposeProject]):
+class ContainersRunInvariant(PerTargetInvariant[ComposeProject]):
     """Checks the containers and the sentinel file of every declared Compose project."""
 
     name: str = "containers-run"
@@ -28,7 +28,11 @@ class ContainersRun(PerTargetInvariant[ComposeProject]):
         return inventory.compose
 
     def examine(
-        self, findings: TargetFindings, evidence: DrillEvidence, name: str, project: ComposeProject
+        self,
+        findings: TargetFindingCollector,
+        evidence: DrillEvidence,
+        name: str,
+        project: ComposeProject,
     ) -> str:
         """Check that a project's containers and its sentinel file are the same as before."""
         before, after = evidence.before.compose.get(name), evidence.after.compose.get(name)
@@ -47,7 +51,7 @@ class ContainersRun(PerTargetInvariant[ComposeProject]):
 
 
 def _compare_sentinel(
-    findings: TargetFindings,
+    findings: TargetFindingCollector,
     project: ComposeProject,
     before: ComposeFacts | None,
     after: ComposeFacts | None,
@@ -74,7 +78,7 @@ def _count_running_by_service(containers: Iterable[ComposeContainer]) -> Counter
 
 
 def _check_running_before(
-    findings: TargetFindings, project: ComposeProject, was: tuple[ComposeContainer, ...]
+    findings: TargetFindingCollector, project: ComposeProject, was: tuple[ComposeContainer, ...]
 ) -> None:
     for service in project.services:
         if not _count_running_by_service(was)[service]:
@@ -82,7 +86,7 @@ def _check_running_before(
 
 
 def _compare_containers(
-    findings: TargetFindings,
+    findings: TargetFindingCollector,
     project: ComposeProject,
     containers: tuple[tuple[ComposeContainer, ...], tuple[ComposeContainer, ...]],
     *,
@@ -127,6 +131,6 @@ def _describe_count_mismatch(
     return text
 
 
-def containers_run() -> ContainersRun:
+def containers_run() -> ContainersRunInvariant:
     """Require that every container and declared Compose project runs as before, on its data."""
-    return ContainersRun()
+    return ContainersRunInvariant()

@@ -10,14 +10,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import DhcpServer, Inventory
 
 
 @dataclass(frozen=True, slots=True)
-class DhcpAnswers(PerTargetInvariant[DhcpServer]):
+class DhcpRecoveryInvariant(PerTargetInvariant[DhcpServer]):
     """Checks that every declared DHCP server serves again within its budget."""
 
     name: str = "dhcp-answers"
@@ -28,7 +28,11 @@ class DhcpAnswers(PerTargetInvariant[DhcpServer]):
         return inventory.dhcp
 
     def examine(
-        self, findings: TargetFindings, evidence: DrillEvidence, name: str, server: DhcpServer
+        self,
+        findings: TargetFindingCollector,
+        evidence: DrillEvidence,
+        name: str,
+        server: DhcpServer,
     ) -> str:
         """Check that the server offers addresses in time, and that no undeclared server does."""
         declared = {
@@ -62,7 +66,11 @@ class DhcpAnswers(PerTargetInvariant[DhcpServer]):
         )
 
     def _check_test_lease(
-        self, findings: TargetFindings, evidence: DrillEvidence, name: str, server: DhcpServer
+        self,
+        findings: TargetFindingCollector,
+        evidence: DrillEvidence,
+        name: str,
+        server: DhcpServer,
     ) -> None:
         was = findings.before(evidence.before.trial_leases.get(name), f"the test lease from {name}")
         if was is not None and was.refused is not None:
@@ -78,7 +86,7 @@ class DhcpAnswers(PerTargetInvariant[DhcpServer]):
 
     def _check_offers_before(
         self,
-        findings: TargetFindings,
+        findings: TargetFindingCollector,
         evidence: DrillEvidence,
         server: DhcpServer,
         declared: set[str],
@@ -99,6 +107,6 @@ class DhcpAnswers(PerTargetInvariant[DhcpServer]):
             )
 
 
-def dhcp_answers() -> DhcpAnswers:
+def dhcp_answers() -> DhcpRecoveryInvariant:
     """Require that every declared DHCP server serves again within its budget, and no other does."""
-    return DhcpAnswers()
+    return DhcpRecoveryInvariant()

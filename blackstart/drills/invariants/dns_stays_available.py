@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import TargetFindings, nothing_to_judge
+from blackstart.drills.invariants.findings import TargetFindingCollector, nothing_to_judge
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.subjects import subject
@@ -20,7 +20,7 @@ from blackstart.model.values.durations import format_duration
 
 
 @dataclass(frozen=True, slots=True)
-class OtherDnsServersResolve:
+class DnsAvailabilityInvariant:
     """Checks every DNS server other than the fault's target, for the duration of the hold."""
 
     name: str = "others-resolve"
@@ -46,7 +46,7 @@ class OtherDnsServersResolve:
     def _judge_server(
         self, evidence: DrillEvidence, dns: Dns, name: str, server: NameServer
     ) -> Judgement:
-        findings, asked = TargetFindings(self.name, name), subject("dns", name)
+        findings, asked = TargetFindingCollector(self.name, name), subject("dns", name)
         ended_at = evidence.began_at + evidence.fault_duration_s
         asked_of = tuple(
             _with_cached_answers_failed(series)
@@ -100,6 +100,6 @@ def _with_cached_answers_failed(series: ProbeSeries) -> ProbeSeries:
     return series.model_copy(update={"samples": tuple(samples)})
 
 
-def dns_stays_available() -> OtherDnsServersResolve:
+def dns_stays_available() -> DnsAvailabilityInvariant:
     """Require that every other DNS server keeps resolving while the target is down."""
-    return OtherDnsServersResolve()
+    return DnsAvailabilityInvariant()

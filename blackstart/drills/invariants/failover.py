@@ -11,8 +11,8 @@ from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterMember,
+    ClusterMemberHealth,
     FailoverResource,
-    MemberHealth,
 )
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, join_names
@@ -25,7 +25,7 @@ ELECTION_S = 30.0
 
 
 @dataclass(frozen=True, slots=True)
-class FloatingPortSamples:
+class FloatingIpProbeSamples:
     """The requests to one port of a floating address.
 
     Attributes:
@@ -61,7 +61,7 @@ class FailoverRecord:
     lost: tuple[ClusterMember, ...]
     expected: MemberLossOutcome | None
     sightings: tuple[ClusterObservation, ...]
-    services: tuple[FloatingPortSamples, ...] = ()
+    services: tuple[FloatingIpProbeSamples, ...] = ()
 
 
 def judge_failover(failover: FailoverRecord) -> Iterator[Judgement]:
@@ -120,13 +120,13 @@ def _judge_resource(failover: FailoverRecord, resource: FailoverResource) -> _Re
     )
 
 
-def _has_served(service: FloatingPortSamples, sightings: Sequence[ClusterObservation]) -> bool:
+def _has_served(service: FloatingIpProbeSamples, sightings: Sequence[ClusterObservation]) -> bool:
     away = _longest_run(sightings, [it for it in sightings if it.is_away])
     return any(sample.ok for sample in _samples_during(service, away))
 
 
 def _samples_during(
-    service: FloatingPortSamples, run: Sequence[ClusterObservation]
+    service: FloatingIpProbeSamples, run: Sequence[ClusterObservation]
 ) -> list[ProbeSample]:
     return [sample for sample in service.series.samples if run[0].at <= sample.at <= run[-1].at]
 
@@ -166,7 +166,7 @@ def _judge_takeover(
 
 
 def _describe_outages(
-    services: Sequence[FloatingPortSamples], resource: FailoverResource
+    services: Sequence[FloatingIpProbeSamples], resource: FailoverResource
 ) -> Iterator[str]:
     for service in [it for it in services if it.series.kind != "icmp"] or services:
         if not all(sample.ok for sample in service.series.samples):
@@ -188,14 +188,18 @@ def _judge_quorum(failover: FailoverRecord) -> _Result | None:
     cluster, sightings = failover.before, failover.sightings
     names = join_names(member.machine for member in failover.lost)
 
-    def votes(sighting: ClusterObservation, *healths: MemberHealth) -> int:
+    def votes(sighting: ClusterObservation, *healths: ClusterMemberHealth) -> int:
         remaining = (
             it for it in sighting.cluster.members if not any(map(it.is_same_as, failover.lost))
         )
         return sum(member.votes for member in remaining if member.health in healths)
 
     away = [sighting for sighting in sightings if sighting.is_away]
-    possible = (MemberHealth.HEALTHY, MemberHealth.UNKNOWN, MemberHealth.RECOVERING)
+    possible = (
+        ClusterMemberHealth.HEALTHY,
+        ClusterMemberHealth.UNKNOWN,
+        ClusterMemberHealth.RECOVERING,
+    )
     stopped = _longest_run(sightings, [it for it in away if votes(it, *possible) < cluster.needed])
     if _length_s(stopped) >= ELECTION_S:
         lost = {member.host for member in failover.lost}
@@ -207,7 +211,7 @@ def _judge_quorum(failover: FailoverRecord) -> _Result | None:
             f"{cluster.title} had no quorum for {format_duration(_length_s(stopped))} while "
             f"{names} was away{cause}"
         )
-    if away and votes(away[-1], MemberHealth.HEALTHY) >= cluster.needed:
+    if away and votes(away[-1], ClusterMemberHealth.HEALTHY) >= cluster.needed:
         return Verdict.PASS, f"{cluster.title} kept its quorum without {names}"
     if not away:
         return None

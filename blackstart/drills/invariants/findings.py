@@ -23,7 +23,7 @@ MOST_REASONS = 3
 
 
 @dataclass(slots=True)
-class TargetFindings:
+class TargetFindingCollector:
     """Collects the failures and unreadable facts of one target.
 
     A problem that existed before the fault (``record_preexisting_problem``) makes the result
@@ -108,7 +108,7 @@ class PerTargetInvariant(ABC, Generic[T]):
 
     @abstractmethod
     def examine(
-        self, findings: TargetFindings, evidence: DrillEvidence, name: str, declared: T, /
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, name: str, declared: T, /
     ) -> str:
         """Add one target's problems to ``findings``, and return the reason to give if it passes."""
 
@@ -116,7 +116,7 @@ class PerTargetInvariant(ABC, Generic[T]):
         """Return one judgement per target, or a single unproven one if there are no targets."""
         judgements = []
         for name, declared in self.targets(evidence.inventory).items():
-            findings = TargetFindings(self.name, name)
+            findings = TargetFindingCollector(self.name, name)
             judgements.append(findings.judgement(self.examine(findings, evidence, name, declared)))
         reason = f"the inventory declares no {self.kind}"
         return tuple(judgements) or nothing_to_judge(self.name, evidence.inventory.site, reason)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import TargetFindings, nothing_to_judge
+from blackstart.drills.invariants.findings import TargetFindingCollector, nothing_to_judge
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.outages.subjects import subject
@@ -19,7 +19,7 @@ from blackstart.model.site.inventory import Guest
 
 
 @dataclass(frozen=True, slots=True)
-class GuestsBoot:
+class GuestsBootInvariant:
     """Checks that the guests of ``node``, or of the whole site if ``None``, boot again in time."""
 
     node: str | None = None
@@ -38,7 +38,7 @@ class GuestsBoot:
         return tuple(self._judge_guest(evidence, name, guest) for name, guest in guests.items())
 
     def _judge_guest(self, evidence: DrillEvidence, name: str, guest: Guest) -> Judgement:
-        findings = TargetFindings(self.name, name)
+        findings = TargetFindingCollector(self.name, name)
         was_on = self._check_state_before(findings, evidence, name)
         node = self._check_state_after(findings, evidence, name)
         moved = f"; it moved from {was_on} to {node}" if was_on and node and node != was_on else ""
@@ -50,7 +50,7 @@ class GuestsBoot:
         return findings.judgement(f"the guest is running and has booted{moved}; {recovery}")
 
     def _check_state_before(
-        self, findings: TargetFindings, evidence: DrillEvidence, name: str
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, name: str
     ) -> str | None:
         facts = evidence.before.guests.get(name)
         status = findings.before(facts.status if facts else None, f"the status of {name}")
@@ -64,7 +64,7 @@ class GuestsBoot:
         return findings.before(facts.node if facts else None, f"the node of {name}")
 
     def _check_state_after(
-        self, findings: TargetFindings, evidence: DrillEvidence, name: str
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, name: str
     ) -> str | None:
         facts = evidence.after.guests.get(name)
         status = findings.after(facts.status if facts else None, f"the status of {name}")
@@ -84,7 +84,7 @@ class GuestsBoot:
         return f": {setting} is off, so its node does not start it; set {setting} {on}"
 
     def _check_probe_missed_reboot(
-        self, findings: TargetFindings, evidence: DrillEvidence, node: str
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, node: str
     ) -> None:
         before, after = evidence.before.hosts.get(node), evidence.after.hosts.get(node)
         was = findings.after(
@@ -98,6 +98,6 @@ class GuestsBoot:
             )
 
 
-def guests_boot(node: str | None = None) -> GuestsBoot:
+def guests_boot(node: str | None = None) -> GuestsBootInvariant:
     """Require that every guest that is declared or ran before, on ``node`` if given, boots."""
-    return GuestsBoot(node)
+    return GuestsBootInvariant(node)

@@ -13,7 +13,7 @@ from blackstart.model.snapshots.differences import NOTHING, FactDifference
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
+    AddressInterfaceInfo,
     HostState,
     MountedFilesystemState,
     SystemdState,
@@ -68,10 +68,10 @@ def _mounts(mounts: Iterable[facts.Mount]) -> dict[str, MountedFilesystemState]:
     }
 
 
-def _addresses(interfaces: Mapping[str, Iterable[str]]) -> dict[str, AddressInterface]:
+def _addresses(interfaces: Mapping[str, Iterable[str]]) -> dict[str, AddressInterfaceInfo]:
     """Return the IPv4 addresses; the facts do not say which IPv6 addresses are temporary."""
     return {
-        address: AddressInterface(name=name)
+        address: AddressInterfaceInfo(name=name)
         for name, addresses in interfaces.items()
         for address in addresses
         if ":" not in address and name != "lo"

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import Inventory, Node
@@ -27,7 +27,7 @@ def plain_hosts(inventory: Inventory) -> dict[str, Node]:
 
 
 @dataclass(frozen=True, slots=True)
-class HostsBoot(PerTargetInvariant[Node]):
+class HostsBootInvariant(PerTargetInvariant[Node]):
     """Checks that every host without guests or exports boots again within its budget."""
 
     name: str = "hosts-return"
@@ -38,7 +38,7 @@ class HostsBoot(PerTargetInvariant[Node]):
         return plain_hosts(inventory)
 
     def examine(
-        self, findings: TargetFindings, evidence: DrillEvidence, name: str, node: Node
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, name: str, node: Node
     ) -> str:
         """Check the host's probe against its boot budget, and that systemd finished booting."""
         if evidence.inventory.ssh_of(name) is not None:
@@ -52,6 +52,6 @@ class HostsBoot(PerTargetInvariant[Node]):
         return describe_slowest_recovery(seen, node.boot_budget)
 
 
-def hosts_without_guests_boot() -> HostsBoot:
+def hosts_without_guests_boot() -> HostsBootInvariant:
     """Require that every host without declared guests is back within its boot budget."""
-    return HostsBoot()
+    return HostsBootInvariant()

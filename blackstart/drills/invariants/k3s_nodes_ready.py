@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import TargetFindings, nothing_to_judge
+from blackstart.drills.invariants.findings import TargetFindingCollector, nothing_to_judge
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.k3s_facts import K3sNode, K3sServer
@@ -21,7 +21,7 @@ CLUSTER = "k3s"
 
 
 @dataclass(frozen=True, slots=True)
-class K3sNodesReady:
+class K3sNodesReadyInvariant:
     """Checks the k3s cluster's nodes and each declared k3s server."""
 
     name: str = "nodes-ready"
@@ -36,7 +36,7 @@ class K3sNodesReady:
         return (self._judge_nodes(evidence), *servers)
 
     def _judge_nodes(self, evidence: DrillEvidence) -> Judgement:
-        findings = TargetFindings(self.name, CLUSTER)
+        findings = TargetFindingCollector(self.name, CLUSTER)
         was = findings.before(_k3s_nodes(evidence.before), "the k3s node list")
         seen = _k3s_nodes(evidence.after)
         now = findings.after(seen, "the k3s node list")
@@ -49,7 +49,9 @@ class K3sNodesReady:
             f"{len(was or ())} k3s nodes are ready and have kept their addresses"
         )
 
-    def _check_ready_before(self, findings: TargetFindings, was: tuple[K3sNode, ...]) -> None:
+    def _check_ready_before(
+        self, findings: TargetFindingCollector, was: tuple[K3sNode, ...]
+    ) -> None:
         if not was:
             findings.record_preexisting_problem("the cluster had no node before the fault")
         for node in was:
@@ -59,7 +61,11 @@ class K3sNodesReady:
                 )
 
     def _check_node(
-        self, findings: TargetFindings, was: K3sNode, after: tuple[K3sNode, ...], source: str
+        self,
+        findings: TargetFindingCollector,
+        was: K3sNode,
+        after: tuple[K3sNode, ...],
+        source: str,
     ) -> None:
         now = next((node for node in after if node.name == was.name), None)
         if now is None:
@@ -74,7 +80,7 @@ class K3sNodesReady:
             )
 
     def _judge_server(self, evidence: DrillEvidence, name: str) -> Judgement:
-        findings = TargetFindings(self.name, name)
+        findings = TargetFindingCollector(self.name, name)
         before, after = _server_facts(evidence.before, name), _server_facts(evidence.after, name)
         failed = findings.before(before.failing if before else None, f"the readiness of {name}")
         if failed:
@@ -117,6 +123,6 @@ def _format_list(items: tuple[str, ...]) -> str:
     return ", ".join(items) or "no address"
 
 
-def k3s_nodes_ready() -> K3sNodesReady:
+def k3s_nodes_ready() -> K3sNodesReadyInvariant:
     """Require that every k3s node is ready at its old address, and every API server is ready."""
-    return K3sNodesReady()
+    return K3sNodesReadyInvariant()

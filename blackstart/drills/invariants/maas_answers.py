@@ -9,14 +9,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.outages.subjects import MAAS_API, maas_budget_s
 from blackstart.model.site.inventory import Inventory
 
 
 @dataclass(frozen=True, slots=True)
-class MaasAnswers(PerTargetInvariant[float]):
+class MaasRecoveryInvariant(PerTargetInvariant[float]):
     """Checks that MAAS answers, and runs the services that it ran before the fault."""
 
     name: str = "maas-answers"
@@ -27,7 +27,7 @@ class MaasAnswers(PerTargetInvariant[float]):
         return {"api": maas_budget_s(inventory)} if inventory.maas is not None else {}
 
     def examine(
-        self, findings: TargetFindings, evidence: DrillEvidence, _: str, budget_s: float
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, _: str, budget_s: float
     ) -> str:
         """Check the MAAS probe against the budget, and quote its last error."""
         recoveries = check_recovery_budget(findings, evidence, MAAS_API, budget_s)
@@ -46,6 +46,6 @@ class MaasAnswers(PerTargetInvariant[float]):
         return f"the API answers, and the controllers run the same services; {took}"
 
 
-def maas_answers() -> MaasAnswers:
+def maas_answers() -> MaasRecoveryInvariant:
     """Require that MAAS's API and its controllers' services work again within their budget."""
-    return MaasAnswers()
+    return MaasRecoveryInvariant()

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.linux.mounts import SMB_TYPES
 from blackstart.model.outages.subjects import mounts_to_probe, subject
@@ -20,7 +20,7 @@ from blackstart.model.values.ip_addresses import canonical_address
 
 
 @dataclass(frozen=True, slots=True)
-class MountsAnswer(PerTargetInvariant[NfsMount]):
+class MountRecoveryInvariant(PerTargetInvariant[NfsMount]):
     """Checks that every declared mount comes from the right server and responds in time."""
 
     name: str = "mounts-answer"
@@ -31,7 +31,7 @@ class MountsAnswer(PerTargetInvariant[NfsMount]):
         return mounts_to_probe(inventory)
 
     def examine(
-        self, findings: TargetFindings, evidence: DrillEvidence, name: str, mount: NfsMount
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, name: str, mount: NfsMount
     ) -> str:
         """Check that the declared export is mounted and responds within its budget."""
         full_name = subject("mount", name)
@@ -95,6 +95,6 @@ def _server_aliases(inventory: Inventory, server: str) -> frozenset[str]:
     return frozenset({server, str(address), *full, *short})
 
 
-def mounts_answer() -> MountsAnswer:
+def mounts_answer() -> MountRecoveryInvariant:
     """Require that every declared mount responds again within its budget, from the same server."""
-    return MountsAnswer()
+    return MountRecoveryInvariant()

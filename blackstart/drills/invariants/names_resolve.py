@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.network.ipv6_records import compare_records
 from blackstart.model.outages.subjects import subject
@@ -21,7 +21,7 @@ from blackstart.model.values.ip_addresses import format_addresses
 
 
 @dataclass(frozen=True, slots=True)
-class NamesResolve(PerTargetInvariant[NameServer]):
+class DnsResolutionInvariant(PerTargetInvariant[NameServer]):
     """Checks every declared name on every declared DNS server."""
 
     name: str = "names-resolve"
@@ -32,7 +32,11 @@ class NamesResolve(PerTargetInvariant[NameServer]):
         return inventory.dns.servers if inventory.dns and inventory.dns.names else {}
 
     def examine(
-        self, findings: TargetFindings, evidence: DrillEvidence, name: str, server: NameServer
+        self,
+        findings: TargetFindingCollector,
+        evidence: DrillEvidence,
+        name: str,
+        server: NameServer,
     ) -> str:
         """Check every declared name on one DNS server, and the server's recovery time."""
         dns = evidence.inventory.dns
@@ -46,7 +50,7 @@ class NamesResolve(PerTargetInvariant[NameServer]):
         return "; ".join([f"{len(dns.names)} names resolve", took, *filter(None, warnings)])
 
     def _check_ipv6_records(
-        self, findings: TargetFindings, evidence: DrillEvidence, server: str, name: str
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, server: str, name: str
     ) -> str:
         """Check that a name keeps its undeclared AAAA records; return a warning, if any."""
         key, after = f"{server}/{name}", evidence.after
@@ -69,7 +73,7 @@ class NamesResolve(PerTargetInvariant[NameServer]):
 
     def _check_name(
         self,
-        findings: TargetFindings,
+        findings: TargetFindingCollector,
         evidence: DrillEvidence,
         asked: tuple[str, str],
         right: set[str],
@@ -105,6 +109,6 @@ def _dns_answer(facts: SiteFacts, server: str, name: str) -> Observed[tuple[str,
     return facts.dns_answers.get(f"{server}/{name}")
 
 
-def names_resolve() -> NamesResolve:
+def names_resolve() -> DnsResolutionInvariant:
     """Require that every DNS server answers as before, and resolves the declared names."""
-    return NamesResolve()
+    return DnsResolutionInvariant()

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import TargetFindings
+from blackstart.drills.invariants.findings import TargetFindingCollector
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.samples import (
     ProbeSample,
@@ -32,7 +32,7 @@ Stretch = tuple[float, float]
 
 
 @dataclass(frozen=True, slots=True)
-class NeverAllDown:
+class NeverAllDownInvariant:
     """Checks that no ``never_down`` group had all its members down at once for too long."""
 
     name: str = "never-down"
@@ -45,7 +45,7 @@ class NeverAllDown:
         return tuple(self._judge_group(evidence, name, group) for name, group in groups)
 
     def _judge_group(self, evidence: DrillEvidence, name: str, group: NeverDown) -> Judgement:
-        findings, members = TargetFindings(self.name, name), ", ".join(group.any_of)
+        findings, members = TargetFindingCollector(self.name, name), ", ".join(group.any_of)
         began_at, ended_at = evidence.began_at, evidence.recovery_wait_ended_at
         down: list[Sequence[Stretch]] = []
         in_doubt: list[Sequence[Stretch]] = []
@@ -118,6 +118,6 @@ def _merge_intervals(stretches: Iterable[Stretch]) -> list[Stretch]:
     return joined
 
 
-def never_all_down() -> NeverAllDown:
+def never_all_down() -> NeverAllDownInvariant:
     """Require that at least one member of every ``never_down`` group responds at all times."""
-    return NeverAllDown()
+    return NeverAllDownInvariant()

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.model.hosts.oom import OOM_KILL, killed_guest
 from blackstart.model.hypervisors.guest_ids import name_of_oom_killed_guest
 from blackstart.model.site.hosting import maas_hosts
@@ -20,7 +20,7 @@ from blackstart.model.snapshots.facts import HostFacts
 
 
 @dataclass(frozen=True, slots=True)
-class NoOomKills(PerTargetInvariant[None]):
+class NoOomKillsInvariant(PerTargetInvariant[None]):
     """Checks every node that runs guests or MAAS for OOM kills during the drill."""
 
     name: str = "nobody-killed"
@@ -33,7 +33,9 @@ class NoOomKills(PerTargetInvariant[None]):
             [*nodes, *(it for it in maas_hosts(inventory) if it in inventory.nodes)]
         )
 
-    def examine(self, findings: TargetFindings, evidence: DrillEvidence, node: str, _: None) -> str:
+    def examine(
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, node: str, _: None
+    ) -> str:
         """Report each new OOM kill on a node, quoting the kernel's log line."""
         before, after = evidence.before.hosts.get(node), evidence.after.hosts.get(node)
         same_boot = self._check_same_boot(findings, node, before, after)
@@ -56,7 +58,11 @@ class NoOomKills(PerTargetInvariant[None]):
         return f"the OOM killer on {node} killed no process"
 
     def _check_same_boot(
-        self, findings: TargetFindings, node: str, before: HostFacts | None, after: HostFacts | None
+        self,
+        findings: TargetFindingCollector,
+        node: str,
+        before: HostFacts | None,
+        after: HostFacts | None,
     ) -> bool:
         """Return whether the node is still in the same boot; a reboot resets the kill records."""
         was = findings.before(before.boot_id if before else None, f"the boot id of {node}")
@@ -74,6 +80,6 @@ def _new_oom_lines(before: HostFacts | None, after: HostFacts | None) -> list[tu
     return [(line, log.source) for line in log.value or () if OOM_KILL in line and line not in old]
 
 
-def no_oom_kills() -> NoOomKills:
+def no_oom_kills() -> NoOomKillsInvariant:
     """Require that the OOM killer kills nothing on any node that runs guests or MAAS."""
-    return NoOomKills()
+    return NoOomKillsInvariant()

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import date
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import TargetFindings
+from blackstart.drills.invariants.findings import TargetFindingCollector
 from blackstart.drills.invariants.host_facts import host_differences
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.subjects import subject
@@ -29,7 +29,7 @@ from blackstart.model.snapshots.differences import (
 
 
 @dataclass(frozen=True, slots=True)
-class NothingElseChanged:
+class NoOtherChangesInvariant:
     """Compares all facts before and after a drill; ``today`` decides which tolerances apply."""
 
     today: date
@@ -38,7 +38,7 @@ class NothingElseChanged:
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
         """Return a single judgement for the whole site."""
         inventory = evidence.inventory
-        findings = TargetFindings(self.name, inventory.site)
+        findings = TargetFindingCollector(self.name, inventory.site)
         found = differences_after_drill(evidence)
         found = tuple(item for item in found if not _is_inside_stopped_guest(item.path, inventory))
         for item in unexpected_differences(found, inventory.tolerate, self.today):
@@ -141,6 +141,6 @@ def _fix_hint(item: FactDifference) -> str:
     )
 
 
-def nothing_else_changed(today: date) -> NothingElseChanged:
+def nothing_else_changed(today: date) -> NoOtherChangesInvariant:
     """Require that nothing on the site changes except what is expected or tolerated."""
-    return NothingElseChanged(today)
+    return NoOtherChangesInvariant(today)

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.blast_radius import is_in_blast_radius, longest_outage
-from blackstart.drills.invariants.findings import TargetFindings
+from blackstart.drills.invariants.findings import TargetFindingCollector
 from blackstart.model.outages.samples import (
     ProbeOutage,
     ProbeSeries,
@@ -70,7 +70,7 @@ def measure_recovery(
 
 
 def check_recovery_budget(
-    findings: TargetFindings, evidence: DrillEvidence, subject: str, budget_s: float
+    findings: TargetFindingCollector, evidence: DrillEvidence, subject: str, budget_s: float
 ) -> tuple[ProbeRecoveryTime, ...]:
     """Check every probe of a subject against its budget, and return their recovery times."""
     asked = [series for series in evidence.probe_series if series.subject == subject]
@@ -111,7 +111,11 @@ def _extend_to_outage(found: ProbeRecoveryTime, outage: ProbeOutage | None) -> P
 
 
 def _compare_with_budget(
-    findings: TargetFindings, found: ProbeRecoveryTime, probe: str, budget_s: float, hold_s: float
+    findings: TargetFindingCollector,
+    found: ProbeRecoveryTime,
+    probe: str,
+    budget_s: float,
+    hold_s: float,
 ) -> None:
     budget = format_duration(budget_s)
     lower = format_duration(found.lower_s)

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.model.network.address_rows import non_maas_dhcp_servers
 from blackstart.model.network.dhcp_assignments import fixed_addresses, lost_addresses
 from blackstart.model.site.inventory import Inventory
@@ -18,7 +18,7 @@ from blackstart.model.snapshots.differences import tolerated_paths
 
 
 @dataclass(frozen=True, slots=True)
-class ReservationsKept(PerTargetInvariant[str]):
+class DhcpReservationInvariant(PerTargetInvariant[str]):
     """Checks the fixed addresses of every DHCP server whose files blackstart reads."""
 
     name: str = "reservations-kept"
@@ -32,7 +32,7 @@ class ReservationsKept(PerTargetInvariant[str]):
         return {host: it for host, it in places.items() if inventory.ssh_of(host) is not None}
 
     def examine(
-        self, findings: TargetFindings, evidence: DrillEvidence, host: str, place: str
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, host: str, place: str
     ) -> str:
         """Report each client that would no longer get its address from this host."""
         inventory, before, after = evidence.inventory, evidence.before, evidence.after
@@ -53,6 +53,6 @@ class ReservationsKept(PerTargetInvariant[str]):
         return f"{kept}; tolerated losses: {tolerated}" if tolerated else kept
 
 
-def reservations_kept() -> ReservationsKept:
+def reservations_kept() -> DhcpReservationInvariant:
     """Require that DHCP would give every client the same fixed address as before the fault."""
-    return ReservationsKept()
+    return DhcpReservationInvariant()

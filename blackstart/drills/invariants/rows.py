@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from blackstart.drills.invariants.addresses_stable import AddressesStable
+from blackstart.drills.invariants.addresses_stable import AddressesStableInvariant
 from blackstart.drills.invariants.base import Invariant
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
-from blackstart.drills.invariants.containers_run import ContainersRun
+from blackstart.drills.invariants.containers_run import ContainersRunInvariant
 from blackstart.drills.invariants.findings import explain_missing_targets
-from blackstart.drills.invariants.guests_boot import GuestsBoot
-from blackstart.drills.invariants.names_resolve import NamesResolve
+from blackstart.drills.invariants.guests_boot import GuestsBootInvariant
+from blackstart.drills.invariants.names_resolve import DnsResolutionInvariant
 from blackstart.model.results.coverage import ComparisonCoverage, count_items
 from blackstart.model.results.questions import (
     ON_HOST,
@@ -41,7 +41,7 @@ _LABELS = {Verdict.FAIL: "lost", Verdict.UNPROVEN: "unproven", Verdict.PASS: "to
 
 
 @dataclass(frozen=True, slots=True)
-class ComparedHost:
+class HostComparisonResult:
     """One host's baseline, comparison and ``came-back`` verdict; ``None`` if a read failed."""
 
     before: HostState | None
@@ -51,9 +51,11 @@ class ComparedHost:
 
 def hosts_in_row(invariant: Invariant, hosts: Iterable[str]) -> list[str]:
     """Return the hosts whose compared items an invariant judges; none if it has no row."""
-    if isinstance(invariant, GuestsBoot):
+    if isinstance(invariant, GuestsBootInvariant):
         return [host for host in hosts if invariant.node in (None, host)]
-    has_row = isinstance(invariant, NamesResolve | ContainersRun | AddressesStable)
+    has_row = isinstance(
+        invariant, DnsResolutionInvariant | ContainersRunInvariant | AddressesStableInvariant
+    )
     return list(hosts) if has_row else []
 
 
@@ -83,7 +85,7 @@ def _has_items(invariant: Invariant, records: Mapping[str, HostStatesAroundFault
 
 
 def judge_row(
-    invariant: Invariant, declared: Sequence[Judgement], hosts: Mapping[str, ComparedHost]
+    invariant: Invariant, declared: Sequence[Judgement], hosts: Mapping[str, HostComparisonResult]
 ) -> tuple[Judgement, ...]:
     """Add an invariant's results for the compared hosts to those for its ``declared`` targets.
 
@@ -117,7 +119,9 @@ def _count(coverage: ComparisonCoverage, question: VerdictCategory) -> int:
     return sum(number for kind, number in counts if question_of_kind(kind) is question)
 
 
-def _judge_host(question: VerdictCategory, host: ComparedHost) -> tuple[Verdict, str] | None:
+def _judge_host(
+    question: VerdictCategory, host: HostComparisonResult
+) -> tuple[Verdict, str] | None:
     """Return the verdict and the reason for one host's items, or ``None`` if it has none."""
     if host.coverage is None:
         return Verdict.UNPROVEN, "the host could not be read"

@@ -10,14 +10,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import Inventory
 
 
 @dataclass(frozen=True, slots=True)
-class ServicesAnswer(PerTargetInvariant[float]):
+class ServiceRecoveryInvariant(PerTargetInvariant[float]):
     """Checks that every declared service responds again within its budget."""
 
     name: str = "services-answer"
@@ -28,13 +28,13 @@ class ServicesAnswer(PerTargetInvariant[float]):
         return {name: service.budget for name, service in inventory.services.items()}
 
     def examine(
-        self, findings: TargetFindings, evidence: DrillEvidence, name: str, budget_s: float
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, name: str, budget_s: float
     ) -> str:
         """Check the service's probes against its budget."""
         seen = check_recovery_budget(findings, evidence, subject("service", name), budget_s)
         return describe_slowest_recovery(seen, budget_s)
 
 
-def services_answer() -> ServicesAnswer:
+def services_answer() -> ServiceRecoveryInvariant:
     """Require that every declared service responds again within its budget."""
-    return ServicesAnswer()
+    return ServiceRecoveryInvariant()

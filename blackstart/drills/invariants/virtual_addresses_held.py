@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindings
+from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.model.site.inventory import Inventory, VirtualAddress
 from blackstart.model.site.virtual_addresses import reported_addresses
 from blackstart.model.snapshots.cluster import Cluster
@@ -19,7 +19,7 @@ from blackstart.observe.clusters.rules import is_damaged
 
 
 @dataclass(frozen=True, slots=True)
-class VirtualAddressesHeld(PerTargetInvariant[VirtualAddress]):
+class VirtualAddressInvariant(PerTargetInvariant[VirtualAddress]):
     """Checks that exactly one host holds each virtual address that declares ``held_by``."""
 
     name: str = "virtual-addresses-held"
@@ -31,7 +31,7 @@ class VirtualAddressesHeld(PerTargetInvariant[VirtualAddress]):
 
     def examine(
         self,
-        findings: TargetFindings,
+        findings: TargetFindingCollector,
         evidence: DrillEvidence,
         _name: str,
         declared: VirtualAddress,
@@ -61,6 +61,6 @@ def _format_hosts(names: list[str]) -> str:
     return " and ".join(names) or "no host"
 
 
-def virtual_addresses_held() -> VirtualAddressesHeld:
+def virtual_addresses_held() -> VirtualAddressInvariant:
     """Require that exactly one of its declared holders has each virtual address."""
-    return VirtualAddressesHeld()
+    return VirtualAddressInvariant()

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hosts.fstab import server_in
-from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig
 from blackstart.model.network.address_map import address_map
 from blackstart.model.outages.impact import OperationImpact
 from blackstart.model.outages.subjects import mounts_to_probe
@@ -42,7 +42,7 @@ def find_reach(
     impact: OperationImpact,
     facts: SiteFacts,
     boots: Mapping[str, HostBootFacts],
-    storages: Sequence[StorageDefinition],
+    storages: Sequence[ProxmoxStorageConfig],
 ) -> BlastRadius:
     """Return the reach of an operation, from the hosts' mounts and the storages of Proxmox VE."""
     inventory, down = impact.inventory, impact.hosts

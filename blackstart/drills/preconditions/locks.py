@@ -9,11 +9,11 @@ from blackstart.drills.preconditions.problem import PreconditionProblem, Precond
 from blackstart.drills.preconditions.running_work import CONSOLES
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.model.snapshots.precondition_facts import RunningTask
+from blackstart.model.snapshots.precondition_facts import RunningProxmoxTask
 
 
 def lock_problems(
-    reach: BlastRadius, facts: SiteFacts, tasks: Sequence[RunningTask] = ()
+    reach: BlastRadius, facts: SiteFacts, tasks: Sequence[RunningProxmoxTask] = ()
 ) -> list[PreconditionProblem]:
     """Return a problem for each locked guest that goes down, or whose node loses a share.
 

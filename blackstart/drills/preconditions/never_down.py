@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from blackstart.drills.preconditions.problem import PreconditionProblem, PreconditionSeverity
 from blackstart.model.outages.impact import OperationImpact
-from blackstart.model.snapshots.cluster import ClusterMember, MemberHealth
+from blackstart.model.snapshots.cluster import ClusterMember, ClusterMemberHealth
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kinds.declared_group import observe_members
 from blackstart.observe.clusters.rules import join_names
@@ -26,13 +26,15 @@ def never_down_problems(
         members = observe_members(impact.inventory, facts, group.any_of)
         for subject in members.keys() & (answers or {}).keys():
             health = (
-                MemberHealth.HEALTHY if answers and answers[subject] else MemberHealth.UNHEALTHY
+                ClusterMemberHealth.HEALTHY
+                if answers and answers[subject]
+                else ClusterMemberHealth.UNHEALTHY
             )
             update = {"health": health, "problem": "does not answer"}
             members[subject] = members[subject].model_copy(update=update)
         lost = {subject: member for subject, member in members.items() if impact.includes(subject)}
         left = {subject: member for subject, member in members.items() if subject not in lost}
-        if not any(member.health is MemberHealth.HEALTHY for member in left.values()):
+        if not any(member.health is ClusterMemberHealth.HEALTHY for member in left.values()):
             problems.append(_problem(name, lost, left))
     return problems
 
@@ -40,7 +42,9 @@ def never_down_problems(
 def _problem(
     name: str, lost: Mapping[str, ClusterMember], left: Mapping[str, ClusterMember]
 ) -> PreconditionProblem:
-    unknown = [subject for subject, member in left.items() if member.health is MemberHealth.UNKNOWN]
+    unknown = [
+        subject for subject, member in left.items() if member.health is ClusterMemberHealth.UNKNOWN
+    ]
     others = "; ".join(f"{subject} {member.problem}" for subject, member in left.items())
     text = f"the never_down group {name} would lose {join_names(lost) or 'its members'}"
     if unknown:
@@ -49,7 +53,7 @@ def _problem(
         effect = PreconditionSeverity.UNPROVEN if is_expected else PreconditionSeverity.GAP
         fix = f"confirm that {join_names(unknown)} works before you begin"
         return PreconditionProblem(effect=effect, key=name, text=text, reason=others, fix=fix)
-    is_running = any(member.health is not MemberHealth.UNHEALTHY for member in lost.values())
+    is_running = any(member.health is not ClusterMemberHealth.UNHEALTHY for member in lost.values())
     return PreconditionProblem(
         effect=PreconditionSeverity.BLOCKS if is_running else PreconditionSeverity.NONE,
         key=name,

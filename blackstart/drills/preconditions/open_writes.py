@@ -10,12 +10,12 @@ from pathlib import PurePosixPath
 
 from blackstart.model.faults.table import ShareScope
 from blackstart.model.hosts.open_writes import (
-    ClientOpenFile,
-    ClientTraffic,
     FileOpenForWriting,
-    HostWrites,
+    HostShareWrites,
+    NasClientOpenFile,
+    NasClientTraffic,
+    NasWriteActivity,
     NfsExport,
-    ServerWrites,
     ShareMount,
     ShareProtocol,
 )
@@ -47,12 +47,12 @@ class PlannedShareOutage:
 
 
 @dataclass(frozen=True)
-class WritesAtRisk:
+class OpenWriteRiskAnalyzer:
     """The rules, applied to one outage and the hosts that could be read."""
 
     inventory: Inventory
     outage: PlannedShareOutage
-    hosts: Mapping[str, HostWrites]
+    hosts: Mapping[str, HostShareWrites]
 
     def on_clients(self) -> Iterator[str]:
         """Describe the disks, images and databases whose writes would fail or time out."""
@@ -72,7 +72,7 @@ class WritesAtRisk:
 
     def on_server(self) -> Iterator[str]:
         """Describe the writes that only the server knows of."""
-        by_client: dict[tuple[str, ShareProtocol], list[ClientOpenFile]] = {}
+        by_client: dict[tuple[str, ShareProtocol], list[NasClientOpenFile]] = {}
         for file in self._served.files:
             if self._is_withdrawn(file) and self._is_unaccounted(file):
                 by_client.setdefault((file.client, file.protocol), []).append(file)
@@ -142,7 +142,7 @@ class WritesAtRisk:
 
     def _addresses_of(self, host: str) -> frozenset[str]:
         machine = self.inventory.nodes.get(host) or self.inventory.guests[host]
-        return self.hosts.get(host, HostWrites()).addresses | {str(machine.address)}
+        return self.hosts.get(host, HostShareWrites()).addresses | {str(machine.address)}
 
     def _host_at(self, address: str) -> str | None:
         """Return the host that has this address, if it could be read."""
@@ -159,10 +159,10 @@ class WritesAtRisk:
         return f"{label}, which blackstart cannot read,"
 
     @property
-    def _served(self) -> ServerWrites:
-        return self.hosts.get(self.outage.target, HostWrites()).served
+    def _served(self) -> NasWriteActivity:
+        return self.hosts.get(self.outage.target, HostShareWrites()).served
 
-    def _is_unaccounted(self, file: ClientOpenFile) -> bool:
+    def _is_unaccounted(self, file: NasClientOpenFile) -> bool:
         """Return whether the client is unreadable, or omits a disk or database that it has open.
 
         It omits those of a user-space client, and of a guest behind its NAT.
@@ -175,7 +175,7 @@ class WritesAtRisk:
         # SQLite's rollback journal exists only during a transaction.
         return file.content is not None and name.removesuffix("-journal") not in {*listed}
 
-    def _foreign_traffic(self, protocol: ShareProtocol) -> list[ClientTraffic]:
+    def _foreign_traffic(self, protocol: ShareProtocol) -> list[NasClientTraffic]:
         return [
             traffic
             for traffic in self._served.traffic
@@ -238,7 +238,7 @@ class WritesAtRisk:
             PurePosixPath(each.path).is_relative_to(exports[0].path) for each in withdrawn
         )
 
-    def _is_withdrawn(self, file: ClientOpenFile) -> bool:
+    def _is_withdrawn(self, file: NasClientOpenFile) -> bool:
         if file.protocol not in self.outage.protocols:
             return False
         if self._withdrawn_exports is None:

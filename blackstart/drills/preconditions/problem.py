@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Any
 
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.values.observed import Observed, Record
 
 
@@ -38,7 +38,7 @@ class PreconditionProblem(Record):
     reason: str = ""
     fix: str = ""
     host: str = ""
-    because: Cause | None = None
+    because: FindingRootCause | None = None
 
 
 def unreadable(key: str, what: str, seen: Observed[Any], *, matters: bool) -> PreconditionProblem:

@@ -13,8 +13,8 @@ from blackstart.drills.preconditions.problem import (
 from blackstart.model.snapshots.precondition_facts import (
     MIGRATIONS,
     JobInterruptionEffect,
-    RunningJob,
-    RunningTask,
+    RunningHostJob,
+    RunningProxmoxTask,
 )
 from blackstart.model.values.observed import Observed
 
@@ -32,8 +32,8 @@ _WAIT = "wait for it to finish"
 
 def work_problems(
     reach: BlastRadius,
-    tasks: Observed[tuple[RunningTask, ...]],
-    work: Mapping[str, Observed[tuple[RunningJob, ...]]],
+    tasks: Observed[tuple[RunningProxmoxTask, ...]],
+    work: Mapping[str, Observed[tuple[RunningHostJob, ...]]],
 ) -> list[PreconditionProblem]:
     """Return a problem for each task of the cluster, and each piece of work on a host."""
     running = [task for task in tasks.value or () if task.kind not in CONSOLES]
@@ -55,14 +55,16 @@ def _tasks_matter(reach: BlastRadius) -> bool:
     return bool(reach.backup_servers) or any(map(reach.concerns, members))
 
 
-def _task_problem(reach: BlastRadius, task: RunningTask) -> PreconditionProblem:
+def _task_problem(reach: BlastRadius, task: RunningProxmoxTask) -> PreconditionProblem:
     effect, reason = _effect_on_task(reach, task)
     text = f"{task.kind} of {task.subject or task.node} by {task.user} on {task.node}"
     key = f"{task.node}/{task.kind}"
     return PreconditionProblem(effect=effect, key=key, text=text, reason=reason, fix=_WAIT)
 
 
-def _effect_on_task(reach: BlastRadius, task: RunningTask) -> tuple[PreconditionSeverity, str]:
+def _effect_on_task(
+    reach: BlastRadius, task: RunningProxmoxTask
+) -> tuple[PreconditionSeverity, str]:
     inventory, down = reach.impact.inventory, reach.impact.hosts
     result = PreconditionSeverity.WARNS, _unrelated(task.node)
     if task.kind in _HARMLESS_TASKS:
@@ -93,8 +95,8 @@ def _effect_on_task(reach: BlastRadius, task: RunningTask) -> tuple[Precondition
 def _host_problems(
     reach: BlastRadius,
     host: str,
-    seen: Observed[tuple[RunningJob, ...]],
-    tasks: Sequence[RunningTask],
+    seen: Observed[tuple[RunningHostJob, ...]],
+    tasks: Sequence[RunningProxmoxTask],
 ) -> Iterator[PreconditionProblem]:
     if seen.value is None:
         what = f"the maintenance activity on {host}"
@@ -118,7 +120,7 @@ def _host_problems(
 
 
 def _effect_on_work(
-    reach: BlastRadius, host: str, work: RunningJob
+    reach: BlastRadius, host: str, work: RunningHostJob
 ) -> tuple[PreconditionSeverity, str]:
     if host in reach.impact.hosts:
         if work.kind is JobInterruptionEffect.RESUMABLE:

@@ -13,7 +13,7 @@ from blackstart.errors import JournalError
 
 
 @dataclass(frozen=True, slots=True)
-class DrillChainLink:
+class DrillHashChainLink:
     """A drill's position in its site's chain of drills.
 
     ``after`` names the previous drill, and ``hash`` is the hash of its last journal entry at the
@@ -29,19 +29,19 @@ class DrillChainLink:
         return asdict(self)
 
 
-def read_chain_link(journal: Path) -> tuple[str, DrillChainLink] | None:
+def read_chain_link(journal: Path) -> tuple[str, DrillHashChainLink] | None:
     """Return a journal's site and chain link, or ``None`` if it has no link."""
     if not journal.is_file():  # reading a pipe would block
         return None
     try:
         with journal.open("rb") as file:
             data = json.loads(file.readline())["data"]
-        return str(data["site"]), DrillChainLink(**data["chain"])
+        return str(data["site"]), DrillHashChainLink(**data["chain"])
     except (OSError, ValueError, LookupError, TypeError):
         return None
 
 
-def numbered_drills(drills: Path, site: str) -> Iterator[tuple[Path, DrillChainLink]]:
+def numbered_drills(drills: Path, site: str) -> Iterator[tuple[Path, DrillHashChainLink]]:
     """Yield the directory and link of each numbered drill of a site, in order.
 
     Raises ``JournalError`` if the drills directory cannot be read.
@@ -51,17 +51,17 @@ def numbered_drills(drills: Path, site: str) -> Iterator[tuple[Path, DrillChainL
     yield from sorted(own, key=lambda item: item[1].number)
 
 
-def next_chain_link(drills: Path, site: str) -> DrillChainLink:
+def next_chain_link(drills: Path, site: str) -> DrillHashChainLink:
     """Return the chain link for a site's next drill. Call this only while the site is locked.
 
     Raises ``JournalError`` if the drills directory cannot be read.
     """
     earlier = tuple(numbered_drills(drills, site))
     if not earlier:
-        return DrillChainLink(1)
+        return DrillHashChainLink(1)
     directory, last = earlier[-1]
     try:
         head = read(directory / FILE_NAME).entries[-1].hash
     except (JournalError, IndexError):
         head = ""
-    return DrillChainLink(last.number + 1, directory.name, head)
+    return DrillHashChainLink(last.number + 1, directory.name, head)

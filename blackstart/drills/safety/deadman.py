@@ -15,7 +15,7 @@ import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from blackstart.drivers.base import Clock, CommandRunner, DeadManControl
+from blackstart.drivers.base import Clock, CommandRunner, DeadManTimerControl
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.deadman import (
     FIRED,
@@ -89,7 +89,7 @@ AccuracySec=200ms
 
 
 @dataclass(frozen=True, slots=True)
-class DeadManTimers:
+class DeadManTimerDriver:
     """Arms, renews and removes dead-man timers on hosts, through a command runner."""
 
     runner: CommandRunner
@@ -229,13 +229,13 @@ RETRY_S = 5.0
 
 
 @dataclass
-class DeadManRenewer:
+class DeadManTimerRenewer:
     """Renews one dead-man timer's lease while the drill makes progress, and detects firing.
 
     ``is_hung`` returns whether the drill has stopped making progress.
     """
 
-    deadmen: DeadManControl
+    deadmen: DeadManTimerControl
     deadman: DeadManTimer
     clock: Clock
     is_hung: Callable[[], bool]

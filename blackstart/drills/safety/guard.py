@@ -8,85 +8,89 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from blackstart.drills.safety.guards.alerts import NoCriticalAlert
+from blackstart.drills.safety.guards.alerts import NoCriticalAlertGuard
 from blackstart.drills.safety.guards.base import (
     IN_MEMORY,
-    Guard,
-    GuardApproval,
-    GuardContext,
-    GuardRecord,
-    PermissionRequired,
+    PermissionRefusalMessage,
+    SafetyGuard,
+    SafetyGuardApproval,
+    SafetyGuardContext,
+    SafetyGuardResult,
 )
-from blackstart.drills.safety.guards.blockers import NoKnownBlocker
-from blackstart.drills.safety.guards.cluster import NoHaFencing, QuorumSurvives, SurvivorsHaveMemory
+from blackstart.drills.safety.guards.blockers import NoKnownBlockerGuard
+from blackstart.drills.safety.guards.cluster import (
+    FailoverMemoryGuard,
+    NoHaFencingGuard,
+    QuorumSurvivesGuard,
+)
 from blackstart.drills.safety.guards.condition import (
-    GuestsUnlocked,
-    NeverDownSurvives,
-    NoLeftoverTimers,
-    NoReplayDrift,
-    SiteHealthy,
+    GuestsUnlockedGuard,
+    NeverDownGroupGuard,
+    NoLeftoverTimersGuard,
+    NoReplayDriftGuard,
+    SiteHealthyGuard,
 )
 from blackstart.drills.safety.guards.consent import (
-    NoOpenFaults,
-    NotHalted,
-    SiteArmed,
-    TargetsConsented,
-    WithinMaintenanceWindow,
+    DrillsNotHaltedGuard,
+    MaintenanceWindowGuard,
+    NoOpenFaultsGuard,
+    SiteArmedGuard,
+    TargetConsentGuard,
 )
-from blackstart.drills.safety.guards.etc_pve import EtcPveBackedUp
-from blackstart.drills.safety.guards.identity import GuestIdsMatch
+from blackstart.drills.safety.guards.etc_pve import EtcPveBackupGuard
+from blackstart.drills.safety.guards.identity import GuestIdsMatchGuard
 from blackstart.drills.safety.guards.maintenance import (
-    NoMaintenanceRunning,
-    StorageHealthy,
-    UpsOnMains,
+    NoMaintenanceRunningGuard,
+    StorageHealthyGuard,
+    UpsOnMainsGuard,
 )
-from blackstart.drills.safety.guards.open_writes import NoOpenWrites
-from blackstart.drills.safety.guards.path import ControlPathSurvives, PowerControlResponds
-from blackstart.drills.safety.guards.practised import PassedAttendedRuns
-from blackstart.drills.safety.guards.redundancy import ClustersSurvive
-from blackstart.drills.safety.guards.undeclared import WithUndeclaredGuests
-from blackstart.drills.safety.guards.witness import PowerOnGuaranteed
+from blackstart.drills.safety.guards.open_writes import NoOpenWritesGuard
+from blackstart.drills.safety.guards.path import ControlPathSurvivesGuard, PowerControlGuard
+from blackstart.drills.safety.guards.practised import PassedAttendedRunsGuard
+from blackstart.drills.safety.guards.redundancy import ClustersSurviveGuard
+from blackstart.drills.safety.guards.undeclared import UndeclaredGuestsGuard
+from blackstart.drills.safety.guards.witness import PowerOnGuaranteedGuard
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.site.document import did_you_mean
 
 __all__ = [
     "GUARDS",
-    "Guard",
-    "GuardApproval",
-    "GuardContext",
-    "GuardRecord",
+    "SafetyGuard",
+    "SafetyGuardApproval",
+    "SafetyGuardContext",
+    "SafetyGuardResult",
     "check_waivers",
     "guard_names",
     "run_guards",
 ]
 
-GUARDS: tuple[Guard, ...] = (
-    SiteArmed(),
-    TargetsConsented(),
-    NotHalted(),
-    PassedAttendedRuns(),
-    NoOpenFaults(),
-    GuestIdsMatch(),
-    SiteHealthy(),
-    NoKnownBlocker(),
-    NoCriticalAlert(),
-    WithUndeclaredGuests(QuorumSurvives()),
-    WithUndeclaredGuests(ClustersSurvive()),
-    SurvivorsHaveMemory(),
-    EtcPveBackedUp(),
-    NoMaintenanceRunning(),
-    StorageHealthy(),
-    NoOpenWrites(),
-    WithUndeclaredGuests(NoHaFencing()),
-    UpsOnMains(),
-    WithUndeclaredGuests(GuestsUnlocked()),
-    NoLeftoverTimers(),
-    NoReplayDrift(),
-    PowerControlResponds(),
-    PowerOnGuaranteed(),
-    WithinMaintenanceWindow(),
-    WithUndeclaredGuests(ControlPathSurvives()),
-    NeverDownSurvives(),
+GUARDS: tuple[SafetyGuard, ...] = (
+    SiteArmedGuard(),
+    TargetConsentGuard(),
+    DrillsNotHaltedGuard(),
+    PassedAttendedRunsGuard(),
+    NoOpenFaultsGuard(),
+    GuestIdsMatchGuard(),
+    SiteHealthyGuard(),
+    NoKnownBlockerGuard(),
+    NoCriticalAlertGuard(),
+    UndeclaredGuestsGuard(QuorumSurvivesGuard()),
+    UndeclaredGuestsGuard(ClustersSurviveGuard()),
+    FailoverMemoryGuard(),
+    EtcPveBackupGuard(),
+    NoMaintenanceRunningGuard(),
+    StorageHealthyGuard(),
+    NoOpenWritesGuard(),
+    UndeclaredGuestsGuard(NoHaFencingGuard()),
+    UpsOnMainsGuard(),
+    UndeclaredGuestsGuard(GuestsUnlockedGuard()),
+    NoLeftoverTimersGuard(),
+    NoReplayDriftGuard(),
+    PowerControlGuard(),
+    PowerOnGuaranteedGuard(),
+    MaintenanceWindowGuard(),
+    UndeclaredGuestsGuard(ControlPathSurvivesGuard()),
+    NeverDownGroupGuard(),
 )
 NEVER_WAIVED = frozenset(
     {"armed", "consent", "not-halted", "practised", "nothing-open", "guest-identity", "lease"}
@@ -124,20 +128,22 @@ def check_waivers(waive: Mapping[str, str]) -> None:
             raise UsageError(
                 f"the guard '{name}' cannot be waived; follow the instructions in its refusal"
             )
-        if name not in waivable and not name.startswith(f"{NoCriticalAlert.name}:"):
+        if name not in waivable and not name.startswith(f"{NoCriticalAlertGuard.name}:"):
             raise UsageError(f"there is no guard '{name}' to waive; {did_you_mean(name, waivable)}")
         if not reason.strip():
             raise UsageError(f"the guard '{name}' is waived without a reason; write {name}=REASON")
 
 
-def run_guards(request: GuardContext, guards: Iterable[Guard] = GUARDS) -> tuple[GuardRecord, ...]:
+def run_guards(
+    request: SafetyGuardContext, guards: Iterable[SafetyGuard] = GUARDS
+) -> tuple[SafetyGuardResult, ...]:
     """Run the site's guards in order and return the answers; a driver error counts as a refusal.
 
     Raises ``UsageError`` for an invalid waiver.
     """
     waive = request.terms.waive
     check_waivers(waive)
-    given: list[GuardRecord] = []
+    given: list[SafetyGuardResult] = []
     for guard in guards:
         if request.site.twin and guard.name in NOT_FOR_TWINS:
             continue
@@ -146,12 +152,12 @@ def run_guards(request: GuardContext, guards: Iterable[Guard] = GUARDS) -> tuple
         except DriverError as error:
             said = f"this guard could not be evaluated: {error}"
         refusal = said if isinstance(said, str) else None
-        because = said.because if isinstance(said, GuardApproval) else ""
+        because = said.because if isinstance(said, SafetyGuardApproval) else ""
         asks_the_owner = refusal is not None and (
-            guard.name in PERMISSIONS or isinstance(refusal, PermissionRequired)
+            guard.name in PERMISSIONS or isinstance(refusal, PermissionRefusalMessage)
         )
         if refusal is not None and request.site.twin:
             refusal += ON_TWINS
         free = IN_MEMORY if request.site.simulated and asks_the_owner else None
-        given.append(GuardRecord(guard.name, refusal, waive.get(guard.name, free), because))
+        given.append(SafetyGuardResult(guard.name, refusal, waive.get(guard.name, free), because))
     return tuple(given)

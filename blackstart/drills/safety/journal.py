@@ -37,7 +37,7 @@ BY_HAND = (
 
 
 @dataclass(frozen=True, slots=True)
-class JournalEntry:
+class DrillJournalEntry:
     """One line of a journal."""
 
     seq: int
@@ -49,13 +49,13 @@ class JournalEntry:
 
 
 @dataclass(frozen=True, slots=True)
-class ParsedJournal:
+class ParsedDrillJournal:
     """The parsed entries of a journal; ``torn`` means that its last line is incomplete."""
 
-    entries: tuple[JournalEntry, ...]
+    entries: tuple[DrillJournalEntry, ...]
     torn: bool
 
-    def of(self, step: str) -> tuple[JournalEntry, ...]:
+    def of(self, step: str) -> tuple[DrillJournalEntry, ...]:
         """Return all entries with this step name, in order."""
         return tuple(entry for entry in self.entries if entry.step == step)
 
@@ -64,7 +64,7 @@ def _entry_hash(prev: str, body: str) -> str:
     return hashlib.sha256(f"{prev}{body}".encode()).hexdigest()
 
 
-class Journal:
+class DrillJournal:
     """Writes one drill's journal. Each ``write`` returns once the entry is on disk."""
 
     def __init__(self, directory: Path, clock: Clock) -> None:
@@ -94,7 +94,7 @@ class Journal:
             self._prev = reading.entries[-1].hash
             self._seq = reading.entries[-1].seq + 1
 
-    def write(self, step: str, **data: Any) -> JournalEntry:
+    def write(self, step: str, **data: Any) -> DrillJournalEntry:
         """Append one entry and fsync it. Raises ``JournalError`` if the write fails.
 
         A partly written line is removed before the next one is written, so that the hash chain
@@ -116,7 +116,7 @@ class Journal:
         except OSError as error:
             raise JournalError(f"cannot write {self.path}: {error.strerror}") from error
         self._length, self._prev, self._seq = length, digest, self._seq + 1
-        return JournalEntry(body["seq"], body["wall"], body["at"], step, data, digest)  # type: ignore[arg-type]
+        return DrillJournalEntry(body["seq"], body["wall"], body["at"], step, data, digest)  # type: ignore[arg-type]
 
     def _append(self, line: bytes) -> int:
         """Write a line completely, retrying short writes, and return the new length of the file."""
@@ -133,12 +133,12 @@ class Journal:
         os.close(self._fd)
 
 
-def read(path: Path) -> ParsedJournal:
+def read(path: Path) -> ParsedDrillJournal:
     """Read a journal and verify its hash chain.
 
     Raises ``JournalError`` if a complete line is damaged or the chain is broken.
     """
-    entries: list[JournalEntry] = []
+    entries: list[DrillJournalEntry] = []
     prev = GENESIS
     try:
         if path.exists() and not path.is_file():  # reading a pipe would block
@@ -156,7 +156,7 @@ def read(path: Path) -> ParsedJournal:
             )
         entries.append(entry)
         prev = entry.hash
-    return ParsedJournal(tuple(entries), torn=bool(tail))
+    return ParsedDrillJournal(tuple(entries), torn=bool(tail))
 
 
 def _without_hashes(line: bytes, prev: str, digest: str) -> str:
@@ -165,7 +165,7 @@ def _without_hashes(line: bytes, prev: str, digest: str) -> str:
     return before + after
 
 
-def _parse_entry(line: bytes, prev: str) -> JournalEntry | None:
+def _parse_entry(line: bytes, prev: str) -> DrillJournalEntry | None:
     try:
         record = json.loads(line)
         digest = record.pop("hash")
@@ -176,7 +176,7 @@ def _parse_entry(line: bytes, prev: str) -> JournalEntry | None:
             _entry_hash(prev, json.dumps(record, sort_keys=True)) != digest
         ):
             return None
-        return JournalEntry(hash=digest, **record)
+        return DrillJournalEntry(hash=digest, **record)
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return None
 

@@ -6,7 +6,7 @@ from contextlib import closing, nullcontext
 from pathlib import Path
 from typing import Any
 
-from blackstart.drills.safety.journal import FILE_NAME, Journal, read
+from blackstart.drills.safety.journal import FILE_NAME, DrillJournal, read
 from blackstart.drills.safety.open_faults import open_plans_in
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drivers.base import Clock
@@ -32,5 +32,5 @@ def append_to_finished_journal(
         if over
         else hold_site_lock(site, "adding an entry to a journal", clock, leases)
     )
-    with locked, closing(Journal(directory, clock)) as journal:
+    with locked, closing(DrillJournal(directory, clock)) as journal:
         journal.write(step, **data)

@@ -32,7 +32,7 @@ MOST_SAID = 4000
 
 
 @dataclass(frozen=True, slots=True)
-class OpenDrillEntry:
+class UnfinishedDrillEntry:
     """An entry in the list of open drills.
 
     It is stored in ``file``, and was created by the uid ``owner`` at ``made_at`` (Unix time).
@@ -84,7 +84,7 @@ def register_open_drill(
         raise UsageError(unwritable_state_message(path, error)) from error
 
 
-def unregister_open_drill(listed: OpenDrillEntry) -> None:
+def unregister_open_drill(listed: UnfinishedDrillEntry) -> None:
     """Remove a drill from the list of open drills, unless permissions forbid that."""
     with suppress(OSError):
         listed.file.unlink()
@@ -92,12 +92,12 @@ def unregister_open_drill(listed: OpenDrillEntry) -> None:
 
 def read_open_drills(
     directory: Path, site: str, since: float = 0.0
-) -> tuple[list[OpenDrillEntry], list[JournalError]]:
+) -> tuple[list[UnfinishedDrillEntry], list[JournalError]]:
     """Return a site's entries in the list of open drills, and an error for each unreadable one.
 
     Entries older than ``since`` are skipped (see ``SiteDrivers.made_at``).
     """
-    found: list[OpenDrillEntry] = []
+    found: list[UnfinishedDrillEntry] = []
     unread: list[JournalError] = []
     try:
         files = sorted(directory.iterdir())
@@ -114,7 +114,7 @@ def read_open_drills(
                 continue
             entry = json.loads(read_shared(file))
             journal, said = Path(entry["journal"]), str(entry["said"])
-            found.append(OpenDrillEntry(file, status.st_uid, journal, said, status.st_mtime))
+            found.append(UnfinishedDrillEntry(file, status.st_uid, journal, said, status.st_mtime))
         except FileNotFoundError:  # closed meanwhile
             continue
         except (OSError, ValueError, KeyError, TypeError) as error:

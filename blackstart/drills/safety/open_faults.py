@@ -18,7 +18,7 @@ from pydantic import ValidationError
 
 from blackstart.drills.faults.base import PLAN, FaultPlan
 from blackstart.drills.safety.drill_cache import DrillCache
-from blackstart.drills.safety.journal import BY_HAND, FILE_NAME, ParsedJournal, journals, read
+from blackstart.drills.safety.journal import BY_HAND, FILE_NAME, ParsedDrillJournal, journals, read
 from blackstart.drills.safety.open_drills import (
     read_open_drills,
     sites_with_open_drills,
@@ -34,7 +34,7 @@ PUT_BACK = "recover.begin"
 
 
 @dataclass(frozen=True, slots=True)
-class OpenFault:
+class UnrevertedFault:
     """A fault that was planned but never closed; ``plan`` says how to undo it.
 
     ``listed_by`` is the uid that put its journal on the list of open drills, or ``None`` if the
@@ -52,7 +52,7 @@ class OpenFault:
         return f"{self.plan.fault} on {self.plan.target} ({self.journal})"
 
 
-def open_plans_in(reading: ParsedJournal) -> tuple[dict[str, Any], ...]:
+def open_plans_in(reading: ParsedDrillJournal) -> tuple[dict[str, Any], ...]:
     """Return the raw plans of the faults that one journal leaves open, newest first."""
     waiting: list[dict[str, Any]] = []
     for entry in reading.entries:
@@ -65,22 +65,22 @@ def open_plans_in(reading: ParsedJournal) -> tuple[dict[str, Any], ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class OpenFaultScan:
+class UnrevertedFaultScan:
     """A site's open faults, newest first, and the errors of journals that could not be read."""
 
-    open: tuple[OpenFault, ...]
+    open: tuple[UnrevertedFault, ...]
     unread: tuple[JournalError, ...]
 
 
 def find_open_faults(
     drills: Path, site: str, leases: Path | None = None, *, since: float = 0.0
-) -> OpenFaultScan:
+) -> UnrevertedFaultScan:
     """Find every open fault of a site; an unreadable journal does not hide the others.
 
     This searches the drills directory and, if ``leases`` is given, the list of open drills. Drills
     that began before ``since`` are ignored (see ``SiteDrivers.made_at``).
     """
-    found: list[OpenFault] = []
+    found: list[UnrevertedFault] = []
     entries, unread = read_open_drills(leases, site, since) if leases is not None else ([], [])
     on_list = {os.path.realpath(entry.journal): entry for entry in entries}
     looked: dict[Path, int | None] = {}
@@ -102,7 +102,7 @@ def find_open_faults(
             found.extend(replace(fault, listed_by=looked[path]) for fault in waiting)
         except JournalError as error:
             unread.append(error)
-    return OpenFaultScan(tuple(found), tuple(unread))
+    return UnrevertedFaultScan(tuple(found), tuple(unread))
 
 
 def _has_no_open_fault(directory: Path) -> bool:
@@ -115,7 +115,9 @@ def _has_no_open_fault(directory: Path) -> bool:
 _CLOSED = DrillCache("closed", bool, _has_no_open_fault)
 
 
-def open_faults_of_other_sites(drills: Path, site: str, leases: Path) -> dict[str, OpenFaultScan]:
+def open_faults_of_other_sites(
+    drills: Path, site: str, leases: Path
+) -> dict[str, UnrevertedFaultScan]:
     """Return the open faults of every other site on this machine's list of open drills."""
     return {
         name: find_open_faults(drills, name, leases)
@@ -124,7 +126,7 @@ def open_faults_of_other_sites(drills: Path, site: str, leases: Path) -> dict[st
     }
 
 
-def open_faults(drills: Path, site: str, leases: Path | None = None) -> tuple[OpenFault, ...]:
+def open_faults(drills: Path, site: str, leases: Path | None = None) -> tuple[UnrevertedFault, ...]:
     """Return every open fault of a site, newest first.
 
     Raises ``JournalError`` if a journal is damaged, since it may hide an open fault.
@@ -151,7 +153,7 @@ def unregister_closed_drills(leases: Path, site: str, since: float = 0.0) -> Non
 
 def _open_faults_in_journal(
     path: Path, site: str, *, begun: bool, since: float = 0.0
-) -> Iterator[OpenFault]:
+) -> Iterator[UnrevertedFault]:
     """Yield the faults of a site that one journal leaves open.
 
     ``begun`` means that the drill is known to have started; an empty journal is then an error.
@@ -170,7 +172,7 @@ def _open_faults_in_journal(
             f"{path}: this version cannot parse an entry ({error!r}); {BY_HAND}"
         ) from error
     for plan in waiting:
-        yield OpenFault(
+        yield UnrevertedFault(
             path, site, _parse_plan(path, plan), inventory=begins[0].data.get("inventory")
         )
 

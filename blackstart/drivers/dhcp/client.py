@@ -21,7 +21,7 @@ from ipaddress import IPv4Address
 
 from blackstart.drivers.timeouts import call_with_timeout
 from blackstart.errors import Rejected, TimedOut, UsageError
-from blackstart.model.network.dhcp_facts import LeaseTestResult
+from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult
 from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
 
@@ -235,7 +235,7 @@ class DhcpEndpoints:
 
 
 @dataclass(frozen=True, slots=True)
-class ClientLease:
+class DhcpClientLease:
     """An address that a DHCP server has offered or leased to this client.
 
     ``xid`` is the transaction id, which must be repeated to accept an offer (RFC 2131, 4.4.1).
@@ -264,13 +264,13 @@ class DhcpClient:
 
     async def discover_offers(
         self, window_s: float, until: IPv4Address | None = None
-    ) -> tuple[ClientLease, ...]:
+    ) -> tuple[DhcpClientLease, ...]:
         """Send DISCOVER and return one offer per server, sorted by server.
 
         Listens for the whole window, or until the server ``until`` has made an offer. Raises
         ``OSError`` if this machine cannot send the request.
         """
-        found: dict[IPv4Address, ClientLease] = {}
+        found: dict[IPv4Address, DhcpClientLease] = {}
         async with aclosing(
             self._send_and_receive(self._new_message(DhcpMessageType.DISCOVER), window_s)
         ) as answers:
@@ -282,7 +282,7 @@ class DhcpClient:
                     break
         return tuple(found[server] for server in sorted(found))
 
-    async def accept_offer(self, offered: ClientLease, timeout_s: float) -> ClientLease:
+    async def accept_offer(self, offered: DhcpClientLease, timeout_s: float) -> DhcpClientLease:
         """Accept an offer and return the lease. Raises the same errors as ``keep``."""
         accept = replace(
             self._new_message(
@@ -293,7 +293,7 @@ class DhcpClient:
         )
         return await self._request_lease(offered, accept, timeout_s)
 
-    async def keep(self, lease: ClientLease, timeout_s: float) -> ClientLease:
+    async def keep(self, lease: DhcpClientLease, timeout_s: float) -> DhcpClientLease:
         """Confirm that a lease is still valid, as a rebooted client does (INIT-REBOOT).
 
         An ordinary renewal would not work, because the server replies to the leased address, which
@@ -303,7 +303,7 @@ class DhcpClient:
         ask = self._new_message(DhcpMessageType.REQUEST, requested=lease.address)
         return await self._request_lease(lease, ask, timeout_s)
 
-    def release_lease(self, lease: ClientLease) -> None:
+    def release_lease(self, lease: DhcpClientLease) -> None:
         """Release a lease; servers do not reply to this. Raises ``OSError``."""
         release = self._new_message(
             DhcpMessageType.RELEASE, held=lease.address, server=lease.server
@@ -312,8 +312,8 @@ class DhcpClient:
             sock.sendto(encode(release), (str(lease.server), self._wire.server[1]))
 
     async def _request_lease(
-        self, lease: ClientLease, message: DhcpMessage, timeout_s: float
-    ) -> ClientLease:
+        self, lease: DhcpClientLease, message: DhcpMessage, timeout_s: float
+    ) -> DhcpClientLease:
         async with aclosing(self._send_and_receive(message, timeout_s)) as answers:
             async for answer in answers:
                 if answer.server != lease.server:
@@ -381,13 +381,13 @@ def _decode_own_reply(data: bytes, asked: DhcpMessage) -> DhcpMessage | None:
     return answer if (answer.xid, answer.mac) == (asked.xid, asked.mac) else None
 
 
-def _lease_from_reply(answer: DhcpMessage, kind: DhcpMessageType) -> ClientLease | None:
+def _lease_from_reply(answer: DhcpMessage, kind: DhcpMessageType) -> DhcpClientLease | None:
     """Extract the lease from a reply of the given type; ``None`` if a field is missing."""
     if answer.kind is not kind or answer.server is None or answer.lease_s is None:
         return None
     if answer.given == NOWHERE:
         return None
-    return ClientLease(answer.given, answer.server, answer.lease_s, answer.xid, answer.secs)
+    return DhcpClientLease(answer.given, answer.server, answer.lease_s, answer.xid, answer.secs)
 
 
 # --- Testing a server with a real lease
@@ -399,7 +399,7 @@ GRACE_S = paced(3.0)
 
 
 class DhcpLeaseTester:
-    """The ``LeaseTester`` implementation, based on ``DhcpClient``."""
+    """The ``DhcpLeaseTesterProtocol`` implementation, based on ``DhcpClient``."""
 
     def __init__(
         self, *, answer_s: float = OFFER_S, wire: Callable[[str], DhcpEndpoints] = DhcpEndpoints
@@ -408,7 +408,9 @@ class DhcpLeaseTester:
         self._answer_s = answer_s
         self._wire = wire
 
-    def test_lease_cycle(self, interface: str, server: IPv4Address) -> Observed[LeaseTestResult]:
+    def test_lease_cycle(
+        self, interface: str, server: IPv4Address
+    ) -> Observed[DhcpLeaseTestResult]:
         """Take, renew and release one lease. A problem on this machine is the fact's error."""
         source = f"dhcp {interface}: REQUEST to {server}"
         client = DhcpClient(self._wire(interface))
@@ -427,39 +429,41 @@ class DhcpLeaseTester:
             )
         return Observed(source=source, value=trial)
 
-    async def _try_lease(self, client: DhcpClient, server: IPv4Address) -> LeaseTestResult:
+    async def _try_lease(self, client: DhcpClient, server: IPv4Address) -> DhcpLeaseTestResult:
         offers = await client.discover_offers(self._answer_s, until=server)
         offered = next((offer for offer in offers if offer.server == server), None)
         if offered is None:
-            return LeaseTestResult(refused=f"made no DHCP offer within {self._answer_s:g} s")
+            return DhcpLeaseTestResult(refused=f"made no DHCP offer within {self._answer_s:g} s")
         try:
             return await self._take_and_renew(client, offered)
         finally:
             # Release even without an acknowledgement, which may only have been lost.
             client.release_lease(offered)
 
-    async def _take_and_renew(self, client: DhcpClient, offered: ClientLease) -> LeaseTestResult:
+    async def _take_and_renew(
+        self, client: DhcpClient, offered: DhcpClientLease
+    ) -> DhcpLeaseTestResult:
         address = str(offered.address)
         try:
             taken = await client.accept_offer(offered, self._answer_s)
         except (Rejected, TimedOut) as error:
-            return LeaseTestResult(
+            return DhcpLeaseTestResult(
                 address=address, refused=f"offered an address but granted no lease: {error}"
             )
         try:
             kept = await client.keep(taken, self._answer_s)
         except (Rejected, TimedOut) as error:
-            return LeaseTestResult(
+            return DhcpLeaseTestResult(
                 address=address, refused=f"granted a lease but did not renew it: {error}"
             )
-        return LeaseTestResult(address=address, lease_s=kept.lease_s)
+        return DhcpLeaseTestResult(address=address, lease_s=kept.lease_s)
 
 
 # --- Discovering the DHCP servers that answer an unknown client
 
 
 class DhcpOfferScanner:
-    """The ``DhcpDiscovery`` implementation, based on ``DhcpClient``."""
+    """The ``DhcpScannerProtocol`` implementation, based on ``DhcpClient``."""
 
     def __init__(
         self, *, window_s: float = LISTEN_S, wire: Callable[[str], DhcpEndpoints] = DhcpEndpoints

@@ -15,7 +15,7 @@ from typing import Any
 from blackstart.drivers.dhcpd.conf import DhcpServerConfig
 from blackstart.drivers.dhcpd.files import DhcpConfigFiles
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import AddressRange, DhcpHostEntry, DhcpLease
+from blackstart.model.network.dhcp_facts import DhcpAddressRange, DhcpHostEntry, DhcpLease
 from blackstart.model.values.ip_addresses import family
 
 USUAL = "/opt/AdGuardHome"
@@ -49,7 +49,7 @@ def read_adguard(config: str, leases: str, files: DhcpConfigFiles) -> DhcpServer
             for item in records
             if item.get("static")
         ),
-        ranges=(AddressRange(first=first, last=last),) if family(first) else (),
+        ranges=(DhcpAddressRange(first=first, last=last),) if family(first) else (),
         partners=(),
         lease_s=int(settings.get("lease_duration", "0")) or DAY_S,
         lease_files=(leases,),

@@ -12,10 +12,10 @@ from ipaddress import IPv4Address, IPv4Network
 
 from blackstart.drivers.dhcpd import values
 from blackstart.drivers.dhcpd.files import DhcpConfigFiles
-from blackstart.drivers.dhcpd.grammar import MAX_DEPTH, Statement, parse_statements
+from blackstart.drivers.dhcpd.grammar import MAX_DEPTH, DhcpdStatement, parse_statements
 from blackstart.drivers.dhcpd.keywords import PARAMETERS
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import AddressRange, DhcpHostEntry
+from blackstart.model.network.dhcp_facts import DhcpAddressRange, DhcpHostEntry
 
 _CONTAINER_BLOCKS = frozenset({"group", "pool", "shared-network", "subnet"})
 # Blocks that cannot contain a host or an IPv4 range.
@@ -41,7 +41,7 @@ class DhcpServerConfig:
     """
 
     hosts: tuple[DhcpHostEntry, ...]
-    ranges: tuple[AddressRange, ...]
+    ranges: tuple[DhcpAddressRange, ...]
     partners: tuple[str, ...]
     lease_s: int
     lease_files: tuple[str, ...] = ()
@@ -49,7 +49,7 @@ class DhcpServerConfig:
 
 
 @dataclass(slots=True)
-class _ParserState:
+class _DhcpdParserState:
     """The parser's state: ``files`` can be included, and ``path`` is being parsed."""
 
     files: DhcpConfigFiles | None = None
@@ -57,7 +57,7 @@ class _ParserState:
     depth: int = 0
     hosts: dict[str, DhcpHostEntry] = field(default_factory=dict)
     networks: list[IPv4Network] = field(default_factory=list)
-    ranges: list[tuple[AddressRange, int]] = field(default_factory=list)
+    ranges: list[tuple[DhcpAddressRange, int]] = field(default_factory=list)
     peers: set[str] = field(default_factory=set)
     used_peers: set[str] = field(default_factory=set)
     lease_times: list[int] = field(default_factory=list)
@@ -74,7 +74,7 @@ def read_configuration(text: str, files: DhcpConfigFiles | None = None) -> DhcpS
 
     An ``include`` without ``files`` is an error too, as the other file may have hosts and ranges.
     """
-    found = _ParserState(files)
+    found = _DhcpdParserState(files)
     for statement in parse_statements(text):
         _parse_statement(statement, found)
     for item, line in found.ranges:
@@ -87,7 +87,7 @@ def read_configuration(text: str, files: DhcpConfigFiles | None = None) -> DhcpS
     )
 
 
-def _longest_lease(found: _ParserState) -> int:
+def _longest_lease(found: _DhcpdParserState) -> int:
     """Return the longest lease time of any range, in seconds.
 
     A range that sets none gets dhcpd's default, capped by ``max-lease-time``.
@@ -100,7 +100,7 @@ def _longest_lease(found: _ParserState) -> int:
     return max([min(_DEFAULT_S, limit), *found.lease_times])
 
 
-def _parse_statement(statement: Statement, found: _ParserState) -> None:
+def _parse_statement(statement: DhcpdStatement, found: _DhcpdParserState) -> None:
     keyword = statement.keyword
     if keyword == "host":
         _parse_host(statement, found)
@@ -122,7 +122,7 @@ def _parse_statement(statement: Statement, found: _ParserState) -> None:
         raise Malformed(statement.line, "unknown dhcpd statement")
 
 
-def _parse_block(statement: Statement, found: _ParserState) -> None:
+def _parse_block(statement: DhcpdStatement, found: _DhcpdParserState) -> None:
     """Parse a block of statements; its lease time applies to all ranges in it."""
     if statement.keyword == "subnet":
         found.networks.append(_parse_subnet(statement))
@@ -134,7 +134,7 @@ def _parse_block(statement: Statement, found: _ParserState) -> None:
         found.lease_limits.clear()
 
 
-def _parse_block_body(statement: Statement, found: _ParserState) -> int | None:
+def _parse_block_body(statement: DhcpdStatement, found: _DhcpdParserState) -> int | None:
     """Parse the statements of a block, and return the lease time that it sets itself."""
     outer_s, found.block_lease_s = found.block_lease_s, None
     for inner in statement.block or ():
@@ -143,7 +143,7 @@ def _parse_block_body(statement: Statement, found: _ParserState) -> int | None:
     return lease_s
 
 
-def _parse_include(statement: Statement, found: _ParserState) -> None:
+def _parse_include(statement: DhcpdStatement, found: _DhcpdParserState) -> None:
     """Parse an included file. A relative path starts at ``/``, where systemd starts dhcpd."""
     if found.files is None:
         raise Malformed(statement.line, "the statement includes another file, which was not read")
@@ -165,7 +165,7 @@ def _parse_include(statement: Statement, found: _ParserState) -> None:
     found.path, found.depth = before, found.depth - 1
 
 
-def _parse_host(statement: Statement, found: _ParserState) -> None:
+def _parse_host(statement: DhcpdStatement, found: _DhcpdParserState) -> None:
     entry = values.parse_host_entry(statement, other=PARAMETERS, names=True)
     entry = entry.model_copy(update={"file": found.path})
     if entry.dynamic or entry.deleted:
@@ -177,7 +177,7 @@ def _parse_host(statement: Statement, found: _ParserState) -> None:
     found.hosts[entry.name] = entry
 
 
-def _parse_failover(statement: Statement, found: _ParserState) -> None:
+def _parse_failover(statement: DhcpdStatement, found: _DhcpdParserState) -> None:
     """Record a ``failover peer`` statement: with a block it declares the peer, else it uses it."""
     given = statement.arguments
     if len(given) != 2 or given[0].lower() != "peer":
@@ -185,7 +185,7 @@ def _parse_failover(statement: Statement, found: _ParserState) -> None:
     (found.used_peers if statement.block is None else found.peers).add(given[1].strip('"'))
 
 
-def _parse_range(statement: Statement) -> AddressRange:
+def _parse_range(statement: DhcpdStatement) -> DhcpAddressRange:
     """Parse ``range [dynamic-bootp] first [last];``."""
     given = statement.arguments
     given = given[1:] if given[:1] == ("dynamic-bootp",) else given
@@ -194,10 +194,10 @@ def _parse_range(statement: Statement) -> AddressRange:
     first, last = (values.parse_ipv4(item, statement.line) for item in (given[0], given[-1]))
     if IPv4Address(first) > IPv4Address(last):
         raise Malformed(statement.line, "the address range ends before it begins")
-    return AddressRange(first=first, last=last)
+    return DhcpAddressRange(first=first, last=last)
 
 
-def _parse_subnet(statement: Statement) -> IPv4Network:
+def _parse_subnet(statement: DhcpdStatement) -> IPv4Network:
     given = statement.arguments
     if len(given) != 3 or given[1].lower() != "netmask":
         raise Malformed(statement.line, "expected `subnet ADDRESS netmask MASK`")
@@ -210,7 +210,9 @@ def _parse_subnet(statement: Statement) -> IPv4Network:
         ) from None
 
 
-def _require_range_in_subnet(item: AddressRange, line: int, networks: list[IPv4Network]) -> None:
+def _require_range_in_subnet(
+    item: DhcpAddressRange, line: int, networks: list[IPv4Network]
+) -> None:
     first, last = IPv4Address(item.first), IPv4Address(item.last)
     if not any(first in network and last in network for network in networks):
         raise Malformed(line, "the address range is outside every declared subnet")

@@ -15,7 +15,7 @@ from blackstart.drivers.dhcpd.conf import DhcpServerConfig
 from blackstart.drivers.dhcpd.files import DhcpConfigFiles
 from blackstart.drivers.dhcpd.grammar import MAX_DEPTH
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import AddressRange, DhcpHostEntry, DhcpLease
+from blackstart.model.network.dhcp_facts import DhcpAddressRange, DhcpHostEntry, DhcpLease
 
 LEASES = "/var/lib/misc/dnsmasq.leases"
 _COMMENT = re.compile(r"(^|\s)#.*")
@@ -35,10 +35,10 @@ _FLAGS = {"-9": "leasefile-ro", "-Z": "read-ethers", "-h": "no-hosts"}
 
 
 @dataclass(slots=True)
-class _ParserState:
+class _DnsmasqParserState:
     files: DhcpConfigFiles
     hosts: list[DhcpHostEntry] = field(default_factory=list)
-    ranges: list[AddressRange] = field(default_factory=list)
+    ranges: list[DhcpAddressRange] = field(default_factory=list)
     serves: bool = False
     lease_times: list[int] = field(default_factory=list)
     leases: str = LEASES
@@ -72,7 +72,7 @@ def read_dnsmasq(text: str, files: DhcpConfigFiles) -> DhcpServerConfig | None:
 
     Raises ``Malformed`` for an invalid reservation.
     """
-    found = _ParserState(files)
+    found = _DnsmasqParserState(files)
     _parse_config(text, found, "", 0)
     if not found.serves:
         return None
@@ -88,7 +88,7 @@ def read_dnsmasq(text: str, files: DhcpConfigFiles) -> DhcpServerConfig | None:
     )
 
 
-def _parse_config(text: str, found: _ParserState, path: str, depth: int) -> None:
+def _parse_config(text: str, found: _DnsmasqParserState, path: str, depth: int) -> None:
     if depth > MAX_DEPTH:
         raise Malformed(1, f"includes are nested more than {MAX_DEPTH} levels deep", path=path)
     for number, line in enumerate(text.splitlines(), 1):
@@ -109,7 +109,7 @@ def _parse_config(text: str, found: _ParserState, path: str, depth: int) -> None
             _apply_option(name, value, found)
 
 
-def _apply_option(name: str, value: str, found: _ParserState) -> None:
+def _apply_option(name: str, value: str, found: _DnsmasqParserState) -> None:
     """Apply a server-wide option; ignore those that do not affect addresses."""
     if name == "dhcp-range":
         _parse_dhcp_range(value, found)
@@ -175,7 +175,7 @@ def _parse_ipv4(text: str) -> str | None:
         return None
 
 
-def _parse_dhcp_range(value: str, found: _ParserState) -> None:
+def _parse_dhcp_range(value: str, found: _DnsmasqParserState) -> None:
     """Parse ``[tag:…,][set:…,]FIRST,LAST|static|proxy[,MASK[,BROADCAST]][,TIME]``."""
     given = [part.strip() for part in value.split(",")]
     start = next((turn for turn, part in enumerate(given) if _parse_ipv4(part)), None)
@@ -185,7 +185,7 @@ def _parse_dhcp_range(value: str, found: _ParserState) -> None:
     first, last = given[start], _parse_ipv4(given[start + 1]) if given[start + 1 :] else None
     if last is not None:
         first, last = sorted((first, last), key=IPv4Address)
-        found.ranges.append(AddressRange(first=first, last=last))
+        found.ranges.append(DhcpAddressRange(first=first, last=last))
     time = _TIME.fullmatch(given[-1])
     if time is not None:
         found.lease_times.append(max(_LEAST_S, int(time[1]) * _SECONDS[time[2].lower()]))
@@ -195,7 +195,7 @@ def _parse_dhcp_range(value: str, found: _ParserState) -> None:
         found.lease_times.append(_DEFAULT_S)
 
 
-def _read_ethers(found: _ParserState) -> None:
+def _read_ethers(found: _DnsmasqParserState) -> None:
     """Add the reservations in ``/etc/ethers``: ``MAC ADDRESS`` or ``MAC NAME`` on each line."""
     for path, text in found.files.files_at_path("/etc/ethers"):
         for number, line in enumerate(text.splitlines(), 1):
@@ -204,7 +204,7 @@ def _read_ethers(found: _ParserState) -> None:
                 found.hosts += _parse_dhcp_host(",".join(words[:2]), number, path)
 
 
-def _resolve_host_addresses(found: _ParserState) -> Iterator[DhcpHostEntry]:
+def _resolve_host_addresses(found: _DnsmasqParserState) -> Iterator[DhcpHostEntry]:
     """Yield the host entries, resolving those with only a name from dnsmasq's hosts files."""
     known: dict[str, str] = {}
     if any(host.name and not host.addresses for host in found.hosts):

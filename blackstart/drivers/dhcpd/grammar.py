@@ -31,12 +31,12 @@ _TOKEN = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class Statement:
+class DhcpdStatement:
     """A dhcpd statement: its words (strings keep their quotes), line number and optional block."""
 
     words: tuple[str, ...]
     line: int
-    block: tuple[Statement, ...] | None = None
+    block: tuple[DhcpdStatement, ...] | None = None
 
     @property
     def keyword(self) -> str:
@@ -50,21 +50,21 @@ class Statement:
 
 
 @dataclass(slots=True)
-class _OpenBlock:
+class _UnclosedDhcpdBlock:
     """A block whose closing brace has not been reached: its heading and its statements so far."""
 
     head: tuple[str, ...]
     line: int
-    inside: list[Statement] = field(default_factory=list)
+    inside: list[DhcpdStatement] = field(default_factory=list)
 
 
-class _Token(NamedTuple):  # created for every word; a frozen dataclass is much slower
+class _DhcpdToken(NamedTuple):  # created for every word; a frozen dataclass is much slower
     text: str
     line: int
     is_mark: bool
 
 
-def parse_statements(text: str) -> tuple[Statement, ...]:
+def parse_statements(text: str) -> tuple[DhcpdStatement, ...]:
     """Parse a file into statements. Raises ``Malformed`` with the line of an invalid one.
 
     Errors never quote the text, because ``dhcpd.conf`` contains keys.
@@ -73,8 +73,8 @@ def parse_statements(text: str) -> tuple[Statement, ...]:
         raise Malformed(
             1, f"the file is larger than {MAX_CHARACTERS // 1024 // 1024} Mi characters"
         )
-    blocks = [_OpenBlock((), 0)]
-    words: list[_Token] = []
+    blocks = [_UnclosedDhcpdBlock((), 0)]
+    words: list[_DhcpdToken] = []
     after_block = False
     for token in _inline_option_braces(_tokenize(text)):
         if not token.is_mark:
@@ -98,7 +98,7 @@ def parse_statements(text: str) -> tuple[Statement, ...]:
     return tuple(blocks[0].inside)
 
 
-def _tokenize(text: str) -> Iterator[_Token]:
+def _tokenize(text: str) -> Iterator[_DhcpdToken]:
     position, line = 0, 1
     while position < len(text):
         found = _TOKEN.match(text, position)
@@ -110,11 +110,11 @@ def _tokenize(text: str) -> Iterator[_Token]:
         if kind == "space":
             line += found[0].count("\n")
         elif kind != "comment":
-            yield _Token(found[0], line, kind == "mark")
+            yield _DhcpdToken(found[0], line, kind == "mark")
         position = found.end()
 
 
-def _inline_option_braces(tokens: Iterator[_Token]) -> Iterator[_Token]:
+def _inline_option_braces(tokens: Iterator[_DhcpdToken]) -> Iterator[_DhcpdToken]:
     """Mark the braces in an option definition as ordinary words, so they open no block.
 
     An example is ``option space.name code 1 = array of { ip-address, text };`` (dhcp-options(5)).
@@ -132,10 +132,10 @@ def _inline_option_braces(tokens: Iterator[_Token]) -> Iterator[_Token]:
         else:
             keyword = keyword or token.text.lower()
             defines = defines or (keyword == "option" and token.text == "=")
-        yield _Token(token.text, token.line, is_mark=False) if inline else token
+        yield _DhcpdToken(token.text, token.line, is_mark=False) if inline else token
 
 
-def _token_texts(words: list[_Token]) -> tuple[str, ...]:
+def _token_texts(words: list[_DhcpdToken]) -> tuple[str, ...]:
     """Return the words of a statement. Raises ``Malformed`` for unbalanced parentheses."""
     depth = 0
     for word in words:
@@ -147,22 +147,26 @@ def _token_texts(words: list[_Token]) -> tuple[str, ...]:
     return tuple(word.text for word in words)
 
 
-def _make_statement(words: list[_Token]) -> Statement:
-    return Statement(_token_texts(words), words[0].line)
+def _make_statement(words: list[_DhcpdToken]) -> DhcpdStatement:
+    return DhcpdStatement(_token_texts(words), words[0].line)
 
 
-def _open_block(blocks: list[_OpenBlock], words: list[_Token], brace: _Token) -> None:
+def _open_block(
+    blocks: list[_UnclosedDhcpdBlock], words: list[_DhcpdToken], brace: _DhcpdToken
+) -> None:
     if not words:
         raise Malformed(brace.line, "an opening brace without a statement before it")
     if len(blocks) > MAX_DEPTH:
         raise Malformed(brace.line, f"blocks are nested more than {MAX_DEPTH} levels deep")
-    blocks.append(_OpenBlock(_token_texts(words), words[0].line))
+    blocks.append(_UnclosedDhcpdBlock(_token_texts(words), words[0].line))
 
 
-def _close_block(blocks: list[_OpenBlock], words: list[_Token], brace: _Token) -> None:
+def _close_block(
+    blocks: list[_UnclosedDhcpdBlock], words: list[_DhcpdToken], brace: _DhcpdToken
+) -> None:
     if words:
         raise Malformed(words[0].line, "no semicolon after the statement that begins here")
     if len(blocks) == 1:
         raise Malformed(brace.line, "a closing brace without an opening brace")
     ended = blocks.pop()
-    blocks[-1].inside.append(Statement(ended.head, ended.line, tuple(ended.inside)))
+    blocks[-1].inside.append(DhcpdStatement(ended.head, ended.line, tuple(ended.inside)))

@@ -14,7 +14,7 @@ from blackstart.drivers.dhcpd.conf import DhcpServerConfig
 from blackstart.drivers.dhcpd.files import DhcpConfigFiles
 from blackstart.drivers.dhcpd.grammar import MAX_DEPTH
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import AddressRange, DhcpHostEntry, DhcpLease
+from blackstart.model.network.dhcp_facts import DhcpAddressRange, DhcpHostEntry, DhcpLease
 
 DATA = "/var/lib/kea"
 """The data directory of Kea's distribution packages."""
@@ -147,13 +147,13 @@ def _normalize_mac(text: str) -> str:
     return ":".join(digits[turn : turn + 2] for turn in range(0, len(digits), 2))
 
 
-def _parse_pool(text: str) -> AddressRange:
+def _parse_pool(text: str) -> DhcpAddressRange:
     """Parse a pool, given as ``FIRST - LAST`` or as a network."""
     first, dash, last = (part.strip() for part in text.partition("-"))
     if dash:
-        return AddressRange(first=str(IPv4Address(first)), last=str(IPv4Address(last)))
+        return DhcpAddressRange(first=str(IPv4Address(first)), last=str(IPv4Address(last)))
     network = IPv4Network(first)
-    return AddressRange(first=str(network[0]), last=str(network[-1]))
+    return DhcpAddressRange(first=str(network[0]), last=str(network[-1]))
 
 
 def _failover_partners(server: Part) -> Iterator[str]:

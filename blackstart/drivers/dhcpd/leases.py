@@ -11,10 +11,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from blackstart.drivers.dhcpd import values
-from blackstart.drivers.dhcpd.grammar import Statement, parse_statements
+from blackstart.drivers.dhcpd.grammar import DhcpdStatement, parse_statements
 from blackstart.drivers.dhcpd.keywords import EXECUTABLE
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import DhcpHostEntry, DhcpLease, FailoverState
+from blackstart.model.network.dhcp_facts import DhcpFailoverState, DhcpHostEntry, DhcpLease
 
 STATES = frozenset({"free", "active", "expired", "released", "abandoned", "reset", "backup"})
 _TIMES = frozenset({"starts", "ends", "tstp", "tsfp", "atsfp", "cltt"})
@@ -41,7 +41,7 @@ _LEASE = re.compile(r"^lease ([0-9.]{7,15}) \{\n(?:[ \t].*\n)+\}\n", re.MULTILIN
 
 
 @dataclass(frozen=True, slots=True)
-class LeaseFile:
+class DhcpLeaseFile:
     """The contents of a lease file: the last record of each address, host and failover peer.
 
     Deleted hosts are included, marked as deleted.
@@ -49,17 +49,17 @@ class LeaseFile:
 
     leases: tuple[DhcpLease, ...]
     hosts: tuple[DhcpHostEntry, ...]
-    failover: Mapping[str, FailoverState] = field(default_factory=dict)
+    failover: Mapping[str, DhcpFailoverState] = field(default_factory=dict)
 
 
-def read_leases(text: str) -> LeaseFile:
+def read_leases(text: str) -> DhcpLeaseFile:
     """Parse a lease file. Raises ``Malformed`` with the line at which it is damaged.
 
     A file that is truncated between two records reads as an older state.
     """
     leases: dict[str, DhcpLease] = {}
     hosts: dict[str, DhcpHostEntry] = {}
-    peers: dict[str, FailoverState] = {}
+    peers: dict[str, DhcpFailoverState] = {}
     for record in parse_statements(_drop_superseded_leases(text)):
         if record.keyword == "lease":
             lease = _parse_lease(record)
@@ -73,7 +73,7 @@ def read_leases(text: str) -> LeaseFile:
             peers[name] = state
         elif record.keyword not in _OTHER_RECORDS:
             raise Malformed(record.line, "unknown record type in the lease file")
-    return LeaseFile(tuple(leases.values()), tuple(hosts.values()), peers)
+    return DhcpLeaseFile(tuple(leases.values()), tuple(hosts.values()), peers)
 
 
 def _drop_superseded_leases(text: str) -> str:
@@ -88,7 +88,7 @@ def _drop_superseded_leases(text: str) -> str:
     )
 
 
-def _parse_host(record: Statement) -> DhcpHostEntry:
+def _parse_host(record: DhcpdStatement) -> DhcpHostEntry:
     host = values.parse_host_entry(record, other=_OTHERS_OF_HOST, names=False)
     identified = host.mac is not None or any(
         item.keyword in ("uid", "hardware") for item in record.block or ()
@@ -121,10 +121,10 @@ def _validate_host_update(was: DhcpHostEntry | None, now: DhcpHostEntry) -> None
         )
 
 
-def _parse_lease(record: Statement) -> DhcpLease:
+def _parse_lease(record: DhcpdStatement) -> DhcpLease:
     if record.block is None or len(record.arguments) != 1:
         raise Malformed(record.line, "expected `lease ADDRESS` and a block")
-    found: dict[str, Statement] = {}
+    found: dict[str, DhcpdStatement] = {}
     for item in record.block:
         if item.keyword in _TAKEN:
             found[item.keyword] = values.reject_duplicate(found.get(item.keyword), item)
@@ -150,7 +150,7 @@ def _parse_lease(record: Statement) -> DhcpLease:
     )
 
 
-def _parse_failover(record: Statement) -> tuple[str, FailoverState]:
+def _parse_failover(record: DhcpdStatement) -> tuple[str, DhcpFailoverState]:
     """Parse ``failover peer "NAME" state { my state S at TIME; partner state S at TIME; }``."""
     given = record.arguments
     if len(given) != 3 or (given[0].lower(), given[2].lower()) != ("peer", "state"):
@@ -165,17 +165,17 @@ def _parse_failover(record: Statement) -> tuple[str, FailoverState]:
         states[item.keyword] = state
     if len(states) != 2:
         raise Malformed(record.line, "the failover record lacks `my state` or `partner state`")
-    return given[1].strip('"'), FailoverState(mine=states["my"], partner=states["partner"])
+    return given[1].strip('"'), DhcpFailoverState(mine=states["my"], partner=states["partner"])
 
 
-def _validate_set_statement(statement: Statement) -> None:
+def _validate_set_statement(statement: DhcpdStatement) -> None:
     """Validate a ``set`` statement; dhcpd discards the whole lease if one is damaged."""
     given = statement.arguments
     if len(given) != 3 or not _SET.fullmatch(" ".join(given)):
         raise Malformed(statement.line, "expected `set NAME = VALUE`")
 
 
-def _parse_binding_state(statement: Statement) -> str:
+def _parse_binding_state(statement: DhcpdStatement) -> str:
     before = ("state",) if statement.keyword == "binding" else ("binding", "state")
     given = tuple(word.lower() for word in statement.arguments)
     if given[:-1] != before or given[-1] not in STATES or statement.block is not None:
@@ -183,6 +183,6 @@ def _parse_binding_state(statement: Statement) -> str:
     return given[-1]
 
 
-def _parse_string_argument(statement: Statement) -> str:
+def _parse_string_argument(statement: DhcpdStatement) -> str:
     (text,) = values.require_arguments(statement, 1)
     return text.strip('"')

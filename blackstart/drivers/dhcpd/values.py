@@ -6,7 +6,7 @@ import re
 from datetime import UTC, datetime
 from ipaddress import AddressValueError, IPv4Address
 
-from blackstart.drivers.dhcpd.grammar import Statement
+from blackstart.drivers.dhcpd.grammar import DhcpdStatement
 from blackstart.errors import Malformed
 from blackstart.model.network.dhcp_facts import DhcpHostEntry
 
@@ -22,28 +22,28 @@ WITHOUT_END_S = 2**32 - 1
 """The duration of an infinite lease, also written as -1 (parse.c, parse_lease_time)."""
 
 
-def reject_duplicate(found: Statement | None, statement: Statement) -> Statement:
+def reject_duplicate(found: DhcpdStatement | None, statement: DhcpdStatement) -> DhcpdStatement:
     """Return ``statement``. Raises ``Malformed`` if an earlier one of its kind was ``found``."""
     if found is not None:
         raise Malformed(statement.line, f"`{statement.keyword}` appears twice in one block")
     return statement
 
 
-def require_no_arguments(statement: Statement) -> Statement:
+def require_no_arguments(statement: DhcpdStatement) -> DhcpdStatement:
     """Return a statement that must be a single keyword, or raise ``Malformed``."""
     if statement.arguments or statement.block is not None:
         raise Malformed(statement.line, f"`{statement.keyword}` takes no value")
     return statement
 
 
-def require_arguments(statement: Statement, count: int) -> tuple[str, ...]:
+def require_arguments(statement: DhcpdStatement, count: int) -> tuple[str, ...]:
     """Return a statement's arguments. Raises ``Malformed`` unless there are ``count``."""
     if len(statement.arguments) != count or statement.block is not None:
         raise Malformed(statement.line, f"`{statement.keyword}` takes {count} argument(s)")
     return statement.arguments
 
 
-def parse_seconds(statement: Statement) -> int:
+def parse_seconds(statement: DhcpdStatement) -> int:
     """Parse a statement's argument as a duration in seconds. Raises ``Malformed``."""
     (text,) = require_arguments(statement, 1)
     if text in ("-1", "infinite"):
@@ -61,7 +61,7 @@ def parse_ipv4(text: str, line: int) -> str:
         raise Malformed(line, "invalid IPv4 address") from None
 
 
-def parse_hardware_address(statement: Statement) -> str | None:
+def parse_hardware_address(statement: DhcpdStatement) -> str | None:
     """Return the lower-case MAC address of a ``hardware`` statement; ``None`` unless Ethernet."""
     kind, octets = require_arguments(statement, 2)
     # db.c writes unknown types as unknown-N.
@@ -77,7 +77,7 @@ def parse_hardware_address(statement: Statement) -> str | None:
     return ":".join(parts)
 
 
-def parse_fixed_addresses(statement: Statement, *, names: bool) -> tuple[str, ...]:
+def parse_fixed_addresses(statement: DhcpdStatement, *, names: bool) -> tuple[str, ...]:
     """Parse the addresses of ``fixed-address``; host names are accepted only with ``names``."""
     given = statement.arguments
     if not given or statement.block is not None or any(item != "," for item in given[1::2]):
@@ -90,7 +90,7 @@ def parse_fixed_addresses(statement: Statement, *, names: bool) -> tuple[str, ..
     )
 
 
-def parse_host_name(statement: Statement) -> str:
+def parse_host_name(statement: DhcpdStatement) -> str:
     """Return the name of a ``host`` block. Raises ``Malformed`` if it is invalid."""
     given = statement.arguments
     if len(given) != 1:
@@ -101,7 +101,7 @@ def parse_host_name(statement: Statement) -> str:
     return name
 
 
-def parse_timestamp(statement: Statement) -> float | None:
+def parse_timestamp(statement: DhcpdStatement) -> float | None:
     """Parse a time of dhcpd.leases(5) into seconds since the epoch; ``None`` for ``never``.
 
     ``W YYYY/MM/DD HH:MM:SS`` is always UTC; ``epoch N`` comes from ``db-time-format local``.
@@ -126,7 +126,9 @@ def parse_timestamp(statement: Statement) -> float | None:
     return when.timestamp()
 
 
-def parse_host_entry(statement: Statement, *, other: frozenset[str], names: bool) -> DhcpHostEntry:
+def parse_host_entry(
+    statement: DhcpdStatement, *, other: frozenset[str], names: bool
+) -> DhcpHostEntry:
     """Parse a ``host`` block. ``other`` lists the allowed keywords that set no address.
 
     Raises ``Malformed`` for any other keyword, so that a typo cannot hide an address.
@@ -134,7 +136,7 @@ def parse_host_entry(statement: Statement, *, other: frozenset[str], names: bool
     if statement.block is None:
         raise Malformed(statement.line, "the `host` statement has no block")
     name = parse_host_name(statement)
-    found: dict[str, Statement] = {}
+    found: dict[str, DhcpdStatement] = {}
     for inner in statement.block:
         if inner.keyword in ("hardware", "fixed-address", "dynamic", "deleted"):
             found[inner.keyword] = reject_duplicate(found.get(inner.keyword), inner)

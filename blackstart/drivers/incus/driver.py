@@ -6,10 +6,10 @@ import re
 from collections.abc import Mapping
 
 from blackstart.drivers.base import CommandRunner, GuestControl
-from blackstart.drivers.hypervisor import DISCOVERY_PATIENCE, SshHypervisor
+from blackstart.drivers.hypervisor import DISCOVERY_PATIENCE, SshHypervisorDriver
 from blackstart.drivers.incus import guests
 from blackstart.drivers.incus import host as incus_host
-from blackstart.drivers.sections import SectionOutput, run
+from blackstart.drivers.sections import ScriptSectionOutput, run
 from blackstart.errors import DriverError
 from blackstart.model.hosts.survey import Domains
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
@@ -20,8 +20,8 @@ from blackstart.model.hypervisors.incus_guests import (
     NOT_RUNNING,
     IncusFacts,
     IncusInstance,
-    ManagedNetwork,
-    StoragePool,
+    IncusManagedNetwork,
+    IncusStoragePool,
 )
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_record
@@ -36,7 +36,7 @@ _FIXES = {
 }
 _OWN_WORDS = frozenset(
     {
-        *(*incus_host.DEVICE_KEYS, *IncusInstance.model_fields, *StoragePool.model_fields),
+        *(*incus_host.DEVICE_KEYS, *IncusInstance.model_fields, *IncusStoragePool.model_fields),
         *(
             "default",
             "disk",
@@ -83,7 +83,7 @@ _OWN_WORDS = frozenset(
 _INTERFACE = re.compile(r"(eth|en|br|bond|vlan|incusbr)\w*\d")
 
 
-class IncusDriver(SshHypervisor[IncusFacts]):
+class IncusDriver(SshHypervisorDriver[IncusFacts]):
     """The hypervisor driver for Incus, based on incus(1)."""
 
     api = "incus"
@@ -97,11 +97,11 @@ class IncusDriver(SshHypervisor[IncusFacts]):
     program = "incus"
 
     def build_guest_control(self, runner: CommandRunner, inventory: Inventory) -> GuestControl:
-        return guests.IncusGuests(runner, inventory)
+        return guests.IncusGuestDriver(runner, inventory)
 
     def query_raw_output(
         self, runner: CommandRunner, _: Inventory, host: str, /
-    ) -> Mapping[str, SectionOutput]:
+    ) -> Mapping[str, ScriptSectionOutput]:
         return incus_host.query_host(runner, host)
 
     def read(self, runner: CommandRunner, _: Inventory, host: str, /) -> IncusFacts:
@@ -127,7 +127,7 @@ class IncusDriver(SshHypervisor[IncusFacts]):
         return guests.survey_instances(runner, host, declared)
 
     def private_names(
-        self, answers: Mapping[str, SectionOutput], generic: frozenset[str]
+        self, answers: Mapping[str, ScriptSectionOutput], generic: frozenset[str]
     ) -> set[str]:
         """Return the names of instances, projects, devices, volumes, pools and networks."""
         names: set[str] = set()
@@ -138,10 +138,10 @@ class IncusDriver(SshHypervisor[IncusFacts]):
             names |= {it.get("source", "") for it in instance.devices.values() if "pool" in it}
         names |= {
             it.name
-            for it in incus_host.parse_records("", answers, "pools", StoragePool).value or ()
+            for it in incus_host.parse_records("", answers, "pools", IncusStoragePool).value or ()
         }
         for network in (
-            incus_host.parse_records("", answers, "networks", ManagedNetwork).value or ()
+            incus_host.parse_records("", answers, "networks", IncusManagedNetwork).value or ()
         ):
             names |= {network.name, network.project}
         kept = generic | _OWN_WORDS

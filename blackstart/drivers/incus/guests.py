@@ -20,11 +20,11 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.drivers.incus import host as incus_host
 from blackstart.drivers.incus.host import SURPRISES, describe_parse_error, normalize_status
-from blackstart.drivers.sections import SectionOutput, ShellFile, run, shell_section
+from blackstart.drivers.sections import ScriptSectionOutput, ShellScriptFile, run, shell_section
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.undo import START_BOUND_S
-from blackstart.model.hosts.survey import DiscoveredDomain, Domains
+from blackstart.model.hosts.survey import Domains, SshDiscoveredGuest
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, guests_on_hypervisor
 from blackstart.model.hypervisors.incus_guests import (
     DELAY,
@@ -32,7 +32,7 @@ from blackstart.model.hypervisors.incus_guests import (
     MAY_ASK,
     PRIORITY,
     IncusInstance,
-    StoragePool,
+    IncusStoragePool,
     instance_cli_arguments,
     is_instance_id,
     split_id,
@@ -52,7 +52,7 @@ WORKERS = 4
 STEP_S = paced(20.0)
 """The timeout for listing all hosts, and again for reading the state of all instances."""
 LOOK_S = paced(15.0)
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 STATE = shell_section("state", 6, _SH("state", MAY_ASK=MAY_ASK))
 INSIDE = shell_section("inside", 6, _SH("inside", MAY_ASK=MAY_ASK))
 STARTS = shell_section("starts", 8, _SH("starts"))
@@ -71,18 +71,18 @@ class _IncusHostListing:
     """The instances and storage pools of one host."""
 
     instances: Observed[tuple[IncusInstance, ...]]
-    pools: Observed[tuple[StoragePool, ...]]
+    pools: Observed[tuple[IncusStoragePool, ...]]
 
 
 @dataclass(frozen=True, slots=True)
-class _InstanceState:
+class _IncusInstanceState:
     status: str
     uptime_s: int
     memory: int
     addresses: Addresses
 
 
-class IncusGuests:
+class IncusGuestDriver:
     """The control of the declared guests on all nodes with ``api: incus``. Thread-safe."""
 
     def __init__(self, runner: CommandRunner, inventory: Inventory) -> None:
@@ -166,7 +166,7 @@ class IncusGuests:
         except KeyError:
             raise Rejected(f"{guest}: the inventory has no Incus guest with this name") from None
 
-    def _query_state(self, guest: str) -> _InstanceState:
+    def _query_state(self, guest: str) -> _IncusInstanceState:
         node, instance = self._node_and_id(guest)
         arguments = split_id(instance)[::-1]
         answers = run(self._runner, node, (STATE,), arguments=arguments, timeout_s=LOOK_S)
@@ -201,7 +201,7 @@ def _list_instances(runner: CommandRunner, host: str, patience: int = 1) -> _Inc
     )
     return _IncusHostListing(
         incus_host.parse_records(host, answers, "instances", IncusInstance),
-        incus_host.parse_records(host, answers, "pools", StoragePool),
+        incus_host.parse_records(host, answers, "pools", IncusStoragePool),
     )
 
 
@@ -209,7 +209,7 @@ def _read_instances(
     runner: CommandRunner,
     listed: Mapping[str, tuple[str, IncusInstance, _IncusHostListing]],
     patience: int = 1,
-) -> dict[str, DiscoveredDomain]:
+) -> dict[str, SshDiscoveredGuest]:
     """Describe the listed instances, querying the state of those that are running."""
     answers = gather(
         {
@@ -235,14 +235,14 @@ def _describe_instance(
     node: str,
     instance: IncusInstance,
     listing: _IncusHostListing,
-    answers: Mapping[str, SectionOutput] | DriverError | None,
-) -> DiscoveredDomain:
+    answers: Mapping[str, ScriptSectionOutput] | DriverError | None,
+) -> SshDiscoveredGuest:
     source, inside = listing.instances.source, f"ssh {node}: incus exec {instance.id}"
     if not is_instance_id(instance.id):
         facts = unknown_record(
             GuestFacts, source, f"the Incus project name {instance.project} is not supported"
         )
-        return DiscoveredDomain(name=instance.name, id=instance.id, facts=facts, outside={})
+        return SshDiscoveredGuest(name=instance.name, id=instance.id, facts=facts, outside={})
     outside: Addresses = {}
     if answers is None:
         booted = Observed[bool](source=source, value=False)
@@ -268,12 +268,12 @@ def _describe_instance(
         booted=booted,
         interfaces=interfaces,
     )
-    return DiscoveredDomain(
+    return SshDiscoveredGuest(
         name=instance.name, id=instance.id, kind=instance.kind, facts=facts, outside=outside
     )
 
 
-def _parse_state(answer: SectionOutput) -> _InstanceState:
+def _parse_state(answer: ScriptSectionOutput) -> _IncusInstanceState:
     """Parse an instance's status, uptime, memory and addresses. Raises ``Rejected``."""
     if answer.error is not None:
         raise Rejected(answer.error)
@@ -291,7 +291,7 @@ def _parse_state(answer: SectionOutput) -> _InstanceState:
             for name, card in (state["network"] or {}).items()
         ]
         memory = max(int(state["memory"]["usage"]), 0)
-        return _InstanceState(
+        return _IncusInstanceState(
             normalize_status(state["status"]), int(answer.lines[0]), memory, addresses_by_mac(cards)
         )
     except SURPRISES as error:
@@ -299,7 +299,7 @@ def _parse_state(answer: SectionOutput) -> _InstanceState:
 
 
 def _boot_state_and_addresses(
-    source: str, instance: IncusInstance, answer: SectionOutput, addresses: Addresses
+    source: str, instance: IncusInstance, answer: ScriptSectionOutput, addresses: Addresses
 ) -> tuple[Observed[bool], Observed[Addresses]]:
     """Return whether an instance has booted, and its addresses.
 
@@ -323,7 +323,7 @@ def _boot_state_and_addresses(
     return unknown, interfaces if instance.kind == "lxc" else unknown
 
 
-def _guest_config(instance: IncusInstance, pools: Iterable[StoragePool]) -> dict[str, str]:
+def _guest_config(instance: IncusInstance, pools: Iterable[IncusStoragePool]) -> dict[str, str]:
     """Return an Incus instance's configuration for its next start, with Proxmox-style keys.
 
     A volume is identified by its pool's directory, or as ``DRIVER:POOL`` if the pool is remote.

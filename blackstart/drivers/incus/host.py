@@ -16,8 +16,8 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
     HIDDEN,
     ScriptSection,
-    SectionOutput,
-    ShellFile,
+    ScriptSectionOutput,
+    ShellScriptFile,
     program_section,
     run,
     shell_section,
@@ -37,9 +37,9 @@ from blackstart.model.hypervisors.incus_guests import (
     PRIORITY,
     IncusFacts,
     IncusInstance,
-    IncusUnit,
-    ManagedNetwork,
-    StoragePool,
+    IncusManagedNetwork,
+    IncusStoragePool,
+    IncusSystemdUnit,
 )
 from blackstart.model.values.observed import Observed, Record
 from blackstart.model.values.versions import is_version_at_least
@@ -54,7 +54,7 @@ SURPRISES = (ValueError, LookupError, TypeError, AttributeError)
 """The exceptions that parsing unexpected output can raise."""
 _DUMP = "/var/lib/incus/database/global/db.bin"
 _LISTENS = "listens"
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _QUERIES = {
     "server": "/1.0",
     "instances": "/1.0/instances?recursion=1&all-projects=true",
@@ -97,27 +97,27 @@ def paths_section(paths: Iterable[str]) -> ScriptSection:
     return shell_section("paths", 6, HIDDEN + _SH("paths", PATHS=shlex.join(sorted(paths))))
 
 
-def query_host(runner: CommandRunner, host: str) -> Mapping[str, SectionOutput]:
+def query_host(runner: CommandRunner, host: str) -> Mapping[str, ScriptSectionOutput]:
     """Fetch the Incus definitions, then test the paths in them. Raises ``DriverError``."""
     answers = reduce_to_records(run(runner, host, SECTIONS, timeout_s=HOST_S))
     instances = parse_records(host, answers, "instances", IncusInstance).value or ()
-    pools = parse_records(host, answers, "pools", StoragePool).value or ()
+    pools = parse_records(host, answers, "pools", IncusStoragePool).value or ()
     paths = {path for it in instances for path in it.required_paths.values()}
     paths |= {pool.directory for pool in pools if pool.directory}
     if not paths:
-        return {**answers, "paths": SectionOutput()}
+        return {**answers, "paths": ScriptSectionOutput()}
     try:
         return {**answers, **run(runner, host, (paths_section(paths),), timeout_s=PATHS_S)}
     except DriverError as error:
-        return {**answers, "paths": SectionOutput(error=str(error))}
+        return {**answers, "paths": ScriptSectionOutput(error=str(error))}
 
 
-def parse_facts(host: str, answers: Mapping[str, SectionOutput]) -> IncusFacts:
+def parse_facts(host: str, answers: Mapping[str, ScriptSectionOutput]) -> IncusFacts:
     """Parse the output of ``query_host`` into facts; an unreadable fact has an error."""
     return IncusFacts(
         instances=parse_records(host, answers, "instances", IncusInstance),
-        pools=parse_records(host, answers, "pools", StoragePool),
-        networks=parse_records(host, answers, "networks", ManagedNetwork),
+        pools=parse_records(host, answers, "pools", IncusStoragePool),
+        networks=parse_records(host, answers, "networks", IncusManagedNetwork),
         interfaces=_parse_as_fact(f"ssh {host}: /proc/net/dev", answers["interfaces"], tuple),
         paths=_parse_as_fact(f"ssh {host}: test -e", answers["paths"], _parse_path_states),
         units=_parse_as_fact(
@@ -133,7 +133,7 @@ def parse_facts(host: str, answers: Mapping[str, SectionOutput]) -> IncusFacts:
 
 
 def parse_records(
-    host: str, answers: Mapping[str, SectionOutput], section: str, kind: type[R]
+    host: str, answers: Mapping[str, ScriptSectionOutput], section: str, kind: type[R]
 ) -> Observed[tuple[R, ...]]:
     """Parse one section of reduced output into records of the type ``kind``."""
     source = f"ssh {host}: incus query {_QUERIES[section].partition('?')[0]}"
@@ -142,7 +142,9 @@ def parse_records(
     )
 
 
-def _parse_as_fact(source: str, answer: SectionOutput, read: Callable[[Lines], T]) -> Observed[T]:
+def _parse_as_fact(
+    source: str, answer: ScriptSectionOutput, read: Callable[[Lines], T]
+) -> Observed[T]:
     if answer.error is not None:
         return answer.unknown_fact(source)
     try:
@@ -157,7 +159,7 @@ def describe_parse_error(error: Exception) -> str:
     return f"the output could not be parsed: {type(error).__name__}: {first_line}"
 
 
-def reduce_to_records(answers: Mapping[str, SectionOutput]) -> dict[str, SectionOutput]:
+def reduce_to_records(answers: Mapping[str, ScriptSectionOutput]) -> dict[str, ScriptSectionOutput]:
     """Reduce Incus' JSON output to the records that are needed, which contain no secrets.
 
     The ``server`` section is reduced to the version.
@@ -180,15 +182,17 @@ def reduce_to_records(answers: Mapping[str, SectionOutput]) -> dict[str, Section
     }
 
 
-def _reduce_json(answer: SectionOutput, read: Callable[[Any], Iterable[str]]) -> SectionOutput:
+def _reduce_json(
+    answer: ScriptSectionOutput, read: Callable[[Any], Iterable[str]]
+) -> ScriptSectionOutput:
     if answer.error is not None:
         return answer
     try:
-        return SectionOutput(tuple(read(json.loads("\n".join(answer.lines)))))
+        return ScriptSectionOutput(tuple(read(json.loads("\n".join(answer.lines)))))
     except NotImplementedError as error:
-        return SectionOutput(error=str(error))
+        return ScriptSectionOutput(error=str(error))
     except SURPRISES as error:
-        return SectionOutput(error=describe_parse_error(error))
+        return ScriptSectionOutput(error=describe_parse_error(error))
 
 
 def _to_json_lines(items: Iterable[Record]) -> Iterator[str]:
@@ -247,15 +251,15 @@ def normalize_status(status: str) -> str:
     return "running" if status == "Ready" else status.lower()
 
 
-def _parse_pool(row: Any) -> StoragePool:
+def _parse_pool(row: Any) -> IncusStoragePool:
     directory = row["config"].get("source", "") if row["driver"] == "dir" else ""
-    return StoragePool(
+    return IncusStoragePool(
         name=row["name"], driver=row["driver"], status=row["status"], directory=directory
     )
 
 
-def _parse_network(row: Any) -> ManagedNetwork:
-    return ManagedNetwork(
+def _parse_network(row: Any) -> IncusManagedNetwork:
+    return IncusManagedNetwork(
         name=row["name"],
         project=row.get("project") or INCUS_DEFAULT_PROJECT,
         kind=row["type"],
@@ -269,7 +273,7 @@ def _parse_path_states(lines: Lines) -> dict[str, bool | None]:
     return {path: states[state] for state, _, path in (line.partition(" ") for line in lines)}
 
 
-def _parse_units(lines: Lines) -> Iterator[IncusUnit]:
+def _parse_units(lines: Lines) -> Iterator[IncusSystemdUnit]:
     """Parse Incus' systemd units, and whether each starts at boot.
 
     A unit that is not enabled still starts if a target wants or requires it.
@@ -282,6 +286,6 @@ def _parse_units(lines: Lines) -> Iterator[IncusUnit]:
         wanting = listed_units(unit, "WantedBy", "RequiredBy")
         linked = any(it.endswith(".target") for it in wanting)
         lasting = state not in ("", "enabled-runtime", "masked", "masked-runtime")
-        yield IncusUnit(
+        yield IncusSystemdUnit(
             name=unit["Id"], state=state, at_boot=state == "enabled" or (linked and lasting)
         )

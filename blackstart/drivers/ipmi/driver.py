@@ -26,7 +26,7 @@ from blackstart.errors import (
     UsageError,
     missing_dependency_error,
 )
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.pace import paced
 from blackstart.runtime.redaction import redact
 
@@ -76,7 +76,7 @@ class IpmiEndpoint:
         )
 
 
-class IpmiPower:
+class IpmiPowerDriver:
     """A ``PowerControl`` for the hosts that have an IPMI BMC."""
 
     def __init__(self, endpoints: Mapping[str, IpmiEndpoint]) -> None:
@@ -97,7 +97,7 @@ class IpmiPower:
         """Return whether the inventory declares an IPMI BMC for this host."""
         return host in self._endpoints
 
-    def by_protocol(self, host: str) -> Mapping[str, IpmiPower]:
+    def by_protocol(self, host: str) -> Mapping[str, IpmiPowerDriver]:
         """Return this driver under the name ``ipmi``, if it supports the host."""
         return {"ipmi": self} if self.supports(host) else {}
 
@@ -234,7 +234,7 @@ class IpmiPower:
     def _rejection(self, host: str, what: str, fix: str) -> Rejected:
         name, what = f"the BMC of {host}", redact(what)
         error = Rejected(f"{host}: its BMC {self._endpoints[host]} {what}; {fix}")
-        error.because = Cause(name, f"{name} {what}", fix)
+        error.because = FindingRootCause(name, f"{name} {what}", fix)
         return error
 
     def _no_response_error(self, host: str, step: str, *, once: bool) -> Unreachable | TimedOut:
@@ -249,7 +249,7 @@ class IpmiPower:
             "check that the BMC has power and network and that IPMI over LAN is on, or correct "
             f"nodes.{host}.ipmi"
         )
-        error.because = Cause(name, f"{name} does not respond ({error})", fix)
+        error.because = FindingRootCause(name, f"{name} does not respond ({error})", fix)
         return error
 
 
@@ -265,22 +265,22 @@ _CONTROLS = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class IpmiConsoles:
+class IpmiRecorderFactory:
     """A callable that starts to record a host's serial console."""
 
     endpoints: Mapping[str, IpmiEndpoint]
 
-    def __call__(self, host: str) -> IpmiConsoleRecording | None:
+    def __call__(self, host: str) -> IpmiConsoleRecorder | None:
         """Return a running recording, or ``None`` for a host without an IPMI BMC. Never raises."""
         if host not in self.endpoints:
             return None
         try:
-            return IpmiConsoleRecording(self.endpoints[host])
+            return IpmiConsoleRecorder(self.endpoints[host])
         except OSError:  # Out of memory or disk space. A drill works without a console.
             return None
 
 
-class IpmiConsoleRecording:
+class IpmiConsoleRecorder:
     """A recording of one machine's serial console, which runs until ``end`` is called."""
 
     def __init__(self, endpoint: IpmiEndpoint) -> None:

@@ -12,19 +12,25 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.libvirt.guests import addresses_seen_by_host, read_domain
 from blackstart.drivers.libvirt.hooks import hook_path, hooks_section, parse_hooks
 from blackstart.drivers.libvirt.needs import (
-    DomainResourceChecks,
-    DomainResourceReference,
+    LibvirtResourceReference,
+    LibvirtResourceResults,
     bridge_created_by,
     need_sections,
     parse_xml_documents,
     required_resources,
     strip_definitions,
 )
-from blackstart.drivers.sections import ScriptSection, SectionOutput, ShellFile, run, shell_section
+from blackstart.drivers.sections import (
+    ScriptSection,
+    ScriptSectionOutput,
+    ShellScriptFile,
+    run,
+    shell_section,
+)
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
-from blackstart.model.hosts.survey import DiscoveredDomain, Domains
-from blackstart.model.hypervisors.domain_needs import DomainRequirement
+from blackstart.model.hosts.survey import Domains, SshDiscoveredGuest
+from blackstart.model.hypervisors.domain_needs import LibvirtDomainRequirement
 from blackstart.model.hypervisors.guest_tools import safe_domain_name_or_uuid
 from blackstart.model.hypervisors.libvirt_guests import (
     CONNECTIONS,
@@ -35,12 +41,12 @@ from blackstart.model.hypervisors.libvirt_guests import (
 )
 from blackstart.model.snapshots.facts import GuestFacts
 from blackstart.model.snapshots.readiness import (
-    DomainDisk,
-    DomainLogEvent,
-    DomainLogEvents,
-    DomainNic,
     LibvirtDomain,
+    LibvirtDomainDisk,
+    LibvirtDomainNic,
     LibvirtFacts,
+    LibvirtLogEvent,
+    LibvirtLogEvents,
     LibvirtResource,
 )
 from blackstart.model.values.observed import (
@@ -51,7 +57,7 @@ from blackstart.model.values.observed import (
 )
 from blackstart.pace import paced
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 # --- The VLANs that each guest NIC gets at its next start, and scripts that may set them
 
@@ -64,7 +70,9 @@ _MAC = re.compile(r"\s*<mac address='([^']+)'/>")
 _NETWORK = re.compile(r"\s*<source network='([^']*)'.*")
 
 
-def parse_guest_nics(source: str, answer: SectionOutput) -> Observed[tuple[DomainNic, ...]]:
+def parse_guest_nics(
+    source: str, answer: ScriptSectionOutput
+) -> Observed[tuple[LibvirtDomainNic, ...]]:
     """Parse guest NICs and their VLANs from the XML lines after each ``domain UUID`` line.
 
     Lines of the form ``port NAME MAC`` name the host ports of containers' NICs.
@@ -76,7 +84,7 @@ def parse_guest_nics(source: str, answer: SectionOutput) -> Observed[tuple[Domai
     return Observed(source=source, value=tuple(_parse_nics(answer.lines, ports)))
 
 
-def _parse_nics(lines: Iterable[str], ports: Mapping[str, str]) -> Iterator[DomainNic]:
+def _parse_nics(lines: Iterable[str], ports: Mapping[str, str]) -> Iterator[LibvirtDomainNic]:
     domain = mac = network = ""
     tags: list[tuple[int, bool]] = []
     for line in lines:
@@ -93,7 +101,7 @@ def _parse_nics(lines: Iterable[str], ports: Mapping[str, str]) -> Iterator[Doma
         elif "</interface>" in line and mac:
             # Without a trunk, the only VLAN is the untagged one.
             native = [vlan for vlan, marked in tags if marked or len(tags) == 1]
-            yield DomainNic(
+            yield LibvirtDomainNic(
                 domain=domain,
                 mac=mac,
                 vlans=tuple(vlan for vlan, _ in tags),
@@ -103,7 +111,7 @@ def _parse_nics(lines: Iterable[str], ports: Mapping[str, str]) -> Iterator[Doma
             )
 
 
-def parse_vlan_scripts(source: str, answer: SectionOutput) -> Observed[tuple[str, ...]]:
+def parse_vlan_scripts(source: str, answer: ScriptSectionOutput) -> Observed[tuple[str, ...]]:
     """Return the paths of the host's scripts that may set VLANs."""
     if answer.error is not None:
         return answer.unknown_fact(source)
@@ -127,12 +135,12 @@ ENDS = {
 """The section that reads the guests' logs, by connection."""
 
 
-def parse_last_events(source: str, answer: SectionOutput) -> Observed[DomainLogEvents]:
+def parse_last_events(source: str, answer: ScriptSectionOutput) -> Observed[LibvirtLogEvents]:
     """Parse the host's boot time, and each guest's last start or stop."""
     if answer.error is not None:
         return answer.unknown_fact(source)
     times: dict[str, float] = {}
-    found: dict[str, DomainLogEvent] = {}
+    found: dict[str, LibvirtLogEvent] = {}
     try:
         for line in filter(None, answer.lines):
             said, tab, name = line.partition("\t")
@@ -143,8 +151,8 @@ def parse_last_events(source: str, answer: SectionOutput) -> Observed[DomainLogE
                 at = datetime.fromisoformat(match[1]).timestamp()
                 ended = match[2] == "shutting down"
                 reason = (match[3] or "unknown") if ended else ""
-                found[name] = DomainLogEvent(at=at, reason=reason, line=said)
-        ends = DomainLogEvents(booted_at=times["booted"], before=times.get("before"), guests=found)
+                found[name] = LibvirtLogEvent(at=at, reason=reason, line=said)
+        ends = LibvirtLogEvents(booted_at=times["booted"], before=times.get("before"), guests=found)
     except (KeyError, ValueError) as error:
         return Observed(source=source, error=f"the output could not be parsed: {error}")
     return Observed(source=source, value=ends)
@@ -212,27 +220,31 @@ def collect_domains(
 
 def query_domains(
     runner: CommandRunner, host: str, connection: LibvirtConnection
-) -> Mapping[str, SectionOutput]:
+) -> Mapping[str, ScriptSectionOutput]:
     """Fetch the domain definitions, then test what they refer to. Raises ``DriverError``."""
     answers = dict(run(runner, host, SECTIONS[connection], timeout_s=TIMEOUT_S))
-    named: list[DomainResourceReference] = []
+    named: list[LibvirtResourceReference] = []
     if answers["domain_xml"].error is None:
         try:
-            answers["domain_xml"] = SectionOutput(strip_definitions(answers["domain_xml"].lines))
+            answers["domain_xml"] = ScriptSectionOutput(
+                strip_definitions(answers["domain_xml"].lines)
+            )
             named = [item for items in _resources_by_domain(answers).values() for item in items]
         except ValueError as error:
-            answers["domain_xml"] = SectionOutput(error=f"the output could not be parsed: {error}")
+            answers["domain_xml"] = ScriptSectionOutput(
+                error=f"the output could not be parsed: {error}"
+            )
     sections = need_sections(named, connection)
     if not named:
-        return answers | {it.name: SectionOutput() for it in sections}
+        return answers | {it.name: ScriptSectionOutput() for it in sections}
     try:
         return {**answers, **run(runner, host, sections, timeout_s=NEEDS_S)}
     except DriverError as error:
-        return answers | {it.name: SectionOutput(error=str(error)) for it in sections}
+        return answers | {it.name: ScriptSectionOutput(error=str(error)) for it in sections}
 
 
 def parse_domain_facts(
-    host: str, answers: Mapping[str, SectionOutput], connection: LibvirtConnection
+    host: str, answers: Mapping[str, ScriptSectionOutput], connection: LibvirtConnection
 ) -> LibvirtFacts:
     """Parse the output of ``query_domains`` into facts; an unreadable fact has an error."""
     source = f"ssh {host}: virsh"
@@ -255,8 +267,8 @@ def parse_domain_facts(
 
 
 def _resources_by_domain(
-    answers: Mapping[str, SectionOutput],
-) -> dict[str, list[DomainResourceReference]]:
+    answers: Mapping[str, ScriptSectionOutput],
+) -> dict[str, list[LibvirtResourceReference]]:
     """Return the host resources that each domain refers to, by UUID. Raises ``ValueError``."""
     found = parse_xml_documents(answers["domain_xml"].lines)
     networks = [it for it in found if it.tag == "network"]
@@ -274,8 +286,8 @@ def _resources_by_domain(
 
 
 def _parse_needs(
-    source: str, answers: Mapping[str, SectionOutput]
-) -> Observed[tuple[DomainRequirement, ...]]:
+    source: str, answers: Mapping[str, ScriptSectionOutput]
+) -> Observed[tuple[LibvirtDomainRequirement, ...]]:
     for name in ("domain_xml", "disks", "needs", "need_makers"):
         if answers[name].error is not None:
             return answers[name].unknown_fact(source)
@@ -291,7 +303,7 @@ def _parse_needs(
     networks = (
         it for it in parse_xml_documents(answers["domain_xml"].lines) if it.tag == "network"
     )
-    seen = DomainResourceChecks.parse(
+    seen = LibvirtResourceResults.parse(
         (line for it in ("needs", "need_makers", "needs_in_libvirt") for line in answers[it].lines),
         {bridge_created_by(it): it.findtext("name", "") for it in networks},
     )
@@ -334,9 +346,9 @@ def survey_domains(
     return Observed(source=seen.source, value=tuple(found))
 
 
-def _unreadable_domain(item: LibvirtDomain, source: str, why: DriverError) -> DiscoveredDomain:
+def _unreadable_domain(item: LibvirtDomain, source: str, why: DriverError) -> SshDiscoveredGuest:
     facts = unknown_record(GuestFacts, source, why)
-    return DiscoveredDomain(
+    return SshDiscoveredGuest(
         name=item.name, id=safe_domain_name_or_uuid(item.name, item.uuid), facts=facts, outside={}
     )
 
@@ -347,12 +359,12 @@ def _describe_domain(
     item: LibvirtDomain,
     connection: LibvirtConnection,
     patience: int,
-) -> DiscoveredDomain:
+) -> SshDiscoveredGuest:
     facts = read_domain(runner, host, item.uuid, connection, patience)
     outside: Mapping[str, tuple[str, ...]] = {}
     if item.running and not any((facts.interfaces.value or {}).values()):
         outside = addresses_seen_by_host(runner, host, item.uuid, connection, patience)
-    return DiscoveredDomain(
+    return SshDiscoveredGuest(
         name=item.name,
         id=safe_domain_name_or_uuid(item.name, item.uuid),
         facts=facts,
@@ -373,7 +385,7 @@ def _split_blocks(lines: Iterable[str], first: str) -> list[dict[str, str]]:
     return blocks
 
 
-def _parse_domains(source: str, answer: SectionOutput) -> Observed[tuple[LibvirtDomain, ...]]:
+def _parse_domains(source: str, answer: ScriptSectionOutput) -> Observed[tuple[LibvirtDomain, ...]]:
     if answer.error is not None:
         return answer.unknown_fact(source)
     blocks = _split_blocks(answer.lines, "Id")
@@ -393,7 +405,9 @@ def _parse_domains(source: str, answer: SectionOutput) -> Observed[tuple[Libvirt
     return Observed(source=source, value=found)
 
 
-def _parse_disks(source: str, answer: SectionOutput) -> Observed[tuple[DomainDisk, ...]]:
+def _parse_disks(
+    source: str, answer: ScriptSectionOutput
+) -> Observed[tuple[LibvirtDomainDisk, ...]]:
     if answer.error is not None:
         return answer.unknown_fact(source)
     rows = [line.split(" ", 5) for line in answer.lines if line.strip()]
@@ -401,7 +415,7 @@ def _parse_disks(source: str, answer: SectionOutput) -> Observed[tuple[DomainDis
     if wrong:
         return Observed(source=source, error=f"the output could not be parsed: {wrong[0][:120]}")
     found = tuple(
-        DomainDisk(
+        LibvirtDomainDisk(
             domain=domain,
             kind=kind,
             device=device,
@@ -415,7 +429,7 @@ def _parse_disks(source: str, answer: SectionOutput) -> Observed[tuple[DomainDis
 
 
 def _parse_networks_and_pools(
-    source: str, answer: SectionOutput
+    source: str, answer: ScriptSectionOutput
 ) -> Observed[tuple[LibvirtResource, ...]]:
     """Parse the networks and pools, including undefined ones that a domain refers to."""
     if answer.error is not None:

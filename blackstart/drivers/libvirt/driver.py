@@ -7,11 +7,11 @@ from collections.abc import Mapping
 from typing import get_args
 
 from blackstart.drivers.base import CommandRunner, GuestControl
-from blackstart.drivers.hypervisor import DISCOVERY_PATIENCE, SshHypervisor
+from blackstart.drivers.hypervisor import DISCOVERY_PATIENCE, SshHypervisorDriver
 from blackstart.drivers.libvirt import domains
-from blackstart.drivers.libvirt.guests import LibvirtGuests
+from blackstart.drivers.libvirt.guests import LibvirtGuestDriver
 from blackstart.drivers.libvirt.needs import STATES
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.model.hosts.survey import Domains
 from blackstart.model.hypervisors.domain_needs import Kind
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, libvirt_connection_of
@@ -38,7 +38,7 @@ _OWN_WORDS = frozenset(
 _XML_WORD = re.compile(r'<(\w+)| (\w+)=(?=")|(?:(?<=type=)|(?<=mode=)|(?<=device=))"([\w-]+)"')
 
 
-class LibvirtDriver(SshHypervisor[LibvirtFacts]):
+class LibvirtDriver(SshHypervisorDriver[LibvirtFacts]):
     """The hypervisor driver for libvirt, based on virsh(1)."""
 
     api = "libvirt"
@@ -54,11 +54,11 @@ class LibvirtDriver(SshHypervisor[LibvirtFacts]):
     program = "virsh"
 
     def build_guest_control(self, runner: CommandRunner, inventory: Inventory) -> GuestControl:
-        return LibvirtGuests(runner, inventory)
+        return LibvirtGuestDriver(runner, inventory)
 
     def query_raw_output(
         self, runner: CommandRunner, inventory: Inventory, host: str
-    ) -> Mapping[str, SectionOutput]:
+    ) -> Mapping[str, ScriptSectionOutput]:
         return domains.query_domains(runner, host, libvirt_connection_of(inventory, host))
 
     def read(self, runner: CommandRunner, inventory: Inventory, host: str) -> LibvirtFacts:
@@ -80,13 +80,13 @@ class LibvirtDriver(SshHypervisor[LibvirtFacts]):
         )
 
     def private_names(
-        self, answers: Mapping[str, SectionOutput], generic: frozenset[str]
+        self, answers: Mapping[str, ScriptSectionOutput], generic: frozenset[str]
     ) -> set[str]:
         """Return the names of domains, networks and pools, and of files named after them."""
 
         def text_of(*sections: str) -> str:
             return "\n".join(
-                line for it in sections for line in answers.get(it, SectionOutput()).lines
+                line for it in sections for line in answers.get(it, ScriptSectionOutput()).lines
             )
 
         names = {*re.findall(r"^Name: +(.*\S)", text_of("domains", "needed"), re.MULTILINE)}

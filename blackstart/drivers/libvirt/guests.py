@@ -24,7 +24,7 @@ from itertools import count
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.guest_agent import addresses_by_mac
-from blackstart.drivers.sections import ScriptSection, SectionOutput, run, shell_section
+from blackstart.drivers.sections import ScriptSection, ScriptSectionOutput, run, shell_section
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.undo import START_BOUND_S
@@ -54,7 +54,7 @@ Told = tuple[bool, dict[str, tuple[str, ...]]]
 
 
 @dataclass(frozen=True, slots=True)
-class GuestCommands:
+class LibvirtGuestCommands:
     """The shell commands that query and shut down one kind of libvirt guest.
 
     - ``question``: queries the system inside the guest ``$1``; ``name`` identifies it in reports.
@@ -93,7 +93,7 @@ def _parse_container_state(output: str) -> Told:
 
 
 _ASK_AGENT = '{"execute":"guest-network-get-interfaces"}'
-_AGENT = GuestCommands(
+_AGENT = LibvirtGuestCommands(
     name="qemu-agent-command",
     question=f"""exec {QEMU.virsh} qemu-agent-command --timeout 4 "$1" '{_ASK_AGENT}'""",
     read=_parse_agent_reply,
@@ -102,7 +102,7 @@ _AGENT = GuestCommands(
 )
 # The process that libvirt starts has one child, the container's init. If systemctl reports no
 # state, that is an error: another init does not show whether it has booted.
-_NAMESPACES = GuestCommands(
+_NAMESPACES = LibvirtGuestCommands(
     name="systemctl is-system-running",
     question=f"""\
 name=$({LXC.virsh} dominfo "$1" | sed -n 's/^Name: *//p')
@@ -124,7 +124,7 @@ exec nsenter --net --target "$first" ip -json address show""",
     # `virsh shutdown` sends SIGTERM to a system without /run/initctl, which systemd survives.
     shutdown=f"{LXC.virsh} lxc-enter-namespace --noseclabel {{domain}} /bin/kill -s RTMIN+4 1",
 )
-INSIDES: Mapping[LibvirtConnection, GuestCommands] = {QEMU: _AGENT, LXC: _NAMESPACES}
+INSIDES: Mapping[LibvirtConnection, LibvirtGuestCommands] = {QEMU: _AGENT, LXC: _NAMESPACES}
 
 
 # --- Guest control
@@ -236,7 +236,7 @@ if ({connection.has_started}) 2>/dev/null && {connection.virsh} list >/dev/null 
 then echo yes; else echo no; fi"""
 
 
-class LibvirtGuests:
+class LibvirtGuestDriver:
     """The control of the declared guests on all nodes with ``api: libvirt``. Thread-safe."""
 
     def __init__(self, runner: CommandRunner, inventory: Inventory) -> None:
@@ -389,7 +389,7 @@ def addresses_seen_by_host(
     return found
 
 
-def _lines_as_fact(source: str, answer: SectionOutput) -> Observed[tuple[str, ...]]:
+def _lines_as_fact(source: str, answer: ScriptSectionOutput) -> Observed[tuple[str, ...]]:
     if answer.error is not None:
         return answer.unknown_fact(source)
     return Observed(source=source, value=answer.lines)
@@ -410,7 +410,7 @@ def _guest_config(
     source: str,
     domain: GuestId,
     info: Observed[tuple[str, ...]],
-    answers: Mapping[str, SectionOutput],
+    answers: Mapping[str, ScriptSectionOutput],
 ) -> Observed[dict[str, str]]:
     """Return the configuration of a domain's next start, with Proxmox-style keys.
 
@@ -461,7 +461,10 @@ def disk_config_key(target: str) -> str:
 
 
 def _boot_state_and_addresses(
-    source: str, inside: GuestCommands, answers: Mapping[str, SectionOutput], status: Observed[str]
+    source: str,
+    inside: LibvirtGuestCommands,
+    answers: Mapping[str, ScriptSectionOutput],
+    status: Observed[str],
 ) -> tuple[Observed[bool], Observed[dict[str, tuple[str, ...]]]]:
     """Return whether a guest has booted, and its addresses, as reported from inside it."""
     answer = answers["inside"]

@@ -10,7 +10,7 @@ from __future__ import annotations
 from functools import cache
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import ScriptSection, SectionOutput, run, shell_section
+from blackstart.drivers.sections import ScriptSection, ScriptSectionOutput, run, shell_section
 from blackstart.errors import Rejected
 from blackstart.model.hypervisors.libvirt_guests import QEMU, LibvirtConnection
 from blackstart.model.snapshots.readiness import LibvirtHook
@@ -60,7 +60,7 @@ for hook in {hook} {hook}.d/*; do
 done"""
 
 
-def parse_hooks(source: str, answer: SectionOutput) -> Observed[tuple[LibvirtHook, ...]]:
+def parse_hooks(source: str, answer: ScriptSectionOutput) -> Observed[tuple[LibvirtHook, ...]]:
     """Parse the hook scripts, in the order in which libvirt runs them."""
     if answer.error is not None:
         return answer.unknown_fact(source)

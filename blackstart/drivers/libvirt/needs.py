@@ -21,11 +21,11 @@ from blackstart.drivers.sections import (
     HIDDEN,
     NotUnderstood,
     ScriptSection,
-    ShellFile,
+    ShellScriptFile,
     shell_section,
 )
 from blackstart.model.hosts.fstab import is_ip_address
-from blackstart.model.hypervisors.domain_needs import DomainRequirement, Kind
+from blackstart.model.hypervisors.domain_needs import Kind, LibvirtDomainRequirement
 from blackstart.model.hypervisors.libvirt_guests import LibvirtConnection
 
 # --- The host resources that libvirt definitions refer to (formatdomain, formatnetwork)
@@ -117,7 +117,7 @@ _DOCUMENT = re.compile(r"^<(domain|network)[ >].*?^</\1>", re.MULTILINE | re.DOT
 
 
 @dataclass(frozen=True, slots=True)
-class DomainResourceReference:
+class LibvirtResourceReference:
     """A host resource, such as an image or a bridge, that a domain's XML refers to.
 
     Whether it exists on the host is checked later; ``asked`` has further arguments for that check.
@@ -176,7 +176,7 @@ def _strip_element(element: Element) -> None:
 
 def required_resources(
     domain: Element, networks: Iterable[Element], volumes: Mapping[str, str]
-) -> Iterator[DomainResourceReference]:
+) -> Iterator[LibvirtResourceReference]:
     """Yield every host resource that a domain needs in order to start.
 
     ``volumes`` maps the targets of its drives to their paths. Raises ``ValueError`` for an invalid
@@ -191,10 +191,10 @@ def required_resources(
                 name = dirname(name)  # QEMU creates the file if it is missing
             # QEMU looks up a firmware or ROM without a path in its own directories.
             if name and (kind not in ("path", "socket") or name.startswith("/")):
-                yield DomainResourceReference(kind, name, role)
+                yield LibvirtResourceReference(kind, name, role)
     for where, kind, name, role in _IMPLIED:
         if domain.find(where) is not None:
-            yield DomainResourceReference(kind, name, role)
+            yield LibvirtResourceReference(kind, name, role)
     yield from _machine_and_init_needs(domain)
     yield from _channel_needs(domain)
     yield from _host_device_needs(domain)
@@ -210,11 +210,11 @@ def bridge_created_by(network: Element) -> str:
     return _attribute(network, "bridge", "name") if makes else ""
 
 
-def _uplink_needs(network: Element) -> Iterator[DomainResourceReference]:
+def _uplink_needs(network: Element) -> Iterator[LibvirtResourceReference]:
     if bridge := _attribute(network, "bridge", "name"):
-        yield DomainResourceReference("interface", bridge, "bridge")
+        yield LibvirtResourceReference("interface", bridge, "bridge")
     for card in network.findall("forward/pf") or network.findall("forward/interface"):
-        yield DomainResourceReference("interface", card.get("dev", ""), "interface")
+        yield LibvirtResourceReference("interface", card.get("dev", ""), "interface")
 
 
 def _attribute(element: Element, where: str, key: str) -> str:
@@ -222,7 +222,7 @@ def _attribute(element: Element, where: str, key: str) -> str:
     return "" if found is None else found.get(key, "")
 
 
-def _image_needs(disk: Element, volumes: Mapping[str, str]) -> Iterator[DomainResourceReference]:
+def _image_needs(disk: Element, volumes: Mapping[str, str]) -> Iterator[LibvirtResourceReference]:
     """Yield the image files that a domain's disk needs.
 
     The XML may not list the whole backing chain. Unless it ends with an empty ``<backingStore/>``,
@@ -238,41 +238,41 @@ def _image_needs(disk: Element, volumes: Mapping[str, str]) -> Iterator[DomainRe
         goes_on = form in ("qcow", "qcow2") and layer.find("backingStore") is None
         role = {"disk": "image", "dataStore": "data file"}.get(layer.tag, "backing file")
         if path.startswith("/"):
-            yield DomainResourceReference(
+            yield LibvirtResourceReference(
                 "path", path, role, of_drive=True, asked=("chain",) if goes_on else ()
             )
 
 
-def _machine_and_init_needs(domain: Element) -> Iterator[DomainResourceReference]:
+def _machine_and_init_needs(domain: Element) -> Iterator[LibvirtResourceReference]:
     machine, emulator = (
         _attribute(domain, "os/type", "machine"),
         domain.findtext("devices/emulator"),
     )
     if machine and emulator:
         asked = (emulator, _attribute(domain, "os/type", "arch"), domain.get("type", ""))
-        yield DomainResourceReference("machine", machine, "machine type", asked=asked)
+        yield LibvirtResourceReference("machine", machine, "machine type", asked=asked)
     init = domain.findtext("os/init") or ""
     covered = (it.get("dir", "").rstrip("/") for it in domain.iterfind("devices/filesystem/target"))
     if init and not any(f"{init}/".startswith(f"{it}/") for it in covered):
-        yield DomainResourceReference("program", init, "init program")
+        yield LibvirtResourceReference("program", init, "init program")
 
 
-def _channel_needs(domain: Element) -> Iterator[DomainResourceReference]:
+def _channel_needs(domain: Element) -> Iterator[LibvirtResourceReference]:
     for where, key in _WRITTEN:
         for path in (it.get(key, "") for it in domain.iterfind(where)):
             if path.startswith("/") and not path.startswith(_LIBVIRT_DIRECTORIES):
-                yield DomainResourceReference("path", dirname(path), "output directory")
+                yield LibvirtResourceReference("path", dirname(path), "output directory")
     ends = [it for it in domain.iter("source") if it.get("mode") in ("connect", "client")]
     for end in (*ends, *domain.iterfind("devices/disk[@type='vhostuser']/source")):
         if end.get("path", "").startswith("/") and _attribute(end, "reconnect", "enabled") != "yes":
-            yield DomainResourceReference("socket", end.get("path", ""), "socket")
+            yield LibvirtResourceReference("socket", end.get("path", ""), "socket")
     for listen in domain.iterfind("devices/graphics/listen[@type='address']"):
         address = listen.get("address", "")
         if is_ip_address(address) and not re.match(r"127\.|0\.|::[01]?$", address):
-            yield DomainResourceReference("address", address, "display address")
+            yield LibvirtResourceReference("address", address, "display address")
 
 
-def _host_device_needs(domain: Element) -> Iterator[DomainResourceReference]:
+def _host_device_needs(domain: Element) -> Iterator[LibvirtResourceReference]:
     cards = domain.iterfind("devices/interface[@type='hostdev']")
     for device in (*domain.iterfind("devices/hostdev"), *cards):
         kind = _attribute(device, "source/address", "type") or device.get("type")
@@ -281,7 +281,7 @@ def _host_device_needs(domain: Element) -> Iterator[DomainResourceReference]:
         if kind == "pci":
             numbers = (int(at.get(key, "0"), 0) for key in ("domain", "bus", "slot", "function"))
             name = "{:04x}:{:02x}:{:02x}.{:x}".format(*numbers)
-            yield DomainResourceReference(
+            yield LibvirtResourceReference(
                 "pci", name, "PCI device", asked=(device.get("managed", "no"),)
             )
         elif kind == "usb" and _attribute(device, "source", "startupPolicy") != "optional":
@@ -289,16 +289,16 @@ def _host_device_needs(domain: Element) -> Iterator[DomainResourceReference]:
             place = " ".join(f"{key} {at[key]}" for key in ("bus", "device", "port") if key in at)
             model = ":".join(filter(None, ids))
             name = f"{model} at {place}".strip() if place else model
-            yield DomainResourceReference("usb", name, "USB device", asked=(model, place))
+            yield LibvirtResourceReference("usb", name, "USB device", asked=(model, place))
         elif kind == "scsi" and (adapter := _attribute(device, "source/adapter", "name")):
             unit = ":".join(at.get(key, "0") for key in ("bus", "target", "unit"))
             path = f"/sys/bus/scsi/devices/{adapter.removeprefix('scsi_host')}:{unit}"
-            yield DomainResourceReference("path", path, "SCSI device")
+            yield LibvirtResourceReference("path", path, "SCSI device")
 
 
 # --- Checking the host for those resources
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 DEEPEST = 200
 """The maximum depth of a backing chain, which is libvirt's own limit."""
 STATES: Mapping[str, tuple[bool | None, str]] = {
@@ -321,7 +321,7 @@ _ASKED_OF_LIBVIRT = ("secret", "filter", "machine")
 
 
 def need_sections(
-    named: Iterable[DomainResourceReference], connection: LibvirtConnection
+    named: Iterable[LibvirtResourceReference], connection: LibvirtConnection
 ) -> tuple[ScriptSection, ...]:
     """Build the script sections that check the host for each of these resources once."""
     calls = {shlex.join((it.kind, it.name, *it.asked)): it for it in named}
@@ -340,7 +340,7 @@ def need_sections(
     )
 
 
-def _search_terms(item: DomainResourceReference) -> tuple[str, ...]:
+def _search_terms(item: LibvirtResourceReference) -> tuple[str, ...]:
     """Return the strings to search for in boot scripts, to find one that creates this resource.
 
     They allow for a variable in part of a path, as in ``/run/guests/$1``.
@@ -354,7 +354,7 @@ def _search_terms(item: DomainResourceReference) -> tuple[str, ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class DomainResourceChecks:
+class LibvirtResourceResults:
     """The results of checking on the host whether the domains' resources exist.
 
     ``rows`` maps each resource's kind and name to its state and real path. ``bridges`` maps each
@@ -365,7 +365,7 @@ class DomainResourceChecks:
     bridges: Mapping[str, str]
 
     @classmethod
-    def parse(cls, lines: Iterable[str], bridges: Mapping[str, str]) -> DomainResourceChecks:
+    def parse(cls, lines: Iterable[str], bridges: Mapping[str, str]) -> LibvirtResourceResults:
         """Parse the output of ``need_sections``."""
         rows: dict[tuple[str, str], list[tuple[str, str]]] = {}
         for line in lines:
@@ -374,8 +374,8 @@ class DomainResourceChecks:
         return cls(rows, bridges)
 
     def resource_states(
-        self, domain: str, named: Iterable[DomainResourceReference]
-    ) -> list[DomainRequirement]:
+        self, domain: str, named: Iterable[LibvirtResourceReference]
+    ) -> list[LibvirtDomainRequirement]:
         """Return the state of one domain's resources, including its images' backing files."""
         found = [
             need for item in dict.fromkeys(named) for need in self._with_backing_chain(domain, item)
@@ -392,8 +392,8 @@ class DomainResourceChecks:
         return [*rest, template or nvram.model_copy(update=lost)]
 
     def _with_backing_chain(
-        self, domain: str, item: DomainResourceReference
-    ) -> Iterator[DomainRequirement]:
+        self, domain: str, item: LibvirtResourceReference
+    ) -> Iterator[LibvirtDomainRequirement]:
         yield self._resolve_need(domain, item)
         for _ in range(DEEPEST + 1 if item.of_drive and item.asked else 0):
             if ("unread", item.name) in self.rows:
@@ -402,15 +402,17 @@ class DomainResourceChecks:
                 return
             for path, _real in self.rows.get(("data", item.name), [])[:1]:
                 yield self._resolve_need(
-                    domain, DomainResourceReference("path", path, "data file", of_drive=True)
+                    domain, LibvirtResourceReference("path", path, "data file", of_drive=True)
                 )
             if ("backing", item.name) not in self.rows:
                 return
             path = self.rows["backing", item.name][0][0]
-            item = DomainResourceReference("path", path, "backing file", of_drive=True)
+            item = LibvirtResourceReference("path", path, "backing file", of_drive=True)
             yield self._resolve_need(domain, item)
 
-    def _resolve_need(self, domain: str, item: DomainResourceReference) -> DomainRequirement:
+    def _resolve_need(
+        self, domain: str, item: LibvirtResourceReference
+    ) -> LibvirtDomainRequirement:
         key = f"{item.name} {item.asked[0]}" if item.kind == "machine" else item.name
         state, real = self.rows.get((item.kind, key), [("", "")])[0]
         there, why = STATES.get(state, (None, "could not be checked"))
@@ -419,7 +421,7 @@ class DomainResourceChecks:
             # A hook that names a device may bind it to a driver, but does not create it.
             signs = tuple(it for it in signs if (it in _VIRTUAL_FUNCTIONS) != (state == "unbound"))
         files = {row for word in signs for row in self.rows.get(("named", word), ())}
-        return DomainRequirement(
+        return LibvirtDomainRequirement(
             domain=domain,
             kind=item.kind,
             name=item.name,

@@ -20,9 +20,9 @@ from blackstart.drivers.https import (
     ConnectionBroken,
     HttpResponse,
     HttpTimeouts,
-    JsonApi,
+    JsonApiClient,
     NoTls,
-    TlsVerification,
+    TlsVerifyOptions,
 )
 from blackstart.drivers.tls import TlsCertificateReader
 from blackstart.errors import DriverError, Rejected, Unreachable, UsageError
@@ -68,7 +68,7 @@ class MaasApiKey:
     secret: str
 
     def __repr__(self) -> str:
-        return f"Key({self.consumer}:…)"
+        return f"MaasApiKey({self.consumer}:…)"
 
     def authorization_header(self) -> str:
         """Build the ``Authorization`` header for one request; MAAS accepts each nonce once."""
@@ -94,7 +94,7 @@ def parse_key(text: str) -> MaasApiKey:
     return MaasApiKey(*parts)
 
 
-class MaasApi:
+class MaasApiClient:
     """A thread-safe client for the API of one MAAS."""
 
     def __init__(
@@ -113,12 +113,12 @@ class MaasApi:
         ``UsageError`` if there is nothing to verify TLS against.
         """
         self._url = url.rstrip("/")
-        self._api = JsonApi(
+        self._api = JsonApiClient(
             f"{self._url}/api/2.0",
             name="MAAS",
             declared=declared,
             headers=lambda: {"Authorization": key.authorization_header()},
-            trust=TlsVerification(ca, fingerprint),
+            trust=TlsVerifyOptions(ca, fingerprint),
         )
 
     def get(self, path: str, /, **query: Any) -> Any:

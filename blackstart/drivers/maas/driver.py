@@ -1,4 +1,4 @@
-"""The ``AddressSource`` and ``ImageImportControl`` for MAAS 3.4 to 3.7.
+"""The ``IpamProtocol`` and ``ImageImportControl`` for MAAS 3.4 to 3.7.
 
 Pitfalls of this API:
 
@@ -14,20 +14,20 @@ from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
 from blackstart.drivers.maas import responses
-from blackstart.drivers.maas.api import CALL_S, NO_SUCH_ENDPOINT, MaasApi
+from blackstart.drivers.maas.api import CALL_S, NO_SUCH_ENDPOINT, MaasApiClient
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.network.maas_facts import (
-    BootImage,
-    DynamicRange,
+    MaasBootImage,
+    MaasDynamicRange,
     MaasEvent,
     MaasFacts,
+    MaasIpReservation,
     MaasNode,
+    MaasRackController,
     MaasVersion,
-    RackController,
-    Reservation,
 )
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
@@ -44,7 +44,7 @@ NO_ADMINISTRATOR = (
     "non-administrators "
     "may not see (docs/how-to/maas.md)"
 )
-FILTERS = Cause(
+FILTERS = FindingRootCause(
     "MAAS",
     "MAAS returns incomplete lists, because the API key does not belong to an administrator",
     "use an administrator's API key: maas apikey --username NAME",
@@ -74,7 +74,7 @@ T = TypeVar("T")
 class MaasDriver:
     """The driver for one MAAS: reads its facts and controls image imports. Thread-safe."""
 
-    def __init__(self, api: MaasApi) -> None:
+    def __init__(self, api: MaasApiClient) -> None:
         self._api = api
 
     def observe(self) -> MaasFacts:
@@ -117,14 +117,14 @@ class MaasDriver:
             events=_result_as_fact(LOG, found),
         )
 
-    def controllers(self) -> tuple[RackController, ...]:
+    def controllers(self) -> tuple[MaasRackController, ...]:
         """Return the rack controllers with their services. Raises ``DriverError``."""
         return self._get_and_parse(RACKS, responses.parse_rack_controllers)
 
     def start_import(self) -> None:
         """Start an import of boot images. Raises ``DriverError``.
 
-        MAAS also accepts an import that then fails; only ``BootImage.complete`` proves success.
+        MAAS also accepts an import that then fails; only ``MaasBootImage.complete`` proves success.
         """
         self._api.post("boot-resources/", op="import")
 
@@ -183,7 +183,7 @@ class MaasDriver:
     def _get_and_parse(self, path: str, read: Callable[[Any], T]) -> T:
         return read(self._api.get(path))
 
-    def _fetch_reservations(self, version: Observed[MaasVersion]) -> tuple[Reservation, ...]:
+    def _fetch_reservations(self, version: Observed[MaasVersion]) -> tuple[MaasIpReservation, ...]:
         """Fetch all kinds of address reservation, and fail if any of the lists fails.
 
         A single list would show reserved addresses as free.
@@ -193,7 +193,7 @@ class MaasDriver:
         answer = self._api.get("ipaddresses/", all="true")
         return held + responses.parse_ip_addresses(answer, f"maas GET {IP_ADDRESSES}")
 
-    def _fetch_reserved_ips(self, series: str | None) -> tuple[Reservation, ...]:
+    def _fetch_reserved_ips(self, series: str | None) -> tuple[MaasIpReservation, ...]:
         """Fetch ``reservedips/`` (MAAS 3.6 and later), tolerating 404 if the version is unknown."""
         try:
             answer = self._api.get(RESERVED_IPS)
@@ -208,7 +208,7 @@ class MaasDriver:
             "devices/", responses.parse_devices
         )
 
-    def _fetch_dynamic_ranges(self) -> tuple[DynamicRange, ...]:
+    def _fetch_dynamic_ranges(self) -> tuple[MaasDynamicRange, ...]:
         """Fetch the dynamic ranges of every subnet."""
         return tuple(
             found
@@ -218,7 +218,7 @@ class MaasDriver:
             )
         )
 
-    def _fetch_images(self) -> tuple[BootImage, ...]:
+    def _fetch_images(self) -> tuple[MaasBootImage, ...]:
         ids = self._get_and_parse("boot-resources/", responses.parse_image_ids)
         return tuple(
             self._get_and_parse(f"boot-resources/{number}/", responses.parse_image)
@@ -257,13 +257,13 @@ def _attach_failure_cause(administrator: Observed[bool]) -> Observed[bool]:
         return administrator
     message = (administrator.error or "no answer").removeprefix("MAAS: ")
     fix = f"test the connection with: {blackstart_command('doctor')}"
-    cause = Cause("MAAS", f"MAAS could not be read ({message})", fix)
+    cause = FindingRootCause("MAAS", f"MAAS could not be read ({message})", fix)
     return administrator.model_copy(update={"because": cause})
 
 
 def _with_hostnames(
-    held: Observed[tuple[Reservation, ...]], nodes: Observed[tuple[MaasNode, ...]]
-) -> Observed[tuple[Reservation, ...]]:
+    held: Observed[tuple[MaasIpReservation, ...]], nodes: Observed[tuple[MaasNode, ...]]
+) -> Observed[tuple[MaasIpReservation, ...]]:
     """Add host names to the reservations, if the nodes could be read."""
     if held.value is None or nodes.value is None:
         return held

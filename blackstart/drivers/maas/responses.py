@@ -15,19 +15,19 @@ from pydantic import ValidationError
 
 from blackstart.errors import Rejected
 from blackstart.model.network.maas_facts import (
-    BootImage,
     DnsRecord,
-    DynamicRange,
+    MaasBootImage,
+    MaasDynamicRange,
     MaasEvent,
     MaasInterface,
+    MaasIpReservation,
     MaasNode,
+    MaasRackController,
+    MaasRackService,
+    MaasSubnet,
+    MaasSubnetLink,
     MaasVersion,
-    RackController,
-    RackService,
-    Reservation,
     ReservationKind,
-    Subnet,
-    SubnetLink,
 )
 
 SERIES = ("3.4", "3.5", "3.6", "3.7")
@@ -97,14 +97,16 @@ def require_boolean(value: object) -> bool:
 
 
 @reject_malformed
-def parse_rack_controllers(answer: object) -> tuple[RackController, ...]:
+def parse_rack_controllers(answer: object) -> tuple[MaasRackController, ...]:
     """Parse the rack controllers and their services from ``rackcontrollers/``."""
     return tuple(
-        RackController(
+        MaasRackController(
             system_id=entry["system_id"],
             hostname=entry["hostname"],
             services={
-                service["name"]: RackService(status=service["status"], info=service["status_info"])
+                service["name"]: MaasRackService(
+                    status=service["status"], info=service["status_info"]
+                )
                 for service in require_object_list(entry["service_set"])
             },
         )
@@ -125,12 +127,12 @@ def parse_image_ids(answer: object) -> tuple[int, ...]:
 
 
 @reject_malformed
-def parse_image(answer: Json) -> BootImage:
+def parse_image(answer: Json) -> MaasBootImage:
     """Parse the newest version of ``boot-resources/{id}/``; versions are sortable dates."""
     versions: Json = answer["sets"]
     newest = max(versions, default=None)
     held: Json = versions[newest] if newest is not None else {"size": 0, "complete": False}
-    return BootImage(
+    return MaasBootImage(
         id=answer["id"],
         name=answer["name"],
         architecture=answer["architecture"],
@@ -158,10 +160,10 @@ _SEEN_ONLY = frozenset({5, 6})
 
 
 @reject_malformed
-def parse_reserved_ips(answer: object, source: str) -> tuple[Reservation, ...]:
+def parse_reserved_ips(answer: object, source: str) -> tuple[MaasIpReservation, ...]:
     """Parse the reservations in ``reservedips/``, which exists from MAAS 3.6 on."""
     return tuple(
-        Reservation(
+        MaasIpReservation(
             ip=str(_parse_address(entry["ip"])),
             kind="reservedip",
             mac=_normalize_mac(entry["mac_address"]),
@@ -174,7 +176,7 @@ def parse_reserved_ips(answer: object, source: str) -> tuple[Reservation, ...]:
 
 
 @reject_malformed
-def parse_ip_addresses(answer: object, source: str) -> tuple[Reservation, ...]:
+def parse_ip_addresses(answer: object, source: str) -> tuple[MaasIpReservation, ...]:
     """Parse ``ipaddresses/?all=true`` into one reservation per interface of each address."""
     found = []
     for entry in require_object_list(answer):
@@ -190,7 +192,7 @@ def parse_ip_addresses(answer: object, source: str) -> tuple[Reservation, ...]:
             for card in require_object_list(entry["interface_set"])
         ]
         found += [
-            Reservation(
+            MaasIpReservation(
                 ip=str(_parse_address(entry["ip"])),
                 kind=_KINDS[kind],
                 mac=mac,
@@ -204,8 +206,8 @@ def parse_ip_addresses(answer: object, source: str) -> tuple[Reservation, ...]:
 
 
 def add_hostnames(
-    reservations: Iterable[Reservation], nodes: Iterable[MaasNode]
-) -> tuple[Reservation, ...]:
+    reservations: Iterable[MaasIpReservation], nodes: Iterable[MaasNode]
+) -> tuple[MaasIpReservation, ...]:
     """Add to each reservation the host name of the machine or device with its MAC address."""
     hostnames = {
         card.mac: node.hostname
@@ -261,7 +263,7 @@ def _parse_interface(entry: Json) -> MaasInterface:
         name=entry["name"],
         mac=_normalize_mac(entry["mac_address"]),
         links=tuple(
-            SubnetLink(
+            MaasSubnetLink(
                 mode=link["mode"],
                 address=str(_parse_address(link["ip_address"])) if link.get("ip_address") else None,
                 subnet=_subnet_id(link.get("subnet")),
@@ -272,10 +274,10 @@ def _parse_interface(entry: Json) -> MaasInterface:
 
 
 @reject_malformed
-def parse_subnets(answer: object) -> tuple[Subnet, ...]:
+def parse_subnets(answer: object) -> tuple[MaasSubnet, ...]:
     """Parse ``subnets/``. Raises ``Rejected`` for an empty list, as MAAS itself is in a subnet."""
     found = tuple(
-        Subnet(
+        MaasSubnet(
             id=entry["id"],
             name=entry["name"],
             cidr=entry["cidr"],
@@ -297,7 +299,7 @@ def parse_subnets(answer: object) -> tuple[Subnet, ...]:
 
 
 @reject_malformed
-def parse_dynamic_ranges(subnet: int, answer: object) -> tuple[DynamicRange, ...]:
+def parse_dynamic_ranges(subnet: int, answer: object) -> tuple[MaasDynamicRange, ...]:
     """Parse a subnet's dynamic ranges from ``subnets/{id}/?op=reserved_ip_ranges``.
 
     MAAS splits a range at every address in it that also has another purpose; adjacent pieces are
@@ -315,7 +317,7 @@ def parse_dynamic_ranges(subnet: int, answer: object) -> tuple[DynamicRange, ...
         else:
             whole.append((first, last))
     return tuple(
-        DynamicRange(subnet=subnet, first=str(first), last=str(last)) for first, last in whole
+        MaasDynamicRange(subnet=subnet, first=str(first), last=str(last)) for first, last in whole
     )
 
 

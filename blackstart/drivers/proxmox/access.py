@@ -18,7 +18,7 @@ from posixpath import dirname
 from typing import Any, TypeVar
 
 from blackstart.drivers.proxmox import responses
-from blackstart.drivers.proxmox.api import ProxmoxClient
+from blackstart.drivers.proxmox.api import ProxmoxClientProtocol
 from blackstart.drivers.proxmox.pvesh import ROOT
 from blackstart.drivers.proxmox.responses import Json
 from blackstart.errors import DriverError, Rejected
@@ -44,7 +44,7 @@ ONE_CLUSTER = (
 T = TypeVar("T")
 
 
-def fetch_cluster_status(api: ProxmoxClient) -> list[Json]:
+def fetch_cluster_status(api: ProxmoxClientProtocol) -> list[Json]:
     """Fetch ``cluster/status`` and verify that it lists every declared node.
 
     A standalone node answers only for itself, so each of two such nodes lacks the other. Raises
@@ -62,7 +62,9 @@ def fetch_cluster_status(api: ProxmoxClient) -> list[Json]:
     return status
 
 
-def fetch_privileges(api: ProxmoxClient, path: str, *, below: bool = False) -> tuple[str, ...]:
+def fetch_privileges(
+    api: ProxmoxClientProtocol, path: str, *, below: bool = False
+) -> tuple[str, ...]:
     """Return the token's privileges on a path; with ``below``, only those that propagate.
 
     Raises ``DriverError``.
@@ -75,14 +77,14 @@ def fetch_privileges(api: ProxmoxClient, path: str, *, below: bool = False) -> t
     return tuple(sorted(name for name, down in granted.items() if not below or str(down) == "1"))
 
 
-def require_privilege(api: ProxmoxClient, path: str, privilege: str) -> None:
+def require_privilege(api: ProxmoxClientProtocol, path: str, privilege: str) -> None:
     """Raise ``Rejected``, with the command to fix it, if the token lacks a privilege on a path."""
     if api.who != ROOT and privilege not in fetch_privileges(api, path, below=True):
         command = grant_command_for(api, path)
         raise Rejected(f"the API token lacks {privilege} on {path}; grant it with: {command}")
 
 
-def request_as_fact(api: ProxmoxClient, source: str, ask: Callable[[], T]) -> Observed[T]:
+def request_as_fact(api: ProxmoxClientProtocol, source: str, ask: Callable[[], T]) -> Observed[T]:
     """Call ``ask`` and wrap the result in a fact; a permission error names the fixing command.
 
     A response that violates the vendor's schema becomes the fact's error too.
@@ -95,7 +97,7 @@ def request_as_fact(api: ProxmoxClient, source: str, ask: Callable[[], T]) -> Ob
         return Observed(source=source, error=why, because=error.cause_for(source))
 
 
-def append_grant_command(api: ProxmoxClient, words: str) -> str:
+def append_grant_command(api: ProxmoxClientProtocol, words: str) -> str:
     """Append the command that grants the privilege to a "Permission check failed" message."""
     forbidden = _FORBIDDEN.search(words)
     if forbidden is None:
@@ -109,7 +111,7 @@ OWN_PRIVILEGES_SINCE = 9
 
 
 @dataclass(frozen=True, slots=True)
-class RequiredPermission:
+class RequiredApiPermission:
     """A permission that the API token needs: any one of ``privileges`` on ``path``.
 
     If ``below`` is true, it is needed on everything below the path too. ``shows`` says what it is
@@ -131,71 +133,75 @@ class RequiredPermission:
         return f"{self.privileges[0]} on {self.path} ({self.shows})"
 
 
-_ENTRIES = RequiredPermission(
+_ENTRIES = RequiredApiPermission(
     ("Sys.Audit",), "/access", False, "the access list, which shows what is hidden from the token"
 )
 _ALWAYS = (
-    RequiredPermission(
+    RequiredApiPermission(
         ("Sys.Audit",), "/", False, "membership, quorum, high availability, backup jobs"
     ),
-    RequiredPermission(("Sys.Audit",), "/nodes", True, "state and tasks of nodes"),
-    RequiredPermission(
+    RequiredApiPermission(("Sys.Audit",), "/nodes", True, "state and tasks of nodes"),
+    RequiredApiPermission(
         ("VM.Audit",), "/vms", True, "guests, their configuration, containers' addresses"
     ),
-    RequiredPermission(("Datastore.Audit",), "/storage", True, "storage"),
-    RequiredPermission(
+    RequiredApiPermission(("Datastore.Audit",), "/storage", True, "storage"),
+    RequiredApiPermission(
         ("Pool.Audit",), "/pool", True, "pools, which backup jobs may use to select guests"
     ),
     _ENTRIES,
 )
 _SHOWS = "addresses inside QEMU guests, and whether they have booted"
-_AGENT = RequiredPermission(
+_AGENT = RequiredApiPermission(
     ("VM.GuestAgent.Audit", "VM.GuestAgent.Unrestricted"), "/vms", True, _SHOWS
 )
-_MONITOR = RequiredPermission(("VM.Monitor",), "/vms", True, _SHOWS)
-_MAPPINGS = RequiredPermission(("Mapping.Audit",), "/mapping", True, "mapped devices")
+_MONITOR = RequiredApiPermission(("VM.Monitor",), "/vms", True, _SHOWS)
+_MAPPINGS = RequiredApiPermission(("Mapping.Audit",), "/mapping", True, "mapped devices")
 _VOLUMES = (
-    RequiredPermission(("VM.Config.Disk",), "/vms", True, "verify: whether guests' disks exist"),
-    RequiredPermission(("VM.Backup",), "/vms", True, "verify, rehearse: backups"),
-    RequiredPermission(("Datastore.AllocateSpace",), "/storage", True, "verify, rehearse: backups"),
+    RequiredApiPermission(("VM.Config.Disk",), "/vms", True, "verify: whether guests' disks exist"),
+    RequiredApiPermission(("VM.Backup",), "/vms", True, "verify, rehearse: backups"),
+    RequiredApiPermission(
+        ("Datastore.AllocateSpace",), "/storage", True, "verify, rehearse: backups"
+    ),
 )
-SNIPPETS = RequiredPermission(
+SNIPPETS = RequiredApiPermission(
     ("Datastore.Allocate",), "/storage", True, "verify: hook scripts, other snippets"
 )
 """The permission for snippets, which also reveals every other volume."""
-REBOOTS = RequiredPermission(("VM.PowerMgmt",), "/vms", True, "drill: guest-reboot")
+REBOOTS = RequiredApiPermission(("VM.PowerMgmt",), "/vms", True, "drill: guest-reboot")
 
 
-def required_permissions(release: str) -> tuple[RequiredPermission, ...]:
+def required_permissions(release: str) -> tuple[RequiredApiPermission, ...]:
     """Return the permissions for reading a Proxmox VE of the given version, such as ``9.1.7``."""
     return (*_ALWAYS, _guest_agent_need(release))
 
 
-def _guest_agent_need(release: str) -> RequiredPermission:
+def _guest_agent_need(release: str) -> RequiredApiPermission:
     major = release.partition(".")[0]
     return _AGENT if not major.isdigit() or int(major) >= OWN_PRIVILEGES_SINCE else _MONITOR
 
 
-def fetch_version(api: ProxmoxClient) -> str:
+def fetch_version(api: ProxmoxClientProtocol) -> str:
     """Return the node's version, which needs no privilege. Raises ``DriverError``."""
     return str(responses.require_object(api.get("version"), "version").get("version"))
 
 
 def missing_permissions(
-    granted: Mapping[str, Any], wanted: Iterable[RequiredPermission]
-) -> tuple[RequiredPermission, ...]:
+    granted: Mapping[str, Any], wanted: Iterable[RequiredApiPermission]
+) -> tuple[RequiredApiPermission, ...]:
     """Return the wanted permissions that a response of ``access/permissions`` lacks."""
     return tuple(need for need in wanted if not _is_granted(granted.get(need.path), need))
 
 
-def _is_granted(there: object, need: RequiredPermission) -> bool:
+def _is_granted(there: object, need: RequiredApiPermission) -> bool:
     if not isinstance(there, Mapping):
         return False
     levels = {str(there[name]) for name in need.privileges if name in there}
     return "1" in levels if need.below else bool(levels)
 
 
-def fetch_missing_permissions(api: ProxmoxClient, release: str) -> tuple[RequiredPermission, ...]:
+def fetch_missing_permissions(
+    api: ProxmoxClientProtocol, release: str
+) -> tuple[RequiredApiPermission, ...]:
     """Return the read permissions that the token lacks. Raises ``DriverError``."""
     if api.who == ROOT:
         return ()
@@ -225,7 +231,7 @@ class TokenPermissions:
     entries: tuple[Json, ...]
 
     @classmethod
-    def fetch(cls, api: ProxmoxClient) -> TokenPermissions:
+    def fetch(cls, api: ProxmoxClientProtocol) -> TokenPermissions:
         """Fetch the token's current privileges and the access list. Raises ``DriverError``."""
         granted = responses.require_object(api.get(PERMISSIONS), PERMISSIONS)
         entries = (
@@ -246,12 +252,12 @@ class TokenPermissions:
             self.who, granted, tuple(it for it in self.entries if is_relevant(it.get("path")))
         )
 
-    def missing_permissions(self, release: str) -> tuple[RequiredPermission, ...]:
+    def missing_permissions(self, release: str) -> tuple[RequiredApiPermission, ...]:
         """Return the permissions that the token lacks for verify, drill and rehearse.
 
         Each is reported on the highest paths where it is missing.
         """
-        found: list[RequiredPermission] = []
+        found: list[RequiredApiPermission] = []
         for need in self._required_needs(release):
             # The response has /mapping only if there is an entry on it or below it.
             if need is not _MAPPINGS and missing_permissions(self.granted, (need,)):
@@ -296,7 +302,7 @@ class TokenPermissions:
         holders = self._holders_without_inheritance(path) or token_and_its_user(self.who)
         return f"{role} && {assign_role_command(path, holders)}"
 
-    def _required_needs(self, release: str) -> tuple[RequiredPermission, ...]:
+    def _required_needs(self, release: str) -> tuple[RequiredApiPermission, ...]:
         hides = any(self._lacks_on_path(SNIPPETS, path) for path in (SNIPPETS.path, *self.granted))
         return (
             *required_permissions(release),
@@ -306,7 +312,7 @@ class TokenPermissions:
             REBOOTS,
         )
 
-    def _lacks_on_path(self, need: RequiredPermission, path: str) -> bool:
+    def _lacks_on_path(self, need: RequiredApiPermission, path: str) -> bool:
         here = need if path == need.path else replace(need, below=False)
         return need.applies_to(path) and not _is_granted(self.granted.get(path), here)
 
@@ -341,7 +347,7 @@ class TokenPermissions:
         return tuple(dict.fromkeys((both[0], *own))) if grouped and differs else own
 
 
-def fetch_hidden_paths(api: ProxmoxClient) -> dict[str, str]:
+def fetch_hidden_paths(api: ProxmoxClientProtocol) -> dict[str, str]:
     """Return the paths that are hidden from the token, each with the command to reveal it.
 
     Raises ``DriverError``.
@@ -356,12 +362,12 @@ def fetch_hidden_paths(api: ProxmoxClient) -> dict[str, str]:
     return {path: rights.reveal_command(path, release) for path in rights.hidden_paths()}
 
 
-def grant_all_command(api: ProxmoxClient) -> str:
+def grant_all_command(api: ProxmoxClientProtocol) -> str:
     """Build the command that grants the token all it needs; a generic one if the API fails."""
     return grant_command_for(api, "/")
 
 
-def grant_command_for(api: ProxmoxClient, path: str) -> str:
+def grant_command_for(api: ProxmoxClientProtocol, path: str) -> str:
     """Build the command that reveals ``path`` if it is hidden, or else grants all permissions."""
     with suppress(DriverError):
         rights = TokenPermissions.fetch(api)

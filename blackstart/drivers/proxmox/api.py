@@ -25,7 +25,7 @@ from proxmoxer.backends.https import Backend
 from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, ReadTimeoutError
 
 from blackstart.drivers.https import (
-    TlsVerification,
+    TlsVerifyOptions,
     TooLarge,
     describe_tls_failure,
     error_class_for,
@@ -57,7 +57,7 @@ _DENIED = (
 """A hint for closed connections: pveproxy drops disallowed clients silently (pveproxy(8))."""
 
 
-class ProxmoxClient(Protocol):
+class ProxmoxClientProtocol(Protocol):
     """The API of one cluster, over HTTPS or through pvesh. Methods raise ``DriverError``."""
 
     who: str
@@ -81,7 +81,7 @@ class ProxmoxApiToken:
     secret: str
 
     def __repr__(self) -> str:
-        return f"Token({self.user}!{self.name})"
+        return f"ProxmoxApiToken({self.user}!{self.name})"
 
 
 def parse_token(text: str) -> ProxmoxApiToken:
@@ -94,11 +94,11 @@ def parse_token(text: str) -> ProxmoxApiToken:
     return ProxmoxApiToken(user, name, secret)
 
 
-class _Endpoint:
+class _ProxmoxNodeClient:
     """The API of one node, with a pool of sessions, each used by one thread at a time."""
 
     def __init__(
-        self, node: str, url: tuple[str, int], token: ProxmoxApiToken, trust: TlsVerification
+        self, node: str, url: tuple[str, int], token: ProxmoxApiToken, trust: TlsVerifyOptions
     ) -> None:
         self.node = node
         self.declared = DECLARED
@@ -157,7 +157,7 @@ class _Endpoint:
         return backend, session
 
 
-class ProxmoxApi:
+class ProxmoxApiClient:
     """A thread-safe client for a cluster's API, which uses any node that answers."""
 
     def __init__(
@@ -178,7 +178,7 @@ class ProxmoxApi:
             raise UsageError("no node of the inventory has `api: proxmox`")
         pinned = fingerprints or {}
         self._endpoints = [
-            _Endpoint(node, (address, port), token, TlsVerification(ca, pinned.get(node)))
+            _ProxmoxNodeClient(node, (address, port), token, TlsVerifyOptions(ca, pinned.get(node)))
             for node, address in nodes.items()
         ]
         self._lock = threading.Lock()
@@ -253,7 +253,7 @@ class ProxmoxApi:
             return answer
         raise combine_errors(failures)
 
-    def _endpoints_for(self, path: str) -> list[_Endpoint]:
+    def _endpoints_for(self, path: str) -> list[_ProxmoxNodeClient]:
         """Return the nodes' API endpoints in the order in which to try them for a path.
 
         The node that the path names comes first, because any other would only forward to it. Nodes
@@ -269,7 +269,7 @@ class ProxmoxApi:
                 ),
             )
 
-    def _move_to_front(self, endpoint: _Endpoint) -> None:
+    def _move_to_front(self, endpoint: _ProxmoxNodeClient) -> None:
         """Move an endpoint that answered to the front, so a dead node costs only one timeout."""
         with self._lock:
             if self._endpoints[0] is not endpoint:
@@ -283,7 +283,11 @@ def endpoint_name(node: str) -> str:
 
 
 def _request_with_retry(
-    endpoint: _Endpoint, method: str, path: str, fields: Mapping[str, Any], timeout_s: float
+    endpoint: _ProxmoxNodeClient,
+    method: str,
+    path: str,
+    fields: Mapping[str, Any],
+    timeout_s: float,
 ) -> Any:
     """Repeat a GET once if the proxy lost its connection to pvedaemon, as it may under load."""
     try:
@@ -294,7 +298,7 @@ def _request_with_retry(
     return endpoint.send_request(method, path, dict(fields), timeout_s)
 
 
-def _probe_endpoint(endpoint: _Endpoint) -> None:
+def _probe_endpoint(endpoint: _ProxmoxNodeClient) -> None:
     try:
         endpoint.send_request("GET", "version", {}, READ_S)
     except (ResourceException, requests.RequestException, KeyError, TypeError) as error:
@@ -312,7 +316,7 @@ def _may_have_arrived(error: Exception) -> bool:
     return not isinstance(cause, NewConnectionError | ConnectTimeoutError)
 
 
-def to_driver_error(endpoint: _Endpoint, path: str, error: Exception) -> DriverError:
+def to_driver_error(endpoint: _ProxmoxNodeClient, path: str, error: Exception) -> DriverError:
     """Convert an endpoint's exception to a ``DriverError``, with the vendor's message if any."""
     kind: type[DriverError] = Unreachable
     node = endpoint.node

@@ -9,14 +9,14 @@ from typing import Any
 
 from blackstart.drivers.base import Clock
 from blackstart.drivers.proxmox.access import request_as_fact
-from blackstart.drivers.proxmox.api import ProxmoxClient
+from blackstart.drivers.proxmox.api import ProxmoxClientProtocol
 from blackstart.drivers.proxmox.pvesh import workers_for
 from blackstart.drivers.proxmox.queries import ProxmoxRequestFactory, Questions
 from blackstart.drivers.proxmox.responses import redacted_config_strings
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.hypervisors.proxmox_facts import StorageState, Volume
-from blackstart.model.hypervisors.restore_points import ArchivedConfig
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageState, ProxmoxVolume
+from blackstart.model.hypervisors.restore_points import BackedUpGuestConfig
 from blackstart.model.values.observed import Observed, propagate_unknown, unknown_fact
 from blackstart.pace import paced, scaled_monotonic
 
@@ -24,14 +24,14 @@ WORKERS = 8
 DEADLINE_S = paced(20.0)
 
 
-class ProxmoxBackups:
+class ProxmoxBackupLister:
     """The ``BackupLister`` implementation for Proxmox VE. Read-only and thread-safe."""
 
-    def __init__(self, api: ProxmoxClient, clock: Clock) -> None:
+    def __init__(self, api: ProxmoxClientProtocol, clock: Clock) -> None:
         self._api = api
         self._questions = ProxmoxRequestFactory(api, clock)
 
-    def __call__(self) -> Mapping[str, Observed[tuple[Volume, ...]]]:
+    def __call__(self) -> Mapping[str, Observed[tuple[ProxmoxVolume, ...]]]:
         """List the volumes on every active backup storage, within 20 s in total."""
         until = scaled_monotonic() + DEADLINE_S
         asked = self._questions.cluster_requests()
@@ -72,7 +72,9 @@ class ProxmoxBackups:
         }
 
 
-def _active_backup_storage(seen: Observed[tuple[StorageState, ...]]) -> tuple[StorageState, ...]:
+def _active_backup_storage(
+    seen: Observed[tuple[ProxmoxStorageState, ...]],
+) -> tuple[ProxmoxStorageState, ...]:
     """Return the active storage that holds backups; listing an inactive one would mount it."""
     return tuple(it for it in seen.value or () if it.active and "backup" in it.content)
 
@@ -89,18 +91,18 @@ _MAP = re.compile(r"#qmdump#map:([a-z]+[0-9]+):.*")
 class ProxmoxBackupConfigReader:
     """The ``BackupConfigReader`` implementation for Proxmox VE. Read-only and thread-safe."""
 
-    def __init__(self, api: ProxmoxClient) -> None:
+    def __init__(self, api: ProxmoxClientProtocol) -> None:
         self._api = api
 
     def __call__(
         self, wanted: Mapping[str, tuple[str, str]]
-    ) -> Mapping[str, Observed[ArchivedConfig]]:
+    ) -> Mapping[str, Observed[BackedUpGuestConfig]]:
         """Return each guest's archived configuration, within about a minute in total."""
         sources = {
             guest: f"api GET nodes/{node}/vzdump/extractconfig?volume={archive}"
             for guest, (node, archive) in wanted.items()
         }
-        asking: dict[str, Callable[[], ArchivedConfig]] = {
+        asking: dict[str, Callable[[], BackedUpGuestConfig]] = {
             guest: partial(self._fetch_archived_config, node, archive)
             for guest, (node, archive) in wanted.items()
         }
@@ -114,14 +116,14 @@ class ProxmoxBackupConfigReader:
             for guest, answer in found.items()
         }
 
-    def _fetch_archived_config(self, node: str, archive: str) -> ArchivedConfig:
+    def _fetch_archived_config(self, node: str, archive: str) -> BackedUpGuestConfig:
         answer = self._api.get(f"nodes/{node}/vzdump/extractconfig", volume=archive)
         if not isinstance(answer, str):
             raise Rejected(f"{archive}: expected a configuration, got {type(answer).__name__}")
         return parse_archived_config(answer)
 
 
-def parse_archived_config(text: str) -> ArchivedConfig:
+def parse_archived_config(text: str) -> BackedUpGuestConfig:
     """Parse a guest's configuration file from a backup, ignoring its snapshots.
 
     The format is that of qm.conf(5) and pct.conf(5). Raises ``Rejected`` if it is empty.
@@ -140,6 +142,6 @@ def parse_archived_config(text: str) -> ArchivedConfig:
         raise Rejected("the configuration in the backup is empty")
     # These may hold secrets. The restore plan needs only their keys, in order to remove them.
     hidden = {key: "(not shown)" for key in config if key == "args" or key.startswith("lxc.")}
-    return ArchivedConfig(
+    return BackedUpGuestConfig(
         config=redacted_config_strings(config) | hidden, drives=tuple(sorted(drives))
     )

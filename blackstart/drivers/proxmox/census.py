@@ -13,7 +13,7 @@ from blackstart.drivers.proxmox.access import (
     fetch_hidden_paths,
     require_privilege,
 )
-from blackstart.drivers.proxmox.api import ProxmoxClient
+from blackstart.drivers.proxmox.api import ProxmoxClientProtocol
 from blackstart.drivers.proxmox.cluster import HA, RESOURCES, parse_ha_status
 from blackstart.drivers.proxmox.survey import list_guests, read_guests
 from blackstart.drivers.timeouts import gather
@@ -45,7 +45,7 @@ class UndeclaredResources:
     nodes: Mapping[str, str]
 
 
-def find_undeclared(api: ProxmoxClient, inventory: Inventory) -> UndeclaredResources:
+def find_undeclared(api: ProxmoxClientProtocol, inventory: Inventory) -> UndeclaredResources:
     """Find the guests and nodes that the inventory omits. Raises ``DriverError``."""
     calls: dict[str, Callable[[], Any]] = {
         "status": partial(fetch_cluster_status, api),
@@ -76,7 +76,7 @@ def find_undeclared(api: ProxmoxClient, inventory: Inventory) -> UndeclaredResou
     )
 
 
-def locate_guests(api: ProxmoxClient, inventory: Inventory) -> dict[str, str]:
+def locate_guests(api: ProxmoxClientProtocol, inventory: Inventory) -> dict[str, str]:
     """Return the present node of each declared guest. Raises ``DriverError``."""
     return _nodes_of_declared(api.get(RESOURCES), inventory)
 

@@ -1,4 +1,4 @@
-"""The ``ClusterView`` for Proxmox VE.
+"""The ``ClusterReaderProtocol`` for Proxmox VE.
 
 The API filters lists instead of refusing: a token without the privilege gets an empty one. So an
 empty list is trusted only if the token may see everything.
@@ -18,7 +18,7 @@ from blackstart.drivers.proxmox.access import (
     request_as_fact,
     require_privilege,
 )
-from blackstart.drivers.proxmox.api import ProxmoxClient
+from blackstart.drivers.proxmox.api import ProxmoxClientProtocol
 from blackstart.drivers.proxmox.pvesh import prefetch
 from blackstart.drivers.proxmox.responses import (
     Json,
@@ -35,7 +35,7 @@ from blackstart.model.snapshots.precondition_facts import (
     HaManagerState,
     MemoryCapacity,
     NodeStorage,
-    RunningTask,
+    RunningProxmoxTask,
 )
 
 RESOURCES = "cluster/resources"
@@ -55,10 +55,10 @@ _SID = {"qemu": "vm", "lxc": "ct"}
 T = TypeVar("T")
 
 
-class ProxmoxCluster:
+class ProxmoxClusterReader:
     """The cluster's quorum, membership, tasks and storage, as seen by the node that answers."""
 
-    def __init__(self, api: ProxmoxClient) -> None:
+    def __init__(self, api: ProxmoxClientProtocol) -> None:
         self._api = api
 
     def quorate(self) -> Observed[bool]:
@@ -73,23 +73,23 @@ class ProxmoxCluster:
         """Return whether this is a single node without a cluster."""
         return self._from_cluster_status(responses.parse_standalone)
 
-    def running_tasks(self) -> Observed[tuple[RunningTask, ...]]:
+    def running_tasks(self) -> Observed[tuple[RunningProxmoxTask, ...]]:
         """Return the unfinished tasks of all nodes; unknown while a node is offline."""
 
-        def fetch_tasks() -> tuple[RunningTask, ...]:
+        def fetch_tasks() -> tuple[RunningProxmoxTask, ...]:
             for node in self._require_all_nodes_online():
                 require_privilege(self._api, f"/nodes/{node}", "Sys.Audit")
             return tuple(running_tasks(self._get_list("cluster/tasks")))
 
         return request_as_fact(self._api, "api GET cluster/tasks", fetch_tasks)
 
-    def tasks_of_online_nodes(self) -> Observed[tuple[RunningTask, ...]]:
+    def tasks_of_online_nodes(self) -> Observed[tuple[RunningProxmoxTask, ...]]:
         """Return the unfinished tasks of the nodes that are up, with their targets.
 
         The list may keep the last tasks of an offline node, which are left out.
         """
 
-        def fetch_tasks() -> tuple[RunningTask, ...]:
+        def fetch_tasks() -> tuple[RunningProxmoxTask, ...]:
             require_privilege(self._api, "/nodes", "Sys.Audit")
             entries = [entry for entry in self._get_list("cluster/tasks") if "endtime" not in entry]
             online = responses.online_nodes(fetch_cluster_status(self._api)) if entries else ()
@@ -101,7 +101,7 @@ class ProxmoxCluster:
 
         return request_as_fact(self._api, "api GET cluster/tasks", fetch_tasks)
 
-    def _fetch_target(self, task: RunningTask, upid: str | None) -> str:
+    def _fetch_target(self, task: RunningProxmoxTask, upid: str | None) -> str:
         """Read a task's target from the start of its log, which is the only place that has it."""
         if upid and (task.kind in MIGRATIONS or task.kind == "vzdump"):
             with suppress(DriverError):
@@ -190,7 +190,7 @@ class ProxmoxCluster:
         return request_as_fact(self._api, f"api GET {STATUS}", fetch_and_parse)
 
 
-def fetch_votes(api: ProxmoxClient) -> ClusterVotes:
+def fetch_votes(api: ProxmoxClientProtocol) -> ClusterVotes:
     """Fetch the configured votes and links of each node, and the state of the quorum device."""
     prefetch(api, DEVICE, VOTES)
     device = responses.parse_quorum_device(responses.require_object(api.get(DEVICE), DEVICE))
@@ -208,11 +208,11 @@ def parse_replicas(jobs: Iterable[Json]) -> dict[int, str]:
     return {int(job["guest"]): str(job["target"]) for job in jobs}
 
 
-def running_tasks(entries: Iterable[Json]) -> Iterator[RunningTask]:
+def running_tasks(entries: Iterable[Json]) -> Iterator[RunningProxmoxTask]:
     """Yield the entries of ``cluster/tasks`` that have no end time."""
     for entry in entries:
         if "endtime" not in entry:
-            yield RunningTask(
+            yield RunningProxmoxTask(
                 kind=str(entry.get("type", "unknown")),
                 node=str(entry.get("node", "")),
                 subject=str(entry.get("id") or ""),

@@ -14,16 +14,16 @@ from blackstart.drivers.endpoint_results import (
 )
 from blackstart.drivers.hypervisor import (
     ClusterDrivers,
-    ConnectedDrivers,
     DriverContext,
     HypervisorDriver,
+    HypervisorDriverSet,
 )
 from blackstart.drivers.proxmox import responses
 from blackstart.drivers.proxmox.access import (
     REBOOTS,
     SNIPPETS,
     STATUS,
-    RequiredPermission,
+    RequiredApiPermission,
     TokenPermissions,
     fetch_cluster_status,
     fetch_version,
@@ -31,17 +31,17 @@ from blackstart.drivers.proxmox.access import (
 )
 from blackstart.drivers.proxmox.api import (
     NAME,
-    ProxmoxApi,
-    ProxmoxClient,
+    ProxmoxApiClient,
+    ProxmoxClientProtocol,
     endpoint_name,
     parse_token,
 )
-from blackstart.drivers.proxmox.backups import ProxmoxBackupConfigReader, ProxmoxBackups
+from blackstart.drivers.proxmox.backups import ProxmoxBackupConfigReader, ProxmoxBackupLister
 from blackstart.drivers.proxmox.census import locate_guests
-from blackstart.drivers.proxmox.cluster import ProxmoxCluster
-from blackstart.drivers.proxmox.guests import ProxmoxGuests
+from blackstart.drivers.proxmox.cluster import ProxmoxClusterReader
+from blackstart.drivers.proxmox.guests import ProxmoxGuestDriver
 from blackstart.drivers.proxmox.pvesh import PveshClient
-from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
+from blackstart.drivers.proxmox.snapshot import ProxmoxFactsReader
 from blackstart.drivers.tls import untrusted_certificate_advice
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.hypervisors.guest_ids import guests_on_hypervisor, proxmox_cluster_members
@@ -57,22 +57,22 @@ class ProxmoxDriver(HypervisorDriver):
     api = "proxmox"
     signs = ("/usr/bin/pveversion", "/usr/bin/pvesh")  # nothing below /etc/pve: that may hang
 
-    def connect(self, wires: DriverContext) -> ConnectedDrivers | None:
+    def connect(self, wires: DriverContext) -> HypervisorDriverSet | None:
         """Build the drivers, if the inventory has ``proxmox:``."""
         access, clock = wires.inventory.proxmox, wires.clock
         if access is None:
             return None
         api = create_client(wires, access)
         cluster = ClusterDrivers(
-            view=ProxmoxCluster(api),
-            facts=ProxmoxSnapshotReader(api, clock, reachability=wires.reachability),
+            view=ProxmoxClusterReader(api),
+            facts=ProxmoxFactsReader(api, clock, reachability=wires.reachability),
             archives=ProxmoxBackupConfigReader(api),
-            backups=ProxmoxBackups(api, clock),
-            greetings=_reachability_tests(api) if isinstance(api, ProxmoxApi) else {},
+            backups=ProxmoxBackupLister(api, clock),
+            greetings=_reachability_tests(api) if isinstance(api, ProxmoxApiClient) else {},
             locate_guests=partial(locate_guests, api, wires.inventory),
         )
-        guests = ProxmoxGuests(api, guests_on_hypervisor(wires.inventory, self.api), clock)
-        return ConnectedDrivers(guests, cluster)
+        guests = ProxmoxGuestDriver(api, guests_on_hypervisor(wires.inventory, self.api), clock)
+        return HypervisorDriverSet(guests, cluster)
 
     def doctor_tests(self, wires: DriverContext) -> Mapping[str, Question]:
         """Return the doctor's tests: one for each node's API, and one for the token."""
@@ -100,7 +100,7 @@ class ProxmoxDriver(HypervisorDriver):
         return questions
 
 
-def create_client(wires: DriverContext, access: ProxmoxAccess) -> ProxmoxClient:
+def create_client(wires: DriverContext, access: ProxmoxAccess) -> ProxmoxClientProtocol:
     """Return the cluster's client: HTTPS with a token, pvesh over ssh without one."""
     inventory = wires.inventory
     nodes = proxmox_cluster_members(inventory)
@@ -113,11 +113,11 @@ def create_client(wires: DriverContext, access: ProxmoxAccess) -> ProxmoxClient:
 
 def create_https_client(
     wires: DriverContext, access: ProxmoxAccess, nodes: tuple[str, ...]
-) -> ProxmoxApi:
+) -> ProxmoxApiClient:
     """Create an HTTPS client for these nodes, which is closed together with the site."""
     declared = wires.inventory.nodes
     pinned = {name: node.fingerprint or access.fingerprint for name, node in declared.items()}
-    api = ProxmoxApi(
+    api = ProxmoxApiClient(
         {name: str(declared[name].address) for name in nodes},
         token=parse_token(wires.secrets.text(access.token or "")),
         ca=wires.secrets.ca_file(access.ca),
@@ -130,7 +130,7 @@ def create_https_client(
     return api
 
 
-def _reachability_tests(api: ProxmoxApi) -> Mapping[str, Callable[[], object]]:
+def _reachability_tests(api: ProxmoxApiClient) -> Mapping[str, Callable[[], object]]:
     """Return the functions that test whether the API, and each node's own API, responds.
 
     Nodes are tested separately so that a hanging one does not delay the others. A node that this
@@ -144,14 +144,14 @@ def _reachability_tests(api: ProxmoxApi) -> Mapping[str, Callable[[], object]]:
     }
 
 
-def _raise_if_hanging(api: ProxmoxApi, node: str) -> None:
+def _raise_if_hanging(api: ProxmoxApiClient, node: str) -> None:
     """Raise ``TimedOut`` if a node's API accepts connections but does not answer."""
     with suppress(Unreachable):
         api.check_reachable(node)
 
 
 def examine_node(
-    inventory: Inventory, api: ProxmoxClient, node: str
+    inventory: Inventory, api: ProxmoxClientProtocol, node: str
 ) -> tuple[ConnectivityResult, ...]:
     """Test that one node's API answers, and that it really is that node."""
     thing = f"api {node}"
@@ -178,7 +178,7 @@ def examine_node(
     return (reachable_result(thing, f"Proxmox VE {version}"),)
 
 
-def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[ConnectivityResult, ...]:
+def examine_token(inventory: Inventory, api: ProxmoxApiClient) -> tuple[ConnectivityResult, ...]:
     """Test that the token suffices for verify, drill and rehearse, and suggest a grant if not."""
     thing = f"token {api.who}"
     declared = {f"/vms/{guest.vmid}" for guest in inventory.guests.values()}
@@ -208,7 +208,7 @@ def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[ConnectivityRe
     return (reachable_result(thing, f"has the privileges for verify, drill and rehearse{but}"),)
 
 
-def _is_needed(need: RequiredPermission, inventory: Inventory) -> bool:
+def _is_needed(need: RequiredApiPermission, inventory: Inventory) -> bool:
     """Return whether a permission is mandatory for this inventory.
 
     The permission for snippets is optional, and that for reboots is needed only if a guest consents
@@ -220,7 +220,7 @@ def _is_needed(need: RequiredPermission, inventory: Inventory) -> bool:
     return need.privileges != SNIPPETS.privileges
 
 
-def _responding_node(api: ProxmoxClient) -> str | None:
+def _responding_node(api: ProxmoxClientProtocol) -> str | None:
     """Return the name of the node that answered; ``None`` if the token may not see it."""
     try:
         status = responses.require_object_list(api.get(STATUS), STATUS)

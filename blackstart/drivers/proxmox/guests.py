@@ -19,7 +19,7 @@ from typing import Any, Literal, Protocol, TypeVar
 from blackstart.drivers.base import Clock
 from blackstart.drivers.proxmox import responses
 from blackstart.drivers.proxmox.access import ONE_CLUSTER, append_grant_command
-from blackstart.drivers.proxmox.api import ProxmoxClient
+from blackstart.drivers.proxmox.api import ProxmoxClientProtocol
 from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
 from blackstart.drivers.time import wait_for
 from blackstart.drivers.timeouts import gather
@@ -73,17 +73,17 @@ class GuestLocation:
 class _ClusterResources:
     """A snapshot of ``cluster/resources``: the state of each node and the node of each guest."""
 
-    def __init__(self, api: ProxmoxClient) -> None:
+    def __init__(self, api: ProxmoxClientProtocol) -> None:
         resources = responses.require_object_list(api.get(RESOURCES), RESOURCES)
         with responses.reject_malformed(RESOURCES):
             self.nodes = responses.parse_node_states(resources)
             self.places = responses.parse_guest_nodes(resources)
 
 
-class GuestReader:
+class ProxmoxGuestReader:
     """A reader of guest facts for one snapshot; it lists guests once and skips dead nodes."""
 
-    def __init__(self, api: ProxmoxClient) -> None:
+    def __init__(self, api: ProxmoxClientProtocol) -> None:
         self._api = api
         self._lock = threading.Lock()
         self._cluster: _ClusterResources | DriverError | None = None
@@ -233,17 +233,19 @@ TASKS_LOOKED_AT = 10
 Act = Literal["start", "stop", "shutdown", "reboot"]
 
 
-class ProxmoxGuests:
+class ProxmoxGuestDriver:
     """The control of the declared guests of one Proxmox VE cluster. Thread-safe."""
 
-    def __init__(self, api: ProxmoxClient, guests: Mapping[str, Guest], clock: Clock) -> None:
+    def __init__(
+        self, api: ProxmoxClientProtocol, guests: Mapping[str, Guest], clock: Clock
+    ) -> None:
         self._api = api
         self._guests = dict(guests)
         self._clock = clock
 
     def observe(self) -> Mapping[str, GuestFacts]:
         """Read the facts of every declared guest in parallel, within about 40 s."""
-        reader = GuestReader(self._api)
+        reader = ProxmoxGuestReader(self._api)
         readings = gather(
             {name: _deferred_read(reader, guest) for name, guest in self._guests.items()},
             workers=workers_for(self._api, WORKERS),
@@ -320,13 +322,13 @@ class ProxmoxGuests:
             raise Rejected(f"{name}: the inventory has no guest with this name") from None
 
     def _fetch_current_status(self, name: str) -> responses.Json:
-        reader = GuestReader(self._api)
+        reader = ProxmoxGuestReader(self._api)
         path = f"{reader.locate(self._declared_guest(name)).path}/status/current"
         return responses.require_object(self._api.get(path), path)
 
     def _run_guest_task(self, name: str, act: Act, timeout_s: float, **fields: Any) -> str:
         deadline = self._clock.monotonic() + timeout_s
-        place = GuestReader(self._api).locate(self._declared_guest(name))
+        place = ProxmoxGuestReader(self._api).locate(self._declared_guest(name))
         upid = str(self._api.post(f"{place.path}/status/{act}", **fields))
         exitstatus = wait_for(
             self._clock,
@@ -354,5 +356,5 @@ class ProxmoxGuests:
         return str(task.get("exitstatus")) if task.get("status") == "stopped" else None
 
 
-def _deferred_read(reader: GuestReader, guest: Guest) -> Callable[[], GuestFacts]:
+def _deferred_read(reader: ProxmoxGuestReader, guest: Guest) -> Callable[[], GuestFacts]:
     return lambda: reader.read(guest)

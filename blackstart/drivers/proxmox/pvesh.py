@@ -22,10 +22,10 @@ from typing import Any
 from urllib.parse import quote, unquote
 
 from blackstart.drivers.base import CommandResult, CommandRunner
-from blackstart.drivers.proxmox.api import READ_S, ProxmoxClient, node_in_path
+from blackstart.drivers.proxmox.api import READ_S, ProxmoxClientProtocol, node_in_path
 from blackstart.drivers.timeouts import combine_errors, gather
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.results.cause import Cause, needs_root_cause
+from blackstart.model.results.cause import FindingRootCause, needs_root_cause
 from blackstart.pace import paced, timeout_factor
 
 ROOT = "root@pam"
@@ -51,7 +51,7 @@ _NO_CLUSTER_FS = "Unable to load access control list"
 
 
 class PveshClient:
-    """A thread-safe ``ProxmoxClient`` that runs pvesh on any node of the cluster that answers."""
+    """A thread-safe Proxmox VE client that runs pvesh on any node of the cluster that answers."""
 
     who = ROOT
 
@@ -61,7 +61,7 @@ class PveshClient:
         """Create a client; ``nodes`` must be cluster members, and ``logins`` can run pvesh."""
         self.nodes = tuple(nodes)
         hosts = self.nodes if logins is None else logins
-        self._batches = {host: _Batcher(runner, host) for host in hosts}
+        self._batches = {host: _PveshRequestBatcher(runner, host) for host in hosts}
         self._preferred = ""
         self._recent: dict[str, tuple[float, Any]] = {}
 
@@ -122,7 +122,7 @@ class PveshClient:
         )
 
 
-class _Batcher:
+class _PveshRequestBatcher:
     """A queue that combines concurrent pvesh reads on one host into batches."""
 
     def __init__(self, runner: CommandRunner, host: str) -> None:
@@ -193,13 +193,13 @@ def _perl_program() -> str:
     return Path(__file__).with_suffix(".pl").read_text("utf-8")
 
 
-def prefetch(api: ProxmoxClient, *paths: str) -> None:
+def prefetch(api: ProxmoxClientProtocol, *paths: str) -> None:
     """Fetch API paths in advance if the client is pvesh, which is slow to start for each."""
     if isinstance(api, PveshClient):
         api.prefetch(paths)
 
 
-def workers_for(api: ProxmoxClient, default: int) -> int:
+def workers_for(api: ProxmoxClientProtocol, default: int) -> int:
     """Return the number of parallel requests for a client; pvesh has its own batch size."""
     return WORKERS if isinstance(api, PveshClient) else default
 
@@ -234,7 +234,9 @@ def _cluster_fs_error(host: str, message: str) -> Unreachable:
     error.because = needs_root_cause(host)
     if "Connection refused" in message:
         problem = f"pve-cluster is not running on {host}, so pvesh does not work"
-        error.because = Cause(f"pve-cluster on {host}", problem, "systemctl status pve-cluster")
+        error.because = FindingRootCause(
+            f"pve-cluster on {host}", problem, "systemctl status pve-cluster"
+        )
     return error
 
 

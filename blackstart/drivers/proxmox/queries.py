@@ -16,7 +16,7 @@ from blackstart.drivers.proxmox.access import (
     fetch_privileges,
     require_privilege,
 )
-from blackstart.drivers.proxmox.api import ProxmoxClient
+from blackstart.drivers.proxmox.api import ProxmoxClientProtocol
 from blackstart.drivers.proxmox.cluster import (
     HA,
     OPTIONS,
@@ -49,7 +49,7 @@ Questions = Mapping[str, tuple[str, Ask]]
 class ProxmoxRequestFactory:
     """A factory of deferred API requests, grouped by subject. Building them sends nothing."""
 
-    def __init__(self, api: ProxmoxClient, clock: Clock) -> None:
+    def __init__(self, api: ProxmoxClientProtocol, clock: Clock) -> None:
         self._api = api
         self._clock = clock
 

@@ -14,18 +14,18 @@ from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.errors import Rejected
 from blackstart.model.hypervisors.proxmox_facts import (
     BackupJob,
+    LvmThinPool,
     NodeCertificate,
     NodeMemory,
-    NodeService,
-    PendingChange,
+    PendingGuestConfigChange,
     ProxmoxGuest,
+    ProxmoxNodeService,
+    ProxmoxResourceMapping,
+    ProxmoxStorageConfig,
+    ProxmoxStorageState,
+    ProxmoxVolume,
     QuorumDevice,
     ReplicationJob,
-    ResourceMapping,
-    StorageDefinition,
-    StorageState,
-    ThinPool,
-    Volume,
     ZfsPool,
 )
 from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
@@ -208,13 +208,13 @@ def split_list(value: object) -> tuple[str, ...]:
     return tuple(sorted({*re.split(r"[,;\s]+", str(value or ""))} - {""}))
 
 
-def parse_storage_definition(entry: Json) -> StorageDefinition:
+def parse_storage_definition(entry: Json) -> ProxmoxStorageConfig:
     """Parse one entry of ``/storage``, which is a section of ``storage.cfg``."""
     kind = str(entry.get("type", ""))
     path = str(entry["path"]) if "path" in entry else None
     hosts = [entry.get("server"), entry.get("server2"), entry.get("portal"), entry.get("monhost")]
     servers = [_strip_port(word) for text in hosts for word in split_list(text)]
-    return StorageDefinition(
+    return ProxmoxStorageConfig(
         name=str(entry["storage"]),
         kind=kind,
         content=split_list(entry.get("content")),
@@ -244,9 +244,9 @@ def _resolve_mountpoint(value: str, path: str | None) -> str | None:
     return None if value.lower() in _OFF else path
 
 
-def parse_storage_state(entry: Json) -> StorageState:
+def parse_storage_state(entry: Json) -> ProxmoxStorageState:
     """Parse the state and usage of one entry of ``/nodes/NODE/storage``."""
-    return StorageState(
+    return ProxmoxStorageState(
         name=str(entry["storage"]),
         kind=str(entry.get("type", "")),
         content=split_list(entry.get("content")),
@@ -258,7 +258,9 @@ def parse_storage_state(entry: Json) -> StorageState:
     )
 
 
-def infer_storage_from_cluster(entries: Iterable[Json], node: str) -> tuple[StorageState, ...]:
+def infer_storage_from_cluster(
+    entries: Iterable[Json], node: str
+) -> tuple[ProxmoxStorageState, ...]:
     """Infer which of a node's storages are active from ``/cluster/resources``.
 
     This is the fallback for a node that times out: one dead storage server delays its response by
@@ -277,9 +279,9 @@ def infer_storage_from_cluster(entries: Iterable[Json], node: str) -> tuple[Stor
     return tuple(_storage_from_resource(it, None if it in doubted else it in heard) for it in here)
 
 
-def _storage_from_resource(entry: Json, active: bool | None) -> StorageState:
+def _storage_from_resource(entry: Json, active: bool | None) -> ProxmoxStorageState:
     total, used = parse_integer(entry.get("maxdisk")) or 0, parse_integer(entry.get("disk")) or 0
-    return StorageState(
+    return ProxmoxStorageState(
         name=str(entry["storage"]),
         kind=str(entry.get("plugintype", "")),
         content=split_list(entry.get("content")),
@@ -291,11 +293,11 @@ def _storage_from_resource(entry: Json, active: bool | None) -> StorageState:
     )
 
 
-def parse_volume(entry: Json) -> Volume:
+def parse_volume(entry: Json) -> ProxmoxVolume:
     """Parse one volume of ``/nodes/NODE/storage/STORE/content``."""
     vmid, made = parse_integer(entry.get("vmid")), parse_integer(entry.get("ctime"))
     checked = entry.get("verification")
-    return Volume(
+    return ProxmoxVolume(
         volid=str(entry["volid"]),
         content=str(entry.get("content", "")),
         vmid=vmid,
@@ -310,13 +312,13 @@ def parse_zfs_pool(entry: Json) -> ZfsPool:
     return ZfsPool(name=str(entry["name"]), health=str(entry.get("health", "unknown")))
 
 
-def parse_thin_pools(entries: Iterable[Json]) -> tuple[ThinPool, ...]:
+def parse_thin_pools(entries: Iterable[Json]) -> tuple[LvmThinPool, ...]:
     """Parse the LVM thin pools of ``/nodes/NODE/disks/lvmthin``.
 
     A pool without a size counts as full, so that it cannot pass a check.
     """
     return tuple(
-        ThinPool(
+        LvmThinPool(
             name=f"{entry.get('vg', '?')}/{entry['lv']}",
             used=_used_fraction(entry.get("used"), entry.get("lv_size")),
             metadata_used=_used_fraction(entry.get("metadata_used"), entry.get("metadata_size")),
@@ -368,12 +370,12 @@ def parse_start_error(tasks: Iterable[Json]) -> str:
     return "" if is_task_success(status) or status.endswith("already running") else status
 
 
-def parse_pending_changes(entries: Iterable[Json]) -> tuple[PendingChange, ...]:
+def parse_pending_changes(entries: Iterable[Json]) -> tuple[PendingGuestConfigChange, ...]:
     """Parse the pending changes in ``/nodes/NODE/qemu/VMID/pending``, hiding passwords."""
     return tuple(sorted(_iter_pending_changes(entries), key=lambda change: change.key))
 
 
-def _iter_pending_changes(entries: Iterable[Json]) -> Iterator[PendingChange]:
+def _iter_pending_changes(entries: Iterable[Json]) -> Iterator[PendingGuestConfigChange]:
     for entry in entries:
         key = str(entry.get("key"))
         # 2 is a forced deletion (PVE::QemuConfig, vmconfig_delete_pending_option).
@@ -381,7 +383,7 @@ def _iter_pending_changes(entries: Iterable[Json]) -> Iterator[PendingChange]:
             continue
         hidden = key in _NEVER_SHOWN
         now, then = entry.get("value"), entry.get("pending")
-        yield PendingChange(
+        yield PendingGuestConfigChange(
             key=key,
             now=None if now is None else "(not shown)" if hidden else str(now),
             then=None if then is None else "(not shown)" if hidden else str(then),
@@ -411,10 +413,10 @@ def parse_certificates(entries: Iterable[Json]) -> tuple[NodeCertificate, ...]:
     return tuple(found)
 
 
-def parse_services(entries: Iterable[Json]) -> tuple[NodeService, ...]:
+def parse_services(entries: Iterable[Json]) -> tuple[ProxmoxNodeService, ...]:
     """Parse ``/nodes/NODE/services``. Raises ``Rejected`` for an empty list."""
     found = tuple(
-        NodeService(
+        ProxmoxNodeService(
             name=str(entry.get("service") or entry.get("name")),
             enabled=str(entry.get("unit-state", "unknown")),
             active=str(entry.get("active-state", "unknown")),
@@ -438,13 +440,13 @@ def parse_replication_job(entry: Json) -> ReplicationJob:
     )
 
 
-def parse_device_mapping(entry: Json) -> ResourceMapping:
+def parse_device_mapping(entry: Json) -> ProxmoxResourceMapping:
     """Parse a device mapping and its problems from ``/cluster/mapping/KIND?check-node=NODE``."""
     checks = entry.get("checks") or entry.get("errors") or entry.get("error") or ()
     if isinstance(checks, str | dict):
         checks = [checks]
     places = _NODE.findall(" ".join(map(str, entry.get("map") or ())))
-    return ResourceMapping(
+    return ProxmoxResourceMapping(
         id=str(entry["id"]),
         problems=tuple(_problem_text(item) for item in checks),
         nodes=tuple(sorted({*places})),

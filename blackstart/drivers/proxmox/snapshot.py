@@ -13,7 +13,7 @@ from typing import Any
 
 from blackstart.drivers.base import Clock
 from blackstart.drivers.proxmox.access import PERMISSIONS, grant_all_command, request_as_fact
-from blackstart.drivers.proxmox.api import CircuitBreaker, ProxmoxClient, interleave_by_node
+from blackstart.drivers.proxmox.api import CircuitBreaker, ProxmoxClientProtocol, interleave_by_node
 from blackstart.drivers.proxmox.pvesh import workers_for
 from blackstart.drivers.proxmox.queries import ProxmoxRequestFactory, Questions
 from blackstart.drivers.proxmox.responses import Json, infer_storage_from_cluster, is_template
@@ -33,9 +33,9 @@ from blackstart.model.hypervisors.proxmox_facts import (
     HypervisorFacts,
     ProxmoxFacts,
     ProxmoxGuest,
-    StorageDefinition,
-    StorageState,
-    Volume,
+    ProxmoxStorageConfig,
+    ProxmoxStorageState,
+    ProxmoxVolume,
     offline_node_facts,
     unknown_proxmox_facts,
 )
@@ -49,15 +49,15 @@ DEADLINE_S = paced(42.0)
 Asked = dict[str, Observed[Any]]
 Plans = dict[str, GuestNextStartConfig]
 Ask = Callable[[Questions], Asked]
-Content = dict[str, Observed[tuple[Volume, ...]]]
+Content = dict[str, Observed[tuple[ProxmoxVolume, ...]]]
 
 
-class ProxmoxSnapshotReader:
+class ProxmoxFactsReader:
     """A callable that takes a snapshot of a cluster. Read-only and thread-safe."""
 
     def __init__(
         self,
-        api: ProxmoxClient,
+        api: ProxmoxClientProtocol,
         clock: Clock,
         *,
         deadline_s: float = DEADLINE_S,
@@ -170,7 +170,7 @@ class ProxmoxSnapshotReader:
         shared = {store.name for store in cluster["storages"].value or () if store.shared}
         places: dict[str, list[str]] = {}
         for node in up:
-            states: tuple[StorageState, ...] = nodes[node]["storages"].value or ()
+            states: tuple[ProxmoxStorageState, ...] = nodes[node]["storages"].value or ()
             for store in states:
                 if store.active:
                     key = store.name if store.name in shared else f"{node}/{store.name}"
@@ -207,7 +207,7 @@ class ProxmoxSnapshotReader:
         for row in rows:
             if row.path in plans and not row.running:
                 questions[f"start {row.path}"] = self._questions.start_error_request(row)
-        definitions: tuple[StorageDefinition, ...] = cluster["storages"].value or ()
+        definitions: tuple[ProxmoxStorageConfig, ...] = cluster["storages"].value or ()
         servers = (server for store in definitions for server in store.servers)
         by_name = any(address_or_none(server) is None for server in servers)
         for node in up:
@@ -258,8 +258,8 @@ def _assemble_node_facts(node: str, nodes: dict[str, Asked], late: Asked) -> Hyp
 
 
 def _storage_with_fallback(
-    stores: Observed[tuple[StorageState, ...]], heard: Observed[list[Json]], node: str
-) -> Observed[tuple[StorageState, ...]]:
+    stores: Observed[tuple[ProxmoxStorageState, ...]], heard: Observed[list[Json]], node: str
+) -> Observed[tuple[ProxmoxStorageState, ...]]:
     """Return the node's own storage list or, if that failed, what the cluster knows of it."""
     told = infer_storage_from_cluster(heard.value or (), node) if stores.value is None else ()
     if not told:

@@ -19,8 +19,8 @@ from blackstart.drivers.proxmox.access import (
     grant_all_command,
     request_as_fact,
 )
-from blackstart.drivers.proxmox.api import ProxmoxClient
-from blackstart.drivers.proxmox.guests import GuestReader
+from blackstart.drivers.proxmox.api import ProxmoxClientProtocol
+from blackstart.drivers.proxmox.guests import ProxmoxGuestReader
 from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
 from blackstart.drivers.proxmox.responses import Json, parse_backup_job, parse_guest_rows
 from blackstart.drivers.timeouts import gather
@@ -47,7 +47,7 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
-class ListedGuest:
+class ProxmoxGuestListEntry:
     """A guest as listed in ``cluster/resources``."""
 
     kind: Literal["qemu", "lxc"]
@@ -56,7 +56,7 @@ class ListedGuest:
     name: str
 
 
-def survey(api: ProxmoxClient) -> DiscoveredCluster:
+def survey(api: ProxmoxClientProtocol) -> DiscoveredCluster:
     """Read the whole cluster for discovery, within about three minutes.
 
     Raises ``Rejected``, with the command to fix it, if the token is refused or lacks a privilege.
@@ -90,7 +90,7 @@ def survey(api: ProxmoxClient) -> DiscoveredCluster:
     )
 
 
-def list_guests(resources: Iterable[Json]) -> tuple[list[ListedGuest], tuple[int, ...]]:
+def list_guests(resources: Iterable[Json]) -> tuple[list[ProxmoxGuestListEntry], tuple[int, ...]]:
     """Return the guests in ``cluster/resources``, and the vmids of its templates."""
     with responses.reject_malformed(RESOURCES):
         listed = [_parse_listed_guest(entry) for entry in resources if _is_guest(entry)]
@@ -125,21 +125,23 @@ def _is_guest(entry: Json) -> bool:
     return entry.get("type") in ("qemu", "lxc") and {"vmid", "node"} <= set(entry)
 
 
-def _parse_listed_guest(entry: Json) -> tuple[ListedGuest, bool]:
+def _parse_listed_guest(entry: Json) -> tuple[ProxmoxGuestListEntry, bool]:
     """Parse a guest of ``cluster/resources``, and whether it is a template."""
     kind: Literal["qemu", "lxc"] = "lxc" if entry["type"] == "lxc" else "qemu"
     name = str(entry.get("name") or "")  # guests of an offline node have none
-    listed = ListedGuest(kind, int(entry["vmid"]), str(entry["node"]), name)
+    listed = ProxmoxGuestListEntry(kind, int(entry["vmid"]), str(entry["node"]), name)
     return listed, responses.parse_boolean(entry.get("template"))
 
 
-def read_guests(api: ProxmoxClient, listed: Iterable[ListedGuest]) -> tuple[DiscoveredGuest, ...]:
+def read_guests(
+    api: ProxmoxClientProtocol, listed: Iterable[ProxmoxGuestListEntry]
+) -> tuple[DiscoveredGuest, ...]:
     """Read the facts of these guests in parallel, omitting templates.
 
     Until pvestatd first reports after a boot, ``cluster/resources`` has neither names nor template
     flags, so both are also taken from the configuration. An unreadable fact has an error.
     """
-    reader = GuestReader(api)
+    reader = ProxmoxGuestReader(api)
     by_vmid = {guest.vmid: guest for guest in listed}
     calls = {vmid: partial(reader.read, guest) for vmid, guest in sorted(by_vmid.items())}
     facts = gather(calls, workers=workers_for(api, WORKERS), timeout_s=GUESTS_S)
@@ -147,7 +149,7 @@ def read_guests(api: ProxmoxClient, listed: Iterable[ListedGuest]) -> tuple[Disc
     return tuple(guest for guest in guests if not responses.is_template(guest.facts.config.value))
 
 
-def _configured_name(guest: ListedGuest, config: Mapping[str, str] | None) -> str:
+def _configured_name(guest: ProxmoxGuestListEntry, config: Mapping[str, str] | None) -> str:
     """Return the name that pvestatd will report for a guest."""
     if config is None:
         return ""
@@ -156,7 +158,9 @@ def _configured_name(guest: ListedGuest, config: Mapping[str, str] | None) -> st
     return config.get("name") or f"VM {guest.vmid}"
 
 
-def _describe_guest(listed: ListedGuest, answer: GuestFacts | DriverError) -> DiscoveredGuest:
+def _describe_guest(
+    listed: ProxmoxGuestListEntry, answer: GuestFacts | DriverError
+) -> DiscoveredGuest:
     known = (
         answer if isinstance(answer, GuestFacts) else unknown_record(GuestFacts, "api", str(answer))
     )
@@ -167,7 +171,7 @@ def _describe_guest(listed: ListedGuest, answer: GuestFacts | DriverError) -> Di
 
 
 def _read_cluster_settings(
-    api: ProxmoxClient, online: list[str], rows: list[ProxmoxGuest]
+    api: ProxmoxClientProtocol, online: list[str], rows: list[ProxmoxGuest]
 ) -> Mapping[str, Any]:
     """Read storage, backup jobs, high availability and the DNS domain; each may fail alone."""
     jobs, uncovered = "cluster/backup", "cluster/backup-info/not-backed-up"
@@ -210,7 +214,7 @@ def _read_cluster_settings(
     return {"domain": nobody, **facts}
 
 
-def _get_as_fact(api: ProxmoxClient, path: str, read: Callable[[Any], T]) -> Observed[T]:
+def _get_as_fact(api: ProxmoxClientProtocol, path: str, read: Callable[[Any], T]) -> Observed[T]:
     source = f"api GET {path}"
     try:
         answer = api.get(path)

@@ -30,7 +30,7 @@ _Options = Mapping[str, list[str]]
 
 
 @dataclass(frozen=True, slots=True)
-class HostConfig:
+class SshHostConfig:
     """The settings that ``ssh`` would use for one host.
 
     ``identity_files`` and ``known_hosts`` are empty if OpenSSH's defaults apply. ``jumps`` are the
@@ -46,11 +46,11 @@ class HostConfig:
     agent: Path | None = None
     known_hosts: tuple[Path, ...] = ()
     host_key_alias: str | None = None
-    jumps: tuple[HostConfig, ...] = ()
+    jumps: tuple[SshHostConfig, ...] = ()
     has_proxy_command: bool = False
 
 
-def resolve(host: str, user: str = "", port: int | None = None) -> HostConfig | None:
+def resolve(host: str, user: str = "", port: int | None = None) -> SshHostConfig | None:
     """Return the settings for ``ssh [-l user] [-p port] host``; ``None`` without an ssh client.
 
     Raises ``UsageError`` if ssh rejects its configuration.
@@ -58,11 +58,11 @@ def resolve(host: str, user: str = "", port: int | None = None) -> HostConfig | 
     return _resolve(host, user, port, MOST_JUMPS) if shutil.which("ssh") else None
 
 
-def _resolve(host: str, user: str, port: int | None, jumps_left: int | None) -> HostConfig:
+def _resolve(host: str, user: str, port: int | None, jumps_left: int | None) -> SshHostConfig:
     """Read a host's settings from ``ssh -G``; skip jump hosts if ``jumps_left`` is ``None``."""
     login = [*(["-l", user] if user else []), *(["-p", str(port)] if port else [])]
     options = _run_ssh_g(*_config_file_arguments(), *login, "--", host)
-    config = HostConfig(options["hostname"][0], options["user"][0], int(options["port"][0]))
+    config = SshHostConfig(options["hostname"][0], options["user"][0], int(options["port"][0]))
     config = replace(config, host_key_alias=next(iter(options["hostkeyalias"]), None))
     changed = {
         key: values for key, values in options.items() if values != _default_options().get(key)
@@ -91,7 +91,7 @@ def _resolve(host: str, user: str, port: int | None, jumps_left: int | None) -> 
     return replace(config, jumps=tuple(_resolve_jump_hosts(host, hops, jumps_left)))
 
 
-def _resolve_jump_hosts(host: str, hops: list[str], jumps_left: int) -> Iterator[HostConfig]:
+def _resolve_jump_hosts(host: str, hops: list[str], jumps_left: int) -> Iterator[SshHostConfig]:
     if hops and not jumps_left:
         raise UsageError(f"{host}: its jump hosts form a loop; correct ProxyJump in ~/.ssh/config")
     for number, hop in enumerate(hops):
@@ -160,7 +160,7 @@ def _run_ssh_g(*arguments: str) -> _Options:
     return options
 
 
-def _expand_path(text: str, host: str, config: HostConfig) -> Path:
+def _expand_path(text: str, host: str, config: SshHostConfig) -> Path:
     """Expand ``~``, ``${NAME}`` and the tokens of ssh_config(5) in a file name."""
     tokens = {
         "%": "%",

@@ -26,11 +26,11 @@ from paramiko.ssh_exception import (
 
 from blackstart.drivers import known_addresses
 from blackstart.drivers.ssh import known_hosts
-from blackstart.drivers.ssh.keys import KeyAuthStrategy
+from blackstart.drivers.ssh.keys import SshKeyAuthStrategy
 from blackstart.drivers.ssh.known_hosts import KnownHosts
 from blackstart.drivers.sudo import SudoSession
 from blackstart.errors import DriverError, TimedOut, Unreachable
-from blackstart.model.results.cause import SSH_FAILED, Cause
+from blackstart.model.results.cause import SSH_FAILED, FindingRootCause
 from blackstart.pace import paced, paced_seconds
 from blackstart.runtime.invocation import blackstart_command
 
@@ -126,7 +126,7 @@ def connect_verified(host: str, target: SshTarget, *, timeout_s: float) -> Conne
     for a refused login, otherwise ``TimedOut`` or ``Unreachable``.
     """
     files = (target.key, *target.more_keys) if target.key else target.more_keys
-    login = KeyAuthStrategy(
+    login = SshKeyAuthStrategy(
         target.user, files, target.any_key or not target.key, target.agent, timeout_s
     )
     connection = Connection(
@@ -283,7 +283,9 @@ def to_driver_error(host: str, target: SshTarget, error: Exception) -> DriverErr
     return failure
 
 
-def unreachable_cause(host: str, words: str, fix: str = "", refused: bool = False) -> Cause:
+def unreachable_cause(
+    host: str, words: str, fix: str = "", refused: bool = False
+) -> FindingRootCause:
     """Build the cause that groups all findings about a host that cannot be read over ssh."""
     what = "cannot be read" if refused else "does not answer"
     # The operating system's messages begin with a capital: "Connection refused".
@@ -292,7 +294,7 @@ def unreachable_cause(host: str, words: str, fix: str = "", refused: bool = Fals
         f"check that {host} is on and reachable, then test the connection with: "
         f"{blackstart_command('doctor')}"
     )
-    return Cause(host, f"{host} {what} (ssh: {message})", fix, SSH_FAILED)
+    return FindingRootCause(host, f"{host} {what} (ssh: {message})", fix, SSH_FAILED)
 
 
 def _default_fix(error: Exception, host: str, target: SshTarget) -> str:

@@ -23,7 +23,7 @@ CONNECTION_ERRORS = (SSHException, EOFError, OSError)
 _CHUNK = 65536
 
 
-class _Output:
+class _CommandOutputBuffer:
     """The stdout and stderr that a command has printed so far."""
 
     def __init__(self, channel: Channel) -> None:
@@ -57,7 +57,7 @@ class _Output:
             )
 
 
-class _Input:
+class _CommandInputBuffer:
     """The standard input that remains to be sent to a command."""
 
     def __init__(self, channel: Channel, text: str | None) -> None:
@@ -90,8 +90,8 @@ def run_on_channel(
     """
     channel.exec_command(command)
     channel.settimeout(POLL_S)
-    output = _Output(channel)
-    feed = _Input(channel, stdin)
+    output = _CommandOutputBuffer(channel)
+    feed = _CommandInputBuffer(channel, stdin)
     ended_at: float | None = None
     while True:
         feed.send_available()

@@ -29,7 +29,7 @@ DEFAULT_KEYS = ("~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ed25519")
 _UNUSABLE = (ValueError, TypeError, SSHException, UnknownKeyType, UnsupportedAlgorithm)
 
 
-class _Agent(AgentSSH):
+class _SshAgentClient(AgentSSH):
     """A client of the ssh-agent at one socket. An agent that is not running has no keys."""
 
     def __init__(self, path: str, timeout_s: float) -> None:
@@ -45,7 +45,7 @@ class _Agent(AgentSSH):
 
 
 @dataclass(frozen=True, slots=True)
-class KeyAuthStrategy:
+class SshKeyAuthStrategy:
     """A paramiko ``auth_strategy`` that tries ssh keys in turn, beginning with ``files``.
 
     If ``any_key`` is set, the agent's keys follow, and then the default key files if ``files`` is
@@ -60,7 +60,9 @@ class KeyAuthStrategy:
 
     def authenticate(self, transport: Transport) -> None:
         """Log in, or raise ``AuthenticationException``; ``OSError`` for an unreadable key file."""
-        agent = _Agent(str(self.agent or os.environ.get("SSH_AUTH_SOCK", "")), self.timeout_s)
+        agent = _SshAgentClient(
+            str(self.agent or os.environ.get("SSH_AUTH_SOCK", "")), self.timeout_s
+        )
         locked: list[Path] = []
         refusal: SSHException | None = None
         try:

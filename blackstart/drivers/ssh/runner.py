@@ -24,7 +24,7 @@ from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.ssh.connection import SshTarget, to_driver_error, unreachable_cause
 from blackstart.drivers.ssh.exchange import run_on_channel
 from blackstart.drivers.ssh.link import SharedSshConnection
-from blackstart.drivers.sudo import STARTED, Privilege
+from blackstart.drivers.sudo import STARTED, RootAccessMode
 from blackstart.drivers.timeouts import (
     TIMEOUT_EXITS,
     Abandoned,
@@ -90,11 +90,11 @@ class SshRunner:
         """Return how a host is reached. Raises ``Unreachable`` for one without a login."""
         return self._link_for(host).target
 
-    def privilege(self, host: str, *, timeout_s: float) -> Privilege:
+    def privilege(self, host: str, *, timeout_s: float) -> RootAccessMode:
         """Return how the login on a host becomes root. Raises as ``run`` does."""
         link = self._link_for(host)
         if link.target.sudo is None:
-            return Privilege.ROOT if link.target.user == "root" else Privilege.NONE
+            return RootAccessMode.ROOT if link.target.user == "root" else RootAccessMode.NONE
         return link.target.sudo.privilege(partial(self._run_as_user, link), timeout_s)
 
     @contextmanager

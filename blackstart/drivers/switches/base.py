@@ -16,7 +16,7 @@ CYCLE_S = 20.0
 """Seconds without power in a power cut. A power supply must drain before firmware sees a loss."""
 
 
-class OutletSwitch(ABC):
+class PowerOutletDriver(ABC):
     """A ``PowerControl`` for the outlet of one node.
 
     Unlike a BMC, a switch knows only the state of its outlet, and not that of the machine.
@@ -77,10 +77,10 @@ class OutletSwitch(ABC):
         raise NotOffered(f"a power switch cannot tell whether {host} starts after a power loss")
 
 
-def switch_of(power: PowerControl, node: str) -> OutletSwitch:
+def switch_of(power: PowerControl, node: str) -> PowerOutletDriver:
     """Return the driver of a node's power switch. Raises ``Rejected`` if it declares none."""
     for driver in power.by_protocol(node).values():
-        if isinstance(driver, OutletSwitch):
+        if isinstance(driver, PowerOutletDriver):
             return driver
     raise Rejected(f"the inventory declares no `power_switch:` for {node}")
 

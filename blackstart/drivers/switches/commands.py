@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from blackstart.drivers.base import PowerState
-from blackstart.drivers.switches.base import OutletSwitch, hash_declaration
+from blackstart.drivers.switches.base import PowerOutletDriver, hash_declaration
 from blackstart.drivers.switches.program import quote_output, run_program
 from blackstart.errors import Rejected
 from blackstart.model.site.power_switch import PowerCommands
@@ -13,7 +13,7 @@ from blackstart.model.site.power_switch import PowerCommands
 _STATES: Mapping[str, PowerState] = {"on": "on", "true": "on", "off": "off", "false": "off"}
 
 
-class CommandSwitch(OutletSwitch):
+class CommandOutletDriver(PowerOutletDriver):
     """An outlet that shell commands operate. ``secrets`` holds the resolved values."""
 
     kind = "commands"

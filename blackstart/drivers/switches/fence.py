@@ -12,7 +12,7 @@ import shutil
 from collections.abc import Mapping
 
 from blackstart.drivers.base import CommandResult, PowerState
-from blackstart.drivers.switches.base import OutletSwitch, hash_declaration
+from blackstart.drivers.switches.base import PowerOutletDriver, hash_declaration
 from blackstart.drivers.switches.program import quote_output, run_program
 from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.model.site.power_switch import FenceAgent
@@ -24,7 +24,7 @@ _IGNORED_OPTION = re.compile(r"Ignoring (?:unknown )?option '(\w+)")
 _NO_CONNECTION = re.compile(r"Unable to connect|Connection (timed out|lost|refused)|No route to")
 
 
-class FenceSwitch(OutletSwitch):
+class FenceAgentOutletDriver(PowerOutletDriver):
     """One outlet behind a fence agent. ``secrets`` holds the resolved values."""
 
     kind = "fence"

@@ -9,13 +9,13 @@ from __future__ import annotations
 import os
 
 from blackstart.drivers.base import BackOn, PowerState
-from blackstart.drivers.switches.base import OutletSwitch
+from blackstart.drivers.switches.base import PowerOutletDriver
 from blackstart.errors import Rejected
 
 TERMINAL = "/dev/tty"
 
 
-class ManualSwitch(OutletSwitch):
+class ManualOutletDriver(PowerOutletDriver):
     """A power cord that a person pulls."""
 
     kind = "by_hand"

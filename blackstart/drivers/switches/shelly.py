@@ -1,7 +1,7 @@
 """Shelly plugs and relays: the HTTP API of generation 1, and the RPC API of later generations.
 
 Both have a one-shot timer that flips the output back, so one request cuts and restores the power.
-See https://shelly-api-docs.shelly.cloud/ (``/relay/N``, and the ``OutletSwitch`` component).
+See https://shelly-api-docs.shelly.cloud/ (``/relay/N``, and the ``PowerOutletDriver`` component).
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from urllib.parse import quote
 from requests.auth import AuthBase, HTTPBasicAuth, HTTPDigestAuth
 
 from blackstart.drivers.base import BackOn, PowerState
-from blackstart.drivers.switches.base import OutletSwitch
+from blackstart.drivers.switches.base import PowerOutletDriver
 from blackstart.drivers.switches.plug_http import get_json
 from blackstart.errors import Rejected
 from blackstart.model.site.power_switch import PLUG_USER, Shelly
@@ -24,7 +24,7 @@ _SWITCHES_ON = {"on": True, "last": True, "restore_last": True, "off": False}
 _FOLLOWS_INPUT = ("switch", "match_input")
 
 
-class ShellySwitch(OutletSwitch):
+class ShellyOutletDriver(PowerOutletDriver):
     """One output of a Shelly device. The generation is detected at the first request."""
 
     kind = "shelly"

@@ -11,7 +11,7 @@ import math
 from typing import Any
 
 from blackstart.drivers.base import BackOn, PowerState
-from blackstart.drivers.switches.base import OutletSwitch
+from blackstart.drivers.switches.base import PowerOutletDriver
 from blackstart.drivers.switches.plug_http import get_json, login_refused
 from blackstart.errors import NotOffered, Rejected
 from blackstart.model.site.power_switch import PLUG_USER, Tasmota
@@ -22,7 +22,7 @@ _SWITCHES_ON = {0: False, 1: True, 2: False, _SAVED: True, 4: True}
 """By ``PowerOnState``. 2 inverts the saved state, which is on for a running node."""
 
 
-class TasmotaSwitch(OutletSwitch):
+class TasmotaOutletDriver(PowerOutletDriver):
     """One relay of a Tasmota device."""
 
     kind = "tasmota"

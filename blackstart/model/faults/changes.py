@@ -10,9 +10,9 @@ from pydantic import Field
 from blackstart.model.faults.network_changes import changes_network, is_network_unit
 from blackstart.model.faults.steps import FaultStep, UndoStep
 from blackstart.model.faults.undo import (
-    RunCustomUndo,
-    StartGuest,
-    StartUnit,
+    RunCustomUndoStep,
+    StartGuestStep,
+    StartUnitStep,
     Unit,
     unit_argument,
 )
@@ -20,7 +20,7 @@ from blackstart.model.hypervisors.guest_tools import TOOLS, GuestId, Tool
 from blackstart.model.site.sections import Mac, ShellLine
 
 
-class StopUnit(FaultStep):
+class StopUnitStep(FaultStep):
     """Stop an active systemd unit."""
 
     kind: Literal["stop-unit"] = "stop-unit"
@@ -37,10 +37,10 @@ class StopUnit(FaultStep):
         return f"systemctl stop {unit_argument(self.unit)}"
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (StartUnit(unit=self.unit),)
+        return (StartUnitStep(unit=self.unit),)
 
 
-class RestartUnit(FaultStep):
+class RestartUnitStep(FaultStep):
     """Restart an active systemd unit; the undo starts it if it stays down."""
 
     kind: Literal["restart-unit"] = "restart-unit"
@@ -58,11 +58,11 @@ class RestartUnit(FaultStep):
         return f"systemctl restart --no-block {unit_argument(self.unit)}"
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (StartUnit(unit=self.unit),)
+        return (StartUnitStep(unit=self.unit),)
 
 
-class StopGuest(FaultStep):
-    """Force a running guest off, like a power cut. The fields are as in ``StartGuest``."""
+class StopGuestStep(FaultStep):
+    """Force a running guest off, like a power cut. The fields are as in ``StartGuestStep``."""
 
     kind: Literal["stop-guest"] = "stop-guest"
     vmid: GuestId
@@ -82,10 +82,10 @@ class StopGuest(FaultStep):
         return tool.only_with(self.mac, self.vmid, tool.stop.format(id=self.vmid))
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (StartGuest(vmid=self.vmid, tool=self.tool, mac=self.mac),)
+        return (StartGuestStep(vmid=self.vmid, tool=self.tool, mac=self.mac),)
 
 
-class RunCustomCommand(FaultStep):
+class RunCustomCommandStep(FaultStep):
     """Run the shell command that injects a custom fault.
 
     ``network`` is set if the fault's author declares that it cuts the network.
@@ -115,7 +115,7 @@ class RunCustomCommand(FaultStep):
         return f"sh -c {shlex.quote(self.active_if)}"
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (RunCustomUndo(line=self.back, proven_by=self.back_proven_by),)
+        return (RunCustomUndoStep(line=self.back, proven_by=self.back_proven_by),)
 
 
 def undo_of(changes: tuple[FaultStep, ...]) -> tuple[UndoStep, ...]:

@@ -21,7 +21,7 @@ PATIENCE_S = 20
 """The seconds that an undo waits for something it started; the start continues afterwards."""
 
 
-class HostStep(BaseModel):
+class HostCommandStep(BaseModel):
     """Base of every change and undo action: strict, immutable, and safe in a shell command."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=DEFERRED)
@@ -30,7 +30,7 @@ class HostStep(BaseModel):
     """The step's name in journals."""
 
 
-class UndoStep(HostStep, ABC):
+class UndoStep(HostCommandStep, ABC):
     """Base of every undo action."""
 
     @abstractmethod
@@ -62,7 +62,7 @@ class UndoStep(HostStep, ABC):
         return self not in host.pending
 
 
-class FaultStep(HostStep, ABC):
+class FaultStep(HostCommandStep, ABC):
     """Base of every change that a fault makes on a host."""
 
     survives_boot: ClassVar[bool] = False

@@ -24,7 +24,7 @@ def duration_beyond(seconds: float) -> float:
 
 
 @dataclass(frozen=True, slots=True)
-class ParameterRequirement:
+class FaultParameterRequirement:
     """The value that a parameter needs for a drill to test one aspect of the real event.
 
     ``tests`` names that aspect, as it is shown after the label "untested". The requirement applies
@@ -43,7 +43,7 @@ class ParameterRequirement:
 
 
 @dataclass(frozen=True, slots=True)
-class RealEventRequirements:
+class RealisticFaultCriteria:
     """What a drill needs in order to be as hard as the event that it stands for.
 
     ``context`` is a measured fact that explains a loss, such as "nas takes 95s to reboot".
@@ -53,7 +53,7 @@ class RealEventRequirements:
     ``untested`` are aspects that the fault leaves out at any strength.
     """
 
-    requirements: tuple[ParameterRequirement, ...] = ()
+    requirements: tuple[FaultParameterRequirement, ...] = ()
     context: str = ""
     servers: tuple[str, ...] = ()
     duration_s: float = 0.0
@@ -68,7 +68,7 @@ class FaultStrength(BaseModel):
         defaults: The values that the scenario has under a consent without limits or extensions.
             A drill that recorded no strength ran with these.
         untested: The aspects of the real event for which the values are too weak.
-        context: See ``RealEventRequirements``.
+        context: See ``RealisticFaultCriteria``.
         open_ended: The scenario decides while it runs how long the fault lasts.
     """
 

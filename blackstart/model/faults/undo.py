@@ -47,7 +47,7 @@ def unit_argument(unit: str) -> str:
     return f"-- '{unit}'" if unit.startswith("-") else f"'{unit}'"
 
 
-class StartUnit(UndoStep):
+class StartUnitStep(UndoStep):
     """Start a systemd unit that a fault stopped."""
 
     kind: Literal["start-unit"] = "start-unit"
@@ -68,7 +68,7 @@ class StartUnit(UndoStep):
         return f"systemctl is-active --quiet {unit_argument(self.unit)}"
 
 
-class StopTransientUnit(UndoStep):
+class StopTransientUnitStep(UndoStep):
     """Stop a transient unit that a fault started; its name must begin with ``blackstart-``."""
 
     kind: Literal["end-own-unit"] = "end-own-unit"
@@ -83,7 +83,7 @@ class StopTransientUnit(UndoStep):
         return f'[ "$(systemctl show --property=ActiveState --value {self.unit})" = inactive ]'
 
 
-class DeleteNftTable(UndoStep):
+class DeleteNftTableStep(UndoStep):
     """Delete an nftables table that a fault added; its name must begin with ``blackstart_``."""
 
     kind: Literal["drop-nft-table"] = "drop-nft-table"
@@ -98,7 +98,7 @@ class DeleteNftTable(UndoStep):
         return f"nft list tables >/dev/null && ! nft list table inet {self.table} >/dev/null 2>&1"
 
 
-class StartGuest(UndoStep):
+class StartGuestStep(UndoStep):
     """Start a guest that a fault stopped.
 
     ``vmid`` is the guest's id on any hypervisor; stored journals use this field name. ``mac``
@@ -154,7 +154,7 @@ class StartGuest(UndoStep):
         return self._tool.start.format(id=self.vmid)
 
 
-class RedeployComposeProject(UndoStep):
+class RedeployComposeProjectStep(UndoStep):
     """Undo step: deploy a Compose project again after a fault removed its containers.
 
     It runs inside the guest, from ``recover`` or manually. A drill first waits for the site to
@@ -215,7 +215,7 @@ class RedeployComposeProject(UndoStep):
         return " && ".join([ENGINE_RUNS, *asked])
 
 
-class RunCustomUndo(UndoStep):
+class RunCustomUndoStep(UndoStep):
     """Run a custom fault's undo command; ``proven_by`` is the command that confirms the undo."""
 
     kind: Literal["undo-own"] = "undo-own"

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Interface, IPv6Interface, ip_address, ip_network
 from itertools import islice
 
-from blackstart.model.firewall.rules import Address, Packet
+from blackstart.model.firewall.rules import Address, FirewallPacket
 
 Interface = IPv4Interface | IPv6Interface
 EPHEMERAL = 32768
@@ -48,7 +48,7 @@ class InterfaceAddresses:
     uplinks: Collection[str]
     servers: Sequence[ServerSocket]
 
-    def inbound(self, clients: Sequence[Address]) -> Iterator[tuple[ServerSocket, Packet]]:
+    def inbound(self, clients: Sequence[Address]) -> Iterator[tuple[ServerSocket, FirewallPacket]]:
         """Yield the first packet to each server, from two neighbours and from ``clients``.
 
         A client that is on none of the host's networks arrives through the uplinks.
@@ -60,15 +60,20 @@ class InterfaceAddresses:
             for server in (it for it in self.servers if it.listens_on(name, own)):
                 protocol, port = server.protocol, server.port
                 for source in (it for it in dict.fromkeys(sources) if it != own.ip):
-                    yield server, Packet("input", protocol, source, own.ip, EPHEMERAL, port, name)
+                    yield (
+                        server,
+                        FirewallPacket("input", protocol, source, own.ip, EPHEMERAL, port, name),
+                    )
 
-    def forwarded(self) -> Iterator[Packet]:
+    def forwarded(self) -> Iterator[FirewallPacket]:
         """Yield the first packet from a client on each inner IPv4 network to the internet."""
         for inner, own in self.addresses:
             is_inner = own.version == 4 and inner not in self.uplinks
             for client in _neighbours(own)[:1] if is_inner else ():
                 for outer in self.uplinks:
-                    yield Packet("forward", "tcp", client, INTERNET, EPHEMERAL, 443, inner, outer)
+                    yield FirewallPacket(
+                        "forward", "tcp", client, INTERNET, EPHEMERAL, 443, inner, outer
+                    )
 
 
 def _neighbours(own: Interface) -> list[Address]:

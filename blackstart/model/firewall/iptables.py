@@ -10,8 +10,8 @@ from blackstart.model.firewall.rules import (
     Action,
     Condition,
     FirewallChain,
+    FirewallPacket,
     FirewallRule,
-    Packet,
     Ruleset,
     Table,
     any_of,
@@ -54,7 +54,7 @@ def _matches_interface(name: str, text: str) -> bool:
     return name.startswith(text[:-1]) if text.endswith("+") else name == text
 
 
-def _option_matches(option: str, text: str, packet: Packet) -> bool | None:  # noqa: PLR0911
+def _option_matches(option: str, text: str, packet: FirewallPacket) -> bool | None:  # noqa: PLR0911
     items = text.split(",")
     match option:
         case "-p":
@@ -80,7 +80,7 @@ def _option_matches(option: str, text: str, packet: Packet) -> bool | None:  # n
     return True if option in _ALWAYS_TRUE else None
 
 
-def _negated_option_matches(option: str, text: str, packet: Packet) -> bool | None:
+def _negated_option_matches(option: str, text: str, packet: FirewallPacket) -> bool | None:
     return negated(_option_matches(option, text, packet))
 
 

@@ -13,8 +13,8 @@ from blackstart.model.firewall.rules import (
     Action,
     Condition,
     FirewallChain,
+    FirewallPacket,
     FirewallRule,
-    Packet,
     Ruleset,
     Table,
     all_of,
@@ -43,7 +43,7 @@ _PROTOCOLS = {"tcp": 6, "udp": 17}
 _ORDERINGS = {"<": int.__lt__, ">": int.__gt__, "<=": int.__le__, ">=": int.__ge__}
 
 
-def _payload_field(protocol: str, name: str, packet: Packet) -> object:
+def _payload_field(protocol: str, name: str, packet: FirewallPacket) -> object:
     if protocol in ("ip", "ip6"):
         if (protocol == "ip") != (packet.source.version == 4):
             return _ABSENT
@@ -56,7 +56,7 @@ def _payload_field(protocol: str, name: str, packet: Packet) -> object:
     return fields.get(name, _UNKNOWN)
 
 
-def _evaluate_expression(expression: Any, packet: Packet) -> object:
+def _evaluate_expression(expression: Any, packet: FirewallPacket) -> object:
     match expression:
         case {"payload": {"protocol": protocol, "field": name}}:
             return _payload_field(protocol, name, packet)
@@ -114,7 +114,7 @@ def _pattern_contains(pattern: Any, value: Any, sets: Sets) -> bool | None:  # n
 
 
 def _evaluate_match(
-    left: Any, operator: str, right: Any, sets: Sets, packet: Packet
+    left: Any, operator: str, right: Any, sets: Sets, packet: FirewallPacket
 ) -> bool | None:
     value = _evaluate_expression(left, packet)
     if value is _ABSENT:

@@ -21,7 +21,7 @@ DEEPEST = 16
 
 
 @dataclass(frozen=True, slots=True)
-class Packet:
+class FirewallPacket:
     """A TCP or UDP packet at one hook (``input``, ``output`` or ``forward``)."""
 
     hook: str
@@ -34,9 +34,9 @@ class Packet:
     outgoing: str = ""
     state: str = "new"
 
-    def reply(self) -> Packet:
+    def reply(self) -> FirewallPacket:
         """Return the packet that answers this one."""
-        return Packet(
+        return FirewallPacket(
             "output" if self.hook == "input" else self.hook,
             self.protocol,
             self.destination,
@@ -49,7 +49,7 @@ class Packet:
         )
 
 
-Condition = Callable[[Packet], bool | None]
+Condition = Callable[[FirewallPacket], bool | None]
 """A test of a packet, which returns ``None`` if it cannot be evaluated."""
 
 
@@ -94,7 +94,7 @@ def negated(result: bool | None) -> bool | None:
 
 
 def _evaluate_chain(
-    table: Table, name: str, packet: Packet, trusted: Table | None, depth: int
+    table: Table, name: str, packet: FirewallPacket, trusted: Table | None, depth: int
 ) -> set[str]:
     """Return the ways in which a chain can end: ``accept``, ``drop`` or ``return``."""
     if name not in table or depth > DEEPEST:
@@ -118,7 +118,7 @@ def _evaluate_chain(
 
 
 def possible_verdicts(
-    table: Table, packet: Packet, trusted: Table | None = None
+    table: Table, packet: FirewallPacket, trusted: Table | None = None
 ) -> frozenset[Verdict]:
     """Return the verdicts (accept, drop) that a firewall table might give a packet.
 
@@ -144,13 +144,13 @@ def combine_verdicts(results: Iterable[frozenset[Verdict]]) -> frozenset[Verdict
     return DROP if DROP in seen else ACCEPT.union(*seen)
 
 
-def tables_for(ruleset: Ruleset, packet: Packet) -> Ruleset:
+def tables_for(ruleset: Ruleset, packet: FirewallPacket) -> Ruleset:
     """Return the tables that see packets of this IP version."""
     families = ("inet", "ip" if packet.source.version == 4 else "ip6")
     return {key: table for key, table in ruleset.items() if key[0] in families}
 
 
-def ruleset_verdicts(ruleset: Ruleset, packet: Packet) -> frozenset[Verdict]:
+def ruleset_verdicts(ruleset: Ruleset, packet: FirewallPacket) -> frozenset[Verdict]:
     """Return the verdicts that all tables together might give a packet."""
     tables = tables_for(ruleset, packet).values()
     return combine_verdicts(possible_verdicts(table, packet) for table in tables)

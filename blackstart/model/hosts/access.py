@@ -7,7 +7,7 @@ from typing import Literal
 from blackstart.model.values.observed import Record
 
 
-class LoginObstacle(Record):
+class SshLoginObstacle(Record):
     """One reason why sshd would refuse the login, and the setting or file to correct."""
 
     problem: str
@@ -24,10 +24,10 @@ class SshLoginAfterReboot(Record):
     state: Literal["checked", "absent", "invalid", "unprivileged"]
     user: str = ""
     source: str = ""
-    obstacles: tuple[LoginObstacle, ...] = ()
+    obstacles: tuple[SshLoginObstacle, ...] = ()
 
 
-class SavedFirewall(Record):
+class FirewallRulesFile(Record):
     """A file of firewall rules that a boot loads.
 
     ``blocked`` describes the connections that the live rules accept and the file does not.

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Literal
 
-from blackstart.model.hosts.access import SavedFirewall, SshLoginAfterReboot
+from blackstart.model.hosts.access import FirewallRulesFile, SshLoginAfterReboot
 from blackstart.model.hosts.boot_commands import BootCommand
 from blackstart.model.hosts.boot_files import BootFile, GrubImage
 from blackstart.model.hosts.docker import ContainerStarterUnit, DockerFacts
 from blackstart.model.hosts.manual_changes import (
     IscsiSession,
-    ManualProcesses,
+    ManuallyStartedProcesses,
     Routing,
     UnsavedSetting,
 )
@@ -27,7 +27,11 @@ from blackstart.model.hosts.network import (
 )
 from blackstart.model.hosts.podman import PodmanContainer
 from blackstart.model.hosts.power import HostPowerConfig
-from blackstart.model.hosts.services import ChangedService, MissingServiceDependency, RejectedUnit
+from blackstart.model.hosts.services import (
+    InvalidSystemdUnit,
+    MissingServiceDependency,
+    ServiceWithChangedFiles,
+)
 from blackstart.model.hosts.storage import (
     BlockDevice,
     EncryptedDataset,
@@ -39,8 +43,12 @@ from blackstart.model.hosts.storage import (
     RejectedMountOption,
     ZfsImportSettings,
 )
-from blackstart.model.hosts.units import LoadedUnit
-from blackstart.model.hosts.unsaved import UnsavedPeer, UnsavedRule, VolatileDirectory
+from blackstart.model.hosts.units import LoadedSystemdUnit
+from blackstart.model.hosts.unsaved import (
+    UnsavedFirewallRule,
+    UnsavedWireGuardPeer,
+    VolatileDirectory,
+)
 from blackstart.model.values.located import FileLine, FileLocation
 from blackstart.model.values.observed import Observed, Record, stored_keys
 
@@ -96,7 +104,7 @@ class MonitoredUps(Record):
     keeps_order: bool = False
 
 
-class DockerApiClient(Record):
+class DockerApiContainer(Record):
     """A container that uses Docker's API, with its image and that image's build date."""
 
     name: str
@@ -112,7 +120,7 @@ class PackageVersions(Record):
 
     installed: Mapping[str, str] = {}
     due: Mapping[str, str] = {}
-    clients: tuple[DockerApiClient, ...] = ()
+    clients: tuple[DockerApiContainer, ...] = ()
     confined: bool = False
 
 
@@ -127,7 +135,7 @@ class UnmetUnitCondition(Record):
     text: str
 
 
-class PasswordPrompt(Record):
+class BootPasswordPrompt(Record):
     """A unit that prompts for a password at its start, and the file that needs the password."""
 
     unit: str
@@ -146,7 +154,7 @@ class AddressBoundService(FileLocation):
     lasts: bool = False
 
 
-class UserUnit(Record):
+class SystemdUserUnit(Record):
     """A running unit of a user's own systemd instance (``systemctl --user``).
 
     - ``starts``: it starts whenever that instance does.
@@ -232,7 +240,7 @@ class CrypttabLine(FileLocation):
     online: bool = False
 
 
-class HostsLine(FileLocation):
+class EtcHostsLine(FileLocation):
     """One line of ``/etc/hosts`` (hosts(5)).
 
     ``is_lost_at_boot`` is set if cloud-init regenerates the file from a template at the next boot
@@ -275,13 +283,13 @@ class BootLoader(Record):
     grub: tuple[str, ...]
 
 
-class MenuTimeout(FileLine):
+class GrubMenuTimeout(FileLine):
     """The timeout of a GRUB menu in seconds; if negative, it waits until a key is pressed."""
 
     seconds: int
 
 
-class EmergencyShell(Record):
+class EmergencyShellFacts(Record):
     """Whether root has a password, and whether the emergency shell asks for one."""
 
     root_locked: bool
@@ -379,7 +387,7 @@ class HostBootFacts(Record):
     """The kind of container that the host is (``lxc`` ...); empty if it has its own kernel."""
     is_virtual_machine: Observed[bool]
     """Whether the host is a virtual machine."""
-    hosts_file: Observed[tuple[HostsLine, ...]]
+    hosts_file: Observed[tuple[EtcHostsLine, ...]]
     """``/etc/hosts``."""
     hostname_resolution: Observed[ResolvedHostname]
     """The host's own name, and the addresses that it resolves to."""
@@ -399,7 +407,7 @@ class HostBootFacts(Record):
     """The current target of each link below /dev, such as ``/dev/disk/by-id/...``."""
     free_space: Observed[tuple[FreeSpace, ...]]
     """The free space of file systems, in bytes and inodes."""
-    units: Observed[tuple[LoadedUnit, ...]]
+    units: Observed[tuple[LoadedSystemdUnit, ...]]
     """The units that systemd has loaded."""
     unit_file_states: Observed[dict[str, str]]
     """The state on disk (``enabled``, ``masked`` ...) of the existing units in ``UNIT_FILES``."""
@@ -411,7 +419,7 @@ class HostBootFacts(Record):
     """The kernels that could boot."""
     proxmox_boot_partition_uuids: Observed[tuple[str, ...]]
     """UUIDs of the partitions on which proxmox-boot-tool keeps kernels."""
-    emergency_shell: Observed[EmergencyShell]
+    emergency_shell: Observed[EmergencyShellFacts]
     """Whether anyone can log in to the emergency shell."""
     ifupdown_interfaces: Observed[tuple[InterfaceConfig, ...]]
     """What ifupdown does with each interface at boot."""
@@ -457,7 +465,7 @@ class HostBootFacts(Record):
     """The ZFS pools, btrfs file systems and LVM RAID volumes."""
     boot_loader: Observed[BootLoader]
     """The boot loader."""
-    boot_menu_timeouts: Observed[tuple[MenuTimeout, ...]]
+    boot_menu_timeouts: Observed[tuple[GrubMenuTimeout, ...]]
     """The timeouts of the boot loader's menus."""
     boot_menu_prompts: Observed[tuple[FileLine, ...]]
     """GRUB settings that make a boot ask for a password or stop in a rescue shell."""
@@ -500,7 +508,7 @@ class HostBootFacts(Record):
     """For each user id with a running rootless Docker, whether a boot starts it (lingering)."""
     iscsi: Observed[tuple[IscsiSession, ...]]
     """Sessions with iSCSI targets."""
-    manual_processes: Observed[ManualProcesses]
+    manual_processes: Observed[ManuallyStartedProcesses]
     """Programs that were started manually and left running."""
     ip_forwarding: Observed[Routing]
     """Whether the host forwards packets, and whether that setting survives a reboot."""
@@ -512,7 +520,7 @@ class HostBootFacts(Record):
     """Firewalld openings that exist only in its runtime configuration."""
     false_unit_conditions: Observed[tuple[UnmetUnitCondition, ...]]
     """Unit conditions that are currently false, so that those units would not start."""
-    password_prompts: Observed[tuple[PasswordPrompt, ...]]
+    password_prompts: Observed[tuple[BootPasswordPrompt, ...]]
     """The units that prompt for a password when they start."""
     config_errors: Observed[dict[str, str]]
     """Services that would not start with their present configuration, and why."""
@@ -520,7 +528,7 @@ class HostBootFacts(Record):
     """Whether systemd-resolved's stub listener on port 53 is disabled."""
     pools_missing_from_zpool_cache: Observed[tuple[str, ...]]
     """The ZFS pools that are missing from ``zpool.cache``."""
-    user_units: Observed[tuple[UserUnit, ...]]
+    user_units: Observed[tuple[SystemdUserUnit, ...]]
     """The running units of users' systemd instances."""
     lvm_auto_activation_volumes: Observed[tuple[str, ...]]
     """The LVM volumes that a boot may activate; ``*`` for all."""
@@ -558,21 +566,21 @@ class HostBootFacts(Record):
     """Options in fstab that the kernel rejects, or that could not be validated."""
     zfs_import_limits: Observed[ZfsImportSettings] = _NOT_RECORDED
     """What limits the import of ZFS pools at boot."""
-    services_changed_since_start: Observed[tuple[ChangedService, ...]] = _NOT_RECORDED
+    services_changed_since_start: Observed[tuple[ServiceWithChangedFiles, ...]] = _NOT_RECORDED
     """Running services whose configuration or program changed after they started."""
     unchecked_configs: Observed[dict[str, str]] = _NOT_RECORDED
     """Services whose configuration checker could not run, and why."""
     missing_service_dependencies: Observed[tuple[MissingServiceDependency, ...]] = _NOT_RECORDED
     """Users, programs, libraries and files that active services need and lack."""
-    rejected_units: Observed[tuple[RejectedUnit, ...]] = _NOT_RECORDED
+    rejected_units: Observed[tuple[InvalidSystemdUnit, ...]] = _NOT_RECORDED
     """Active units that systemd would not start from the unit files on disk."""
     ssh_login_after_reboot: Observed[SshLoginAfterReboot] = _NOT_RECORDED
     """Whether sshd would accept the present login with its configuration on disk."""
-    saved_firewalls: Observed[tuple[SavedFirewall, ...]] = _NOT_RECORDED
+    saved_firewalls: Observed[tuple[FirewallRulesFile, ...]] = _NOT_RECORDED
     """The firewall rules that a boot loads, compared with the live ones."""
-    unsaved_firewall_rules: Observed[tuple[UnsavedRule, ...]] = _NOT_RECORDED
+    unsaved_firewall_rules: Observed[tuple[UnsavedFirewallRule, ...]] = _NOT_RECORDED
     """The owner's firewall and NAT rules that a boot does not restore."""
-    unsaved_wireguard_peers: Observed[tuple[UnsavedPeer, ...]] = _NOT_RECORDED
+    unsaved_wireguard_peers: Observed[tuple[UnsavedWireGuardPeer, ...]] = _NOT_RECORDED
     """The WireGuard peers that a boot does not restore."""
     directories_wiped_at_boot: Observed[tuple[VolatileDirectory, ...]] = _NOT_RECORDED
     """The directories with files that a boot deletes."""

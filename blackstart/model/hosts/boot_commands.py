@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from blackstart.model.hosts.units import LoadedUnit
-from blackstart.model.results.cause import Cause, needs_root_cause
+from blackstart.model.hosts.units import LoadedSystemdUnit
+from blackstart.model.results.cause import FindingRootCause, needs_root_cause
 from blackstart.model.values.observed import Record
 
 
@@ -30,7 +30,7 @@ STARTS = ("start", "restart", "reload-or-restart", "try-restart", "--now")
 
 
 def is_unit_started_by_boot_script(
-    commands: Iterable[BootCommand], units: Iterable[LoadedUnit], name: str
+    commands: Iterable[BootCommand], units: Iterable[LoadedSystemdUnit], name: str
 ) -> bool:
     """Return whether a boot script starts the unit ``name``, as with ``systemctl start web``."""
     started = [act for act in commands if {*act.words} & {*STARTS}]
@@ -42,7 +42,10 @@ def is_unit_started_by_boot_script(
 
 
 def find_boot_script_running(
-    commands: Iterable[BootCommand], units: Iterable[LoadedUnit], program: str, *arguments: str
+    commands: Iterable[BootCommand],
+    units: Iterable[LoadedSystemdUnit],
+    program: str,
+    *arguments: str,
 ) -> str:
     """Return the boot script that runs ``program`` with any of these arguments, or ""."""
     found = (
@@ -54,7 +57,7 @@ def find_boot_script_running(
 
 
 def commands_run_at_boot(
-    commands: Iterable[BootCommand], units: Iterable[LoadedUnit]
+    commands: Iterable[BootCommand], units: Iterable[LoadedSystemdUnit]
 ) -> tuple[BootCommand, ...]:
     """Return the commands that run at boot, omitting those of units that nothing starts."""
     off = {
@@ -69,13 +72,13 @@ def commands_run_at_boot(
     )
 
 
-def unreadable_crontab_cause(script: str, host: str) -> Cause | None:
+def unreadable_crontab_cause(script: str, host: str) -> FindingRootCause | None:
     """Return "needs root" as the cause if ``script`` is a crontab directory, else ``None``."""
     return needs_root_cause(host) if script in ONLY_ROOT else None
 
 
 def find_script_with_computed_argument(
-    commands: Iterable[BootCommand], units: Iterable[LoadedUnit], *programs: str
+    commands: Iterable[BootCommand], units: Iterable[LoadedSystemdUnit], *programs: str
 ) -> str:
     """Return a boot script that runs one of these programs on a computed argument; empty if none.
 

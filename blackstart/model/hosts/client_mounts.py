@@ -22,7 +22,7 @@ _LEASE = re.compile(r"^device \S+ mounted on (\S+) .*\n\s+nfsv4:.*lease_time=(\d
 
 
 @dataclass(frozen=True, slots=True)
-class ClientTimeout:
+class MountClientTimeout:
     """The length of an outage after which a client gives up. ``name`` is a noun phrase."""
 
     name: str
@@ -77,24 +77,28 @@ class MountTable:
         """Return whether a path is an automount that is not mounted at present."""
         return self.idle_timeout_s(path) is not None and self.share_at(path) is None
 
-    def client_timeout(self, path: str) -> ClientTimeout | None:
+    def client_timeout(self, path: str) -> MountClientTimeout | None:
         """Return the timeout of the share at a path; a hard NFSv3 mount has none."""
         share = self.share_at(path)
         if share is None:
             return None
         if PROTOCOL_OF_TYPE[share.fstype] == "smb":
             seconds = MISSED_ECHOES * share.number("echo_interval", 60)
-            return ClientTimeout("the session timeout of the SMB mount", seconds)
+            return MountClientTimeout("the session timeout of the SMB mount", seconds)
         is_version_4 = share.fstype == "nfs4" or share.options.get("vers", "").startswith("4")
         lease_s = self.leases_s.get(path) or DEFAULT_LEASE_S
         if share.options.keys().isdisjoint({"soft", "softerr"}):
-            return ClientTimeout("the NFSv4 lease of the mount", lease_s) if is_version_4 else None
+            return (
+                MountClientTimeout("the NFSv4 lease of the mount", lease_s)
+                if is_version_4
+                else None
+            )
         timeout_s = _major_timeout_s(share)
         if is_version_4:
             # A request fails only at a major timeout after its connection broke, which can take
             # a lease period (``rpc_check_timeout``, ``nfs4_set_lease_period``).
             timeout_s *= math.ceil(lease_s / timeout_s)
-        return ClientTimeout("the timeout of the soft mount", timeout_s)
+        return MountClientTimeout("the timeout of the soft mount", timeout_s)
 
 
 def _major_timeout_s(share: MountTableEntry) -> float:

@@ -27,7 +27,7 @@ class IscsiSession(Record):
     disks: tuple[str, ...]
 
 
-class ManualProcess(Record):
+class ManuallyStartedProcess(Record):
     """A listening program that was started manually, from a login or with systemd-run(1).
 
     ``address`` is where it listens, such as ``*:25565``.
@@ -38,13 +38,13 @@ class ManualProcess(Record):
     pid: int = 0
 
 
-class ManualProcesses(Record):
+class ManuallyStartedProcesses(Record):
     """The programs that were started manually and ``left`` running on a host.
 
     ``restarters`` are files that may start some of them at boot (cron(8), ``@reboot``).
     """
 
-    left: tuple[ManualProcess, ...] = ()
+    left: tuple[ManuallyStartedProcess, ...] = ()
     restarters: tuple[str, ...] = ()
 
 

@@ -43,7 +43,7 @@ class FileOpenForWriting(Record):
     inode: int | None = None
 
 
-class ClientOpenFile(Record):
+class NasClientOpenFile(Record):
     """A file that a client has open or locked for writing, according to the server.
 
     ``client`` is an address, or empty if the server does not report it. ``path`` is absolute if it
@@ -58,7 +58,7 @@ class ClientOpenFile(Record):
     inode: int | None = None
 
 
-class ClientTraffic(Record):
+class NasClientTraffic(Record):
     """The bytes that a server received from one client, and sent to it, during a sample."""
 
     protocol: ShareProtocol
@@ -80,31 +80,31 @@ class NfsExport(Record):
     written: int | None = None
 
 
-class ServerWrites(Record):
+class NasWriteActivity(Record):
     """What a file server knows about its clients' writes.
 
     ``locks`` are the NFSv3 write locks that lasted for the whole sample. ``nfs_written`` is the
     number of bytes that the kernel's NFS server wrote during it, if that server is running.
     """
 
-    files: tuple[ClientOpenFile, ...] = ()
-    locks: tuple[ClientOpenFile, ...] = ()
-    traffic: tuple[ClientTraffic, ...] = ()
+    files: tuple[NasClientOpenFile, ...] = ()
+    locks: tuple[NasClientOpenFile, ...] = ()
+    traffic: tuple[NasClientTraffic, ...] = ()
     exports: tuple[NfsExport, ...] = ()
     nfs_written: int | None = None
 
 
-class HostWrites(Record):
+class HostShareWrites(Record):
     """A host's addresses, its mounted shares and the files that it has open for writing on them."""
 
     addresses: frozenset[str] = frozenset()
     mounts: tuple[ShareMount, ...] = ()
     files: tuple[FileOpenForWriting, ...] = ()
-    served: ServerWrites = ServerWrites()
+    served: NasWriteActivity = NasWriteActivity()
 
 
 @dataclass(frozen=True, slots=True)
-class ServerQuery:
+class FileServerQuery:
     """The file server to query and its protocols. ``needs_paths`` adds a search for open files."""
 
     host: str

@@ -55,7 +55,7 @@ class WatchedUps(Record):
     commands: tuple[str, ...] | None = None
 
 
-class BatteryTimer(Record):
+class UpsBatteryTimer(Record):
     """A timer in ``file`` that starts when the UPS goes on battery, and then runs ``script``.
 
     ``after_s`` is ``None`` if it is unknown. ``cancelled`` is whether the return of mains power
@@ -96,7 +96,7 @@ class UpsMisconfiguration(Record):
     fix: str
 
 
-class UpsSoftware(Record):
+class UpsSoftwareConfig(Record):
     """The setup of NUT or apcupsd on a host, as configured in ``directory``.
 
     Attributes:
@@ -131,7 +131,7 @@ class UpsSoftware(Record):
     flag_set: bool = False
     hooks: tuple[ShutdownHook, ...] | None = ()
     wrapped: bool = False
-    timers: tuple[BatteryTimer, ...] = ()
+    timers: tuple[UpsBatteryTimer, ...] = ()
     stops_when_low: str = ""
     timer_defect: UpsMisconfiguration | None = None
     supplies: int | None = None
@@ -185,7 +185,7 @@ class WakeOnLanScript(Record):
     looks_after_s: float | None = None
 
 
-class UpsAppliance(Record):
+class ApplianceUpsConfig(Record):
     """A Synology DSM or OPNsense system whose UPS support is enabled in ``file``.
 
     Both wrap NUT in their own scripts. ``cabled`` is whether it drives the UPS rather than being a
@@ -213,13 +213,13 @@ class HostPowerConfig(Record):
 
     model_config = stored_keys(nics="cards", wake_scripts="wakers")
 
-    software: tuple[UpsSoftware, ...] = ()
+    software: tuple[UpsSoftwareConfig, ...] = ()
     wake_scripts: tuple[WakeOnLanScript, ...] = ()
     nics: tuple[WakeOnLanNic, ...] = ()
-    appliance: UpsAppliance | None = None
+    appliance: ApplianceUpsConfig | None = None
 
     @property
-    def monitor(self) -> UpsSoftware | None:
+    def monitor(self) -> UpsSoftwareConfig | None:
         """The running UPS software that would shut this host down, if there is any."""
         return next((it for it in self.software if it.running and it.watched), None)
 

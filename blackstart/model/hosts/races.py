@@ -61,7 +61,7 @@ class StartupRace(Record):
         return f"{text}; in the last real boot, {self.provider} was ready {margin} it"
 
 
-class ConfirmedRace(Record):
+class ConfirmedStartupRace(Record):
     """A race that a twin has lost. ``outcome`` says whether the ``fix`` helped there."""
 
     race: StartupRace
@@ -81,7 +81,7 @@ class RaceTestResult(Record):
     """
 
     host: str
-    confirmed: tuple[ConfirmedRace, ...] = ()
+    confirmed: tuple[ConfirmedStartupRace, ...] = ()
     survived: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     suspected: tuple[str, ...] = ()
     unproven: tuple[str, ...] = ()
@@ -110,14 +110,14 @@ class RaceTestResult(Record):
         return consumer in self.survived.get(provider, ()) and (consumer, provider) not in lost
 
 
-class SurvivedDelays(Record):
+class ToleratedBootDelays(Record):
     """The ``services`` that recovered from a delay of each provider in a host's latest test."""
 
     at: AwareDatetime
     services: dict[str, tuple[str, ...]]
 
 
-class LostRace(Record):
+class StartupRaceDiagnosis(Record):
     """The explanation of a loss in a real boot, and the command that repairs and prevents it."""
 
     text: str

@@ -43,7 +43,7 @@ class MissingServiceDependency(Record):
     detail: str = ""
 
 
-class RejectedUnit(Record):
+class InvalidSystemdUnit(Record):
     """A unit that systemd would refuse to start after reloading the unit files.
 
     ``culprit`` is the unit that has the problem: this one, or one that it requires. For the reason
@@ -57,7 +57,7 @@ class RejectedUnit(Record):
     detail: str = ""
 
 
-class ChangedService(Record):
+class ServiceWithChangedFiles(Record):
     """A running service, and its configuration and program files that changed after it started."""
 
     unit: str

@@ -18,7 +18,7 @@ from blackstart.model.values.observed import Observed, Record
 Kind = Literal[Api, "k3s-server", "k3s-agent", "nas"]
 
 
-class DiscoveredDomain(Record):
+class SshDiscoveredGuest(Record):
     """A guest that was discovered on a hypervisor over ssh; ``id`` is its id in the inventory.
 
     ``outside`` has the guest's addresses by MAC, as its host knows them.
@@ -31,7 +31,7 @@ class DiscoveredDomain(Record):
     kind: GuestKind = "qemu"
 
 
-Domains = Observed[tuple[DiscoveredDomain, ...]]
+Domains = Observed[tuple[SshDiscoveredGuest, ...]]
 
 
 class TcpListener(Record):

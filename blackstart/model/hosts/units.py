@@ -120,7 +120,7 @@ UNIT_FILES = (
 """
 
 
-class LoadedUnit(Record):
+class LoadedSystemdUnit(Record):
     """A loaded systemd unit, as ``systemctl show`` describes it.
 
     Attributes:
@@ -168,7 +168,7 @@ def expand_unit_specifiers(text: str, unit: str) -> str:
     return text
 
 
-def units_ordered_before(units: Iterable[LoadedUnit], name: str) -> frozenset[str]:
+def units_ordered_before(units: Iterable[LoadedSystemdUnit], name: str) -> frozenset[str]:
     """Return all units that are ordered before this one, directly or indirectly (``After=``)."""
     after = {unit.name: unit.after for unit in units}
     found: set[str] = set()
@@ -181,14 +181,18 @@ def units_ordered_before(units: Iterable[LoadedUnit], name: str) -> frozenset[st
     return frozenset(found - {name})
 
 
-def has_started_around_target_time(unit: LoadedUnit | None, target: LoadedUnit | None) -> bool:
+def has_started_around_target_time(
+    unit: LoadedSystemdUnit | None, target: LoadedSystemdUnit | None
+) -> bool:
     """Return whether a unit became active about when the last boot reached the target."""
     if unit is None or target is None or not (unit.since_s and target.since_s):
         return False
     return abs(unit.since_s - target.since_s) <= STARTED_BY_BOOT_WITHIN_S
 
 
-def has_missed_target_at_boot(unit: LoadedUnit | None, target: LoadedUnit | None) -> bool:
+def has_missed_target_at_boot(
+    unit: LoadedSystemdUnit | None, target: LoadedSystemdUnit | None
+) -> bool:
     """Return whether the last boot is known to have reached the target without the unit."""
     return (
         target is not None
@@ -198,7 +202,7 @@ def has_missed_target_at_boot(unit: LoadedUnit | None, target: LoadedUnit | None
 
 
 def services_awaited_by_network_online(
-    units: Iterable[LoadedUnit], declared: Iterable[InterfaceConfig]
+    units: Iterable[LoadedSystemdUnit], declared: Iterable[InterfaceConfig]
 ) -> tuple[str, ...]:
     """Return the services that ``network-online.target`` waits for at boot.
 

@@ -7,7 +7,7 @@ from typing import Literal
 from blackstart.model.values.observed import Record
 
 
-class UnsavedRule(Record):
+class UnsavedFirewallRule(Record):
     """A firewall or NAT rule that a boot does not restore.
 
     Attributes:
@@ -32,7 +32,7 @@ class UnsavedRule(Record):
         return bool(self.opens and self.file and not self.scripts)
 
 
-class UnsavedPeer(Record):
+class UnsavedWireGuardPeer(Record):
     """A WireGuard peer, or some of its allowed addresses, that its interface's file lacks.
 
     Attributes:

@@ -21,7 +21,7 @@ Kind = Literal[
 ]
 
 
-class DomainRequirement(Record):
+class LibvirtDomainRequirement(Record):
     """A host resource without which libvirt cannot start the domain with the UUID ``domain``."""
 
     model_config = stored_keys(exists="there")

@@ -11,7 +11,7 @@ from typing import Protocol
 from blackstart.model.hypervisors.guest_network import nic_address_config, nic_macs
 from blackstart.model.hypervisors.guest_tools import Kind
 from blackstart.model.hypervisors.guest_volumes import parse_property_string
-from blackstart.model.network.maas_facts import Reservation
+from blackstart.model.network.maas_facts import MaasIpReservation
 from blackstart.model.snapshots.facts import GuestFacts
 from blackstart.model.values.ip_addresses import Ip
 
@@ -41,7 +41,7 @@ class UnknownGuestAddress:
     why: str
 
 
-class ReportedGuest(Protocol):
+class GuestInfoProtocol(Protocol):
     """The data about a guest that every hypervisor provides."""
 
     @property
@@ -64,7 +64,7 @@ def is_agent_disabled(facts: GuestFacts) -> bool:
     return setting in _OFF or _NOT_CONFIGURED.search(facts.interfaces.error or "") is not None
 
 
-def reserved_by_mac(reservations: Iterable[Reservation]) -> dict[str, tuple[str, ...]]:
+def reserved_by_mac(reservations: Iterable[MaasIpReservation]) -> dict[str, tuple[str, ...]]:
     """Map each MAC address to the IP addresses that MAAS assigns to it at every start."""
     found: dict[str, set[str]] = {}
     for held in reservations:
@@ -73,7 +73,9 @@ def reserved_by_mac(reservations: Iterable[Reservation]) -> dict[str, tuple[str,
     return {mac: tuple(sorted(addresses)) for mac, addresses in found.items()}
 
 
-def address_of(guest: ReportedGuest, reserved: Reserved) -> KnownGuestAddress | UnknownGuestAddress:
+def address_of(
+    guest: GuestInfoProtocol, reserved: Reserved
+) -> KnownGuestAddress | UnknownGuestAddress:
     """Return the address that the guest reports, else its configured one, else MAAS's reservation.
 
     An IPv6 address is used only if there is no IPv4 address.
@@ -88,7 +90,7 @@ def address_of(guest: ReportedGuest, reserved: Reserved) -> KnownGuestAddress | 
 
 
 def _address_of_ip_version(
-    guest: ReportedGuest, reserved: Reserved, version: int
+    guest: GuestInfoProtocol, reserved: Reserved, version: int
 ) -> KnownGuestAddress | UnknownGuestAddress:
     config = guest.facts.config
     if config.value is None:
@@ -117,7 +119,7 @@ def _address_of_ip_version(
 
 
 def _choose_reported_address(
-    guest: ReportedGuest, mac: str, found: list[Ip], reserved: tuple[str, ...]
+    guest: GuestInfoProtocol, mac: str, found: list[Ip], reserved: tuple[str, ...]
 ) -> KnownGuestAddress:
     """Choose among a guest's reported addresses: a configured or reserved one, else the lowest."""
     config = guest.facts.config.value or {}
@@ -141,7 +143,7 @@ def _usable_addresses(texts: Iterable[str], version: int) -> Iterator[Ip]:
             yield address
 
 
-def _explain_missing_address(guest: ReportedGuest) -> str:
+def _explain_missing_address(guest: GuestInfoProtocol) -> str:
     """Explain why no address was found for a guest."""
     facts = guest.facts
     if facts.status.value == "stopped":

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Literal
 
 from blackstart.model.hypervisors.guest_volumes import GuestVolume
-from blackstart.model.hypervisors.proxmox_facts import StorageDefinition, StorageState
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig, ProxmoxStorageState
 
 FULL = 0.99
 """The usage from which a thin-provisioned image cannot grow, so its guest stops at a write."""
@@ -38,8 +38,8 @@ class StorageProblem(str):
 def find_storage_problem(
     item: GuestVolume,
     node: str,
-    definitions: Iterable[StorageDefinition],
-    states: Iterable[StorageState],
+    definitions: Iterable[ProxmoxStorageConfig],
+    states: Iterable[ProxmoxStorageState],
 ) -> StorageProblem | None:
     """Return why the node could not open this volume when the guest starts; ``None`` if it could.
 
@@ -59,8 +59,8 @@ def find_storage_problem(
 def is_storage_inactive(
     item: GuestVolume,
     node: str,
-    definitions: Iterable[StorageDefinition],
-    states: Iterable[StorageState],
+    definitions: Iterable[ProxmoxStorageConfig],
+    states: Iterable[ProxmoxStorageState],
 ) -> bool:
     """Return whether a volume's storage is configured correctly, but not active on the node."""
     declared = next((store for store in definitions if store.name == item.store), None)
@@ -70,7 +70,7 @@ def is_storage_inactive(
 
 
 def _configuration_problem(
-    item: GuestVolume, node: str, declared: StorageDefinition
+    item: GuestVolume, node: str, declared: ProxmoxStorageConfig
 ) -> StorageProblem | None:
     if declared.disabled:
         return StorageProblem.of("disabled", f"storage {declared.name} is disabled")
@@ -87,7 +87,7 @@ def _configuration_problem(
 
 
 def _runtime_problem(
-    item: GuestVolume, node: str, declared: StorageDefinition, state: StorageState | None
+    item: GuestVolume, node: str, declared: ProxmoxStorageConfig, state: ProxmoxStorageState | None
 ) -> StorageProblem | None:
     if state is None or not state.active:
         return StorageProblem.of("inactive", f"storage {declared.name} is not active on {node}")

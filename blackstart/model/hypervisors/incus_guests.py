@@ -75,7 +75,7 @@ def instance_cli_arguments(guest: GuestId) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _CommandTemplate:
+class _IncusCommandTemplate:
     """A shell command template in which ``{id}`` expands to an instance's name and project."""
 
     text: str
@@ -94,21 +94,21 @@ def _build_incus_tool(kind: Kind) -> GuestCliTool:
         name="incus",
         kind=kind,
         noun="instance",
-        start=_CommandTemplate(f"{INCUS_CLI} start {{id}}"),
-        stop=_CommandTemplate(f"{INCUS_CLI} stop --force {{id}}"),
+        start=_IncusCommandTemplate(f"{INCUS_CLI} start {{id}}"),
+        stop=_IncusCommandTemplate(f"{INCUS_CLI} stop --force {{id}}"),
         # A running instance may report itself as ready.
-        status=_CommandTemplate(
+        status=_IncusCommandTemplate(
             f"LC_ALL=C {INCUS_CLI} info {{id}} | sed -n 's/: READY$/: RUNNING/; /^Status: /p'"
         ),
         running="Status: RUNNING",
         stopped="Status: STOPPED",
-        has_card=_CommandTemplate(_HAS_CARD),
-        card_is_known=_CommandTemplate(f"{_LIST} json | grep -qi 'hwaddr\":\"{{mac}}'"),
+        has_card=_IncusCommandTemplate(_HAS_CARD),
+        card_is_known=_IncusCommandTemplate(f"{_LIST} json | grep -qi 'hwaddr\":\"{{mac}}'"),
         # Query again: Incus may still have been starting during the search for the MAC.
-        knows_cards=_CommandTemplate(
+        knows_cards=_IncusCommandTemplate(
             f'all=$({_LIST} json) && ! echo "$all" | grep -qi \'hwaddr":"{{mac}}\''
         ),
-        console=_CommandTemplate("incus console {id}"),
+        console=_IncusCommandTemplate("incus console {id}"),
         setting=(INCUS_AUTOSTART_KEY, "false", "true"),
         agent="on Incus, incus-agent instead",
         make_persistent="make it persistent (incus config set NAME --property ephemeral=false)",
@@ -241,7 +241,7 @@ def is_true(setting: str) -> bool:
     return setting.lower() in ("true", "1", "yes", "on")
 
 
-class StoragePool(Record):
+class IncusStoragePool(Record):
     """An Incus storage pool; ``directory`` is its source if its driver is ``dir``."""
 
     name: str
@@ -250,7 +250,7 @@ class StoragePool(Record):
     directory: str = ""
 
 
-class ManagedNetwork(Record):
+class IncusManagedNetwork(Record):
     """A network that Incus manages. ``parent`` is the host's interface that it is built on."""
 
     name: str
@@ -260,7 +260,7 @@ class ManagedNetwork(Record):
     parent: str = ""
 
 
-class IncusUnit(Record):
+class IncusSystemdUnit(Record):
     """One of Incus's systemd units: its ``UnitFileState``, and whether a boot starts it."""
 
     name: str
@@ -280,10 +280,10 @@ class IncusFacts(Record):
     """
 
     instances: Observed[tuple[IncusInstance, ...]]
-    pools: Observed[tuple[StoragePool, ...]]
-    networks: Observed[tuple[ManagedNetwork, ...]]
+    pools: Observed[tuple[IncusStoragePool, ...]]
+    networks: Observed[tuple[IncusManagedNetwork, ...]]
     interfaces: Observed[tuple[str, ...]]
     paths: Observed[dict[str, bool | None]]
-    units: Observed[tuple[IncusUnit, ...]]
+    units: Observed[tuple[IncusSystemdUnit, ...]]
     listens: Observed[bool]
     dumped_at: Observed[float]

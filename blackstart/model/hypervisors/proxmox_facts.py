@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.results.cause import Cause, offline_node_cause
+from blackstart.model.results.cause import FindingRootCause, offline_node_cause
 from blackstart.model.snapshots.precondition_facts import HaManagerState
 from blackstart.model.values.observed import Observed, Record, stored_keys
 
@@ -17,7 +17,7 @@ VOTING_QDEVICE_STATES = ("", "Connected")
 """The states in which a quorum device provides its vote."""
 
 
-class StorageDefinition(Record):
+class ProxmoxStorageConfig(Record):
     """A storage as ``storage.cfg`` defines it; empty ``nodes`` means every node.
 
     ``mountpoint`` is the directory that must be mounted before the storage is used
@@ -43,7 +43,7 @@ class StorageDefinition(Record):
         return not self.content or not _OPENED.isdisjoint(self.content)
 
 
-class StorageState(Record):
+class ProxmoxStorageState(Record):
     """The current state of a storage on one node; all sizes are 0 if the node cannot use it.
 
     ``active`` is ``None`` if it is unknown: the node did not answer, and the server of this network
@@ -65,7 +65,7 @@ class StorageState(Record):
         return self.used / self.total if self.total else 0.0
 
 
-class Volume(Record):
+class ProxmoxVolume(Record):
     """A volume in a storage; ``verified`` is the backup server's result, ``ok`` or ``failed``.
 
     ``size`` is in bytes, as the storage lists it.
@@ -94,7 +94,7 @@ class NodeCertificate(Record):
     expires_at: float | None
 
 
-class NodeService(Record):
+class ProxmoxNodeService(Record):
     """A systemd unit of a node: ``enabled`` is its state for the next boot, ``active`` its state
     now.
     """
@@ -111,7 +111,7 @@ class ZfsPool(Record):
     health: str
 
 
-class ThinPool(Record):
+class LvmThinPool(Record):
     """An LVM thin pool, with the used fractions of its data and metadata."""
 
     name: str
@@ -130,7 +130,7 @@ class ReplicationJob(Record):
     target: str = ""
 
 
-class ResourceMapping(Record):
+class ProxmoxResourceMapping(Record):
     """A resource mapping on one node, with the ``problems`` that Proxmox VE reports for it.
 
     ``nodes`` are the other nodes that have the mapping.
@@ -152,7 +152,7 @@ class HypervisorFacts(Record):
         zfs_pools="pools",
     )
 
-    storages: Observed[tuple[StorageState, ...]]
+    storages: Observed[tuple[ProxmoxStorageState, ...]]
     """The state of each storage on this node."""
     memory: Observed[NodeMemory]
     """The node's memory."""
@@ -160,15 +160,15 @@ class HypervisorFacts(Record):
     """The node's certificate files."""
     clock_ahead_s: Observed[float]
     """Seconds by which the node's clock is ahead of the local one."""
-    services: Observed[tuple[NodeService, ...]]
+    services: Observed[tuple[ProxmoxNodeService, ...]]
     """The node's systemd units."""
     zfs_pools: Observed[tuple[ZfsPool, ...]]
     """The node's ZFS pools."""
-    thin_pools: Observed[tuple[ThinPool, ...]]
+    thin_pools: Observed[tuple[LvmThinPool, ...]]
     """The node's LVM thin pools."""
     replication: Observed[tuple[ReplicationJob, ...]]
     """The replication jobs of which this node is the source."""
-    mapped_devices: Observed[dict[str, tuple[ResourceMapping, ...]]]
+    mapped_devices: Observed[dict[str, tuple[ProxmoxResourceMapping, ...]]]
     """Mapped devices by kind (``pci``, ``usb``, ``dir``); only kinds that a guest uses."""
     etc_hosts_names: Observed[tuple[str, ...]]
     """The names in the node's ``/etc/hosts``; read only if a storage gives its server by name."""
@@ -198,7 +198,7 @@ class ProxmoxGuest(Record):
         return f"{'vm' if self.kind == 'qemu' else 'ct'}:{self.vmid}"
 
 
-class PendingChange(Record):
+class PendingGuestConfigChange(Record):
     """What the next start of a guest would change; ``None`` means no entry."""
 
     key: str
@@ -210,7 +210,7 @@ class GuestNextStartConfig(Record):
     """The configuration of a guest's next start (pending changes applied), and what is pending."""
 
     config: Observed[dict[str, str]]
-    pending: Observed[tuple[PendingChange, ...]]
+    pending: Observed[tuple[PendingGuestConfigChange, ...]]
     start_error: Observed[str] | None = None
     """For a guest that is off: the error of its last start, or empty if that succeeded."""
 
@@ -287,9 +287,9 @@ class ProxmoxFacts(Record):
     """Every guest of the cluster, declared or not."""
     next_start_configs: dict[str, GuestNextStartConfig]
     """The configuration of each guest's next start, by ``ProxmoxGuest.path`` (``qemu/100``)."""
-    storages: Observed[tuple[StorageDefinition, ...]]
+    storages: Observed[tuple[ProxmoxStorageConfig, ...]]
     """The storages, as ``storage.cfg`` defines them."""
-    volumes_by_storage: dict[str, Observed[tuple[Volume, ...]]]
+    volumes_by_storage: dict[str, Observed[tuple[ProxmoxVolume, ...]]]
     """The volumes in each active storage, by ``NODE/STORAGE``."""
     online: Observed[dict[str, bool]]
     """Whether each node is up."""
@@ -319,7 +319,7 @@ _KEYED = ("hypervisors", "next_start_configs", "volumes_by_storage", "token_priv
 
 
 def unknown_proxmox_facts(
-    who: str, taken_at: float, source: str, error: str, because: Cause | None = None
+    who: str, taken_at: float, source: str, error: str, because: FindingRootCause | None = None
 ) -> ProxmoxFacts:
     """Return the facts of a cluster that could not be read, each with this source and error."""
     facts: dict[str, Any] = {

@@ -15,8 +15,8 @@ from typing import Literal
 from pydantic import Field
 
 from blackstart.model.hypervisors.guest_network import NicAddressConfig
-from blackstart.model.network.dhcp_facts import AddressRange
-from blackstart.model.results.cause import Cause
+from blackstart.model.network.dhcp_facts import DhcpAddressRange
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.values.observed import Record
 
 Column = Literal[
@@ -29,7 +29,7 @@ COLUMNS: tuple[Column, ...] = (
 )
 
 
-class AddressAssignment(Enum):
+class AddressAssignmentMode(Enum):
     """What assigns an address to a guest's NIC, where the checks need to know."""
 
     RESERVED_IP = auto()
@@ -42,7 +42,7 @@ class AddressAssignment(Enum):
     """A host entry or lease on a DHCP server other than MAAS's."""
 
 
-class AddressCell(Record):
+class AddressTableCell(Record):
     """One cell of the address table: what one source, such as DNS or DHCP, has for one guest.
 
     - ``says``: the addresses, or in the column ``reverse`` the DNS names.
@@ -56,10 +56,10 @@ class AddressCell(Record):
     says: tuple[str, ...] = ()
     agrees: bool | None = None
     note: str = ""
-    binding: AddressAssignment | None = Field(default=None, exclude=True)
+    binding: AddressAssignmentMode | None = Field(default=None, exclude=True)
     source: str
     error: str | None = None
-    because: Cause | None = Field(default=None, exclude=True)
+    because: FindingRootCause | None = Field(default=None, exclude=True)
 
 
 class GuestAddressRow(Record):
@@ -69,9 +69,9 @@ class GuestAddressRow(Record):
     mac: str
     declared: str
     configured: NicAddressConfig | None
-    cells: tuple[AddressCell, ...]
+    cells: tuple[AddressTableCell, ...]
 
-    def of(self, column: Column) -> tuple[AddressCell, ...]:
+    def of(self, column: Column) -> tuple[AddressTableCell, ...]:
         """Return the cells in one column."""
         return tuple(cell for cell in self.cells if cell.column == column)
 
@@ -79,7 +79,7 @@ class GuestAddressRow(Record):
 class DhcpRangeWithSource(Record):
     """A dynamic DHCP range and the source that it was read from."""
 
-    range: AddressRange
+    range: DhcpAddressRange
     source: str
 
 
@@ -112,7 +112,7 @@ class SingleDhcpWaiver(Record):
     over: bool
 
 
-class AddressBook(Record):
+class IpAddressTable(Record):
     """The address book of a site: a row for each guest, and site-wide DHCP data.
 
     Attributes:
@@ -134,7 +134,7 @@ class AddressBook(Record):
     holders: tuple[UndeclaredAddressHolder, ...]
     served: tuple[DhcpServedNetwork, ...]
     unread: dict[Topic, tuple[str, ...]]
-    causes: dict[str, Cause] = Field(default={}, exclude=True)
+    causes: dict[str, FindingRootCause] = Field(default={}, exclude=True)
     one_server: SingleDhcpWaiver | None = None
     networks: dict[str, bool] | None = None
     servers: tuple[str, ...] = ()

@@ -9,13 +9,13 @@ from typing import Literal
 from pydantic import Field
 
 from blackstart.model.network.address_book import (
-    AddressAssignment,
-    AddressBook,
-    AddressCell,
+    AddressAssignmentMode,
+    AddressTableCell,
     GuestAddressRow,
+    IpAddressTable,
     Topic,
 )
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Record
@@ -55,7 +55,7 @@ class UnprovenAddressCheck(Record):
     kind: FindingKind
     subject: str
     text: str
-    because: Cause | None = Field(default=None, exclude=True)
+    because: FindingRootCause | None = Field(default=None, exclude=True)
 
 
 class AddressCheckResults(Record):
@@ -76,7 +76,7 @@ class AddressCheckResults(Record):
         return Verdict.UNPROVEN if self.gaps else Verdict.PASS
 
 
-def evaluate_address_book(book: AddressBook) -> AddressCheckResults:
+def evaluate_address_book(book: IpAddressTable) -> AddressCheckResults:
     """Evaluate an address book. One without rows is unproven, not a pass."""
     found: list[AddressFinding | UnprovenAddressCheck | WaivedAddressFinding] = []
     for row in book.rows:
@@ -100,13 +100,13 @@ def evaluate_address_book(book: AddressBook) -> AddressCheckResults:
     )
 
 
-def _cell_label(cell: AddressCell) -> str:
+def _cell_label(cell: AddressTableCell) -> str:
     note = f" ({cell.note})" if cell.note else ""
     return f"{cell.column}{note}"
 
 
 def _unreadable_cell_gap(
-    kind: FindingKind, row: GuestAddressRow, cell: AddressCell
+    kind: FindingKind, row: GuestAddressRow, cell: AddressTableCell
 ) -> UnprovenAddressCheck:
     text = f"{row.guest}: '{_cell_label(cell)}' could not be read: {cell.error} ({cell.source})"
     return UnprovenAddressCheck(kind=kind, subject=row.guest, text=text, because=cell.because)
@@ -131,7 +131,7 @@ def _find_disagreeing_sources(
 
 
 def _check_address_is_fixed(
-    book: AddressBook, row: GuestAddressRow
+    book: IpAddressTable, row: GuestAddressRow
 ) -> Iterator[AddressFinding | UnprovenAddressCheck]:
     """Yield a finding if the guest's IPv4 address could change when the DHCP server restarts.
 
@@ -144,8 +144,10 @@ def _check_address_is_fixed(
         return
     reserved = [cell for cell in row.of("reserved") if cell.agrees]
     entries = [cell for cell in row.of("host entry") if cell.agrees]
-    lasting = [cell for cell in entries if cell.binding is not AddressAssignment.DYNAMIC_HOST_ENTRY]
-    if any(cell.binding is AddressAssignment.OTHER_SERVER for cell in lasting):
+    lasting = [
+        cell for cell in entries if cell.binding is not AddressAssignmentMode.DYNAMIC_HOST_ENTRY
+    ]
+    if any(cell.binding is AddressAssignmentMode.OTHER_SERVER for cell in lasting):
         return
     # A reservation released in MAAS stays in dhcpd.conf until MAAS writes that file again.
     released = book.maas and not any(cell.error for cell in row.of("reserved"))
@@ -164,7 +166,7 @@ def _check_address_is_fixed(
     keepers = (*row.of("reserved"), *row.of("host entry"))
     gaps = [_unreadable_cell_gap("moves", row, cell) for cell in keepers if cell.error is not None]
     weak = [*entries, *(cell for cell in row.of("leased") if cell.agrees)]
-    leases = [cell for cell in weak if cell.binding is AddressAssignment.OTHER_SERVER]
+    leases = [cell for cell in weak if cell.binding is AddressAssignmentMode.OTHER_SERVER]
     if mode == "inside" and not weak and row.guest in book.servers:
         return  # a DHCP server needs an address before it starts, so it cannot be its own client
     if leases:
@@ -197,7 +199,7 @@ _NOT_APPLICABLE_HINT = (
 )
 
 
-def _explain_missing_reservation(book: AddressBook) -> str:
+def _explain_missing_reservation(book: IpAddressTable) -> str:
     """Explain why no reservation for an address is known on a site without MAAS."""
     if book.asked:
         return f"the DHCP server on {' and '.join(book.asked)} does not reserve the address"
@@ -226,7 +228,7 @@ def _check_dhcp_assigns_other_address(row: GuestAddressRow) -> Iterator[Unproven
     if any(cell.agrees for cell in row.of("seen")):
         return  # the guest sets the declared address itself, since DHCP assigns another
     for cell in row.of("host entry"):
-        if cell.binding is AddressAssignment.MAAS_HOST_ENTRY and any(
+        if cell.binding is AddressAssignmentMode.MAAS_HOST_ENTRY and any(
             family(says) == 4 for says in cell.says
         ):
             given = ", ".join(cell.says)
@@ -236,11 +238,12 @@ def _check_dhcp_assigns_other_address(row: GuestAddressRow) -> Iterator[Unproven
 
 
 def _check_reservation_is_served(
-    book: AddressBook, row: GuestAddressRow, reserved: list[AddressCell]
+    book: IpAddressTable, row: GuestAddressRow, reserved: list[AddressTableCell]
 ) -> Iterator[AddressFinding | UnprovenAddressCheck]:
     """Yield a finding if MAAS has a reservation but its DHCP server has no matching host entry."""
     if any(
-        cell.binding is not AddressAssignment.DYNAMIC_HOST_ENTRY for cell in row.of("host entry")
+        cell.binding is not AddressAssignmentMode.DYNAMIC_HOST_ENTRY
+        for cell in row.of("host entry")
     ):
         return
     network = book.network_of(row.declared)
@@ -259,7 +262,7 @@ def _check_reservation_is_served(
 
 
 def _address_will_change_finding(
-    book: AddressBook, row: GuestAddressRow, weak: list[AddressCell]
+    book: IpAddressTable, row: GuestAddressRow, weak: list[AddressTableCell]
 ) -> AddressFinding:
     if not weak:
         why = f"nothing reserves {row.declared} for {row.mac}"
@@ -276,7 +279,7 @@ def _address_will_change_finding(
     )
 
 
-def _describe_reservation_steps(book: AddressBook, row: GuestAddressRow) -> str:
+def _describe_reservation_steps(book: IpAddressTable, row: GuestAddressRow) -> str:
     """Return the steps to reserve the address in MAAS, first removing what MAAS would reject."""
     steps = []
     if book.networks is not None and book.network_of(row.declared) is None:
@@ -288,7 +291,7 @@ def _describe_reservation_steps(book: AddressBook, row: GuestAddressRow) -> str:
             continue
         if cell.says != (row.declared,):
             # MAAS allows one reserved IP for a MAC in each subnet.
-            if cell.agrees is False and cell.binding is AddressAssignment.RESERVED_IP:
+            if cell.agrees is False and cell.binding is AddressAssignmentMode.RESERVED_IP:
                 steps.append(f"delete the reserved IP {', '.join(cell.says)} of this MAC")
         elif cell.agrees is None:
             steps.append(
@@ -301,7 +304,7 @@ def _describe_reservation_steps(book: AddressBook, row: GuestAddressRow) -> str:
 
 
 def _check_guest_outside_dynamic_ranges(
-    book: AddressBook, row: GuestAddressRow
+    book: IpAddressTable, row: GuestAddressRow
 ) -> Iterator[AddressFinding]:
     """Yield a finding if the address is in a dynamic range: dhcpd may give it to another client."""
     inside = _describe_ranges_containing(book, row.declared)
@@ -311,7 +314,7 @@ def _check_guest_outside_dynamic_ranges(
         yield AddressFinding(kind="in a range", subject=row.guest, text=text, fix=fix)
 
 
-def _describe_ranges_containing(book: AddressBook, address: str) -> str:
+def _describe_ranges_containing(book: IpAddressTable, address: str) -> str:
     """Describe the dynamic ranges that contain an address, and their sources; empty if none."""
     found: dict[str, dict[str, None]] = {}
     for item in book.ranges:
@@ -322,7 +325,7 @@ def _describe_ranges_containing(book: AddressBook, address: str) -> str:
 
 
 def _check_others_outside_dynamic_ranges(
-    book: AddressBook,
+    book: IpAddressTable,
 ) -> Iterator[AddressFinding | UnprovenAddressCheck]:
     for address, what in book.others.items():
         if any(row.declared == address for row in book.rows):
@@ -334,7 +337,7 @@ def _check_others_outside_dynamic_ranges(
     yield from _unreadable_topic_gaps(book, "ranges", "in a range", "the dynamic ranges")
 
 
-def _find_orphaned_records(book: AddressBook) -> Iterator[AddressFinding | UnprovenAddressCheck]:
+def _find_orphaned_records(book: IpAddressTable) -> Iterator[AddressFinding | UnprovenAddressCheck]:
     for item in book.holders:
         text = (
             f"{item.address} has a {item.kind} for {item.who} ({item.source}), "
@@ -346,7 +349,7 @@ def _find_orphaned_records(book: AddressBook) -> Iterator[AddressFinding | Unpro
 
 
 def _check_dhcp_redundancy(
-    book: AddressBook,
+    book: IpAddressTable,
 ) -> Iterator[AddressFinding | UnprovenAddressCheck | WaivedAddressFinding]:
     """Report a network with only one DHCP server, once per site and preferring an IPv4 network."""
     alone = [item for item in book.served if len(item.servers) < 2]
@@ -379,7 +382,7 @@ def _check_dhcp_redundancy(
 
 
 def _unreadable_topic_gaps(
-    book: AddressBook, topic: Topic, kind: FindingKind, what: str
+    book: IpAddressTable, topic: Topic, kind: FindingKind, what: str
 ) -> Iterator[UnprovenAddressCheck]:
     for why in book.unread.get(topic, ()):
         text, because = f"{what} could not be read: {why}", book.causes.get(why)

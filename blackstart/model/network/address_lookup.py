@@ -9,8 +9,8 @@ from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hypervisors.guest_ids import find_declared_guest
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.model.network.address_map import (
-    AddressEntry,
-    AddressEvidence,
+    AddressEvidenceKind,
+    MachineAddressEntry,
     address_map,
     configured_addresses,
     parse_ip_address,
@@ -76,7 +76,7 @@ def cluster_address_owners(
     """Map each known address to the cluster nodes and guests that have it."""
     votes = proxmox.votes.value
     entries = [
-        AddressEntry(link, member, AddressEvidence.REPORTED)
+        MachineAddressEntry(link, member, AddressEvidenceKind.REPORTED)
         for member, links in (votes.links if votes else {}).items()
         for link in links
     ]
@@ -86,7 +86,8 @@ def cluster_address_owners(
         name = find_declared_guest(inventory, row.node, row.vmid) or row.path
         addresses = configured_addresses("lxc" if row.kind == "lxc" else "qemu", config)
         entries += (
-            AddressEntry(address, name, AddressEvidence.CONFIGURED) for address in addresses
+            MachineAddressEntry(address, name, AddressEvidenceKind.CONFIGURED)
+            for address in addresses
         )
     machines = address_map(inventory, facts).extended(entries)
     outside = inventory.nodes.keys() - (votes.nodes if votes else ())

@@ -25,7 +25,7 @@ _VRRP_MACS = ("00:00:5e:00:01:", "00:00:5e:00:02:")
 _MAX_CLIENTS = 3
 
 
-class AddressEvidence(IntEnum):
+class AddressEvidenceKind(IntEnum):
     """The evidence that a machine has an address. The lowest value takes precedence."""
 
     DECLARED = 1
@@ -43,12 +43,12 @@ class ServerRole(StrEnum):
     GATEWAY = "gateway"
 
 
-class AddressEntry(NamedTuple):
+class MachineAddressEntry(NamedTuple):
     """An address or name of a machine."""
 
     alias: str
     machine: str
-    source: AddressEvidence
+    source: AddressEvidenceKind
 
 
 def parse_ip_address(text: str) -> Ip | None:
@@ -62,7 +62,7 @@ def _normalise(alias: str) -> str:
     return str(parse_ip_address(alias) or alias.rstrip(".").lower())
 
 
-class AddressMap:
+class MachineAddressIndex:
     """Finds the node or guest that has an address or name.
 
     ``nodes`` has the node of each guest, and ``networks`` the resolvers and gateways of each host.
@@ -70,19 +70,19 @@ class AddressMap:
 
     def __init__(
         self,
-        entries: Iterable[AddressEntry],
+        entries: Iterable[MachineAddressEntry],
         nodes: Mapping[str, str] | None = None,
         networks: Mapping[str, HostNetwork] | None = None,
     ) -> None:
         self._entries = sorted(entries, key=lambda entry: entry.source)
         self.nodes, self._networks = nodes or {}, networks or {}
         self._owners: dict[str, dict[str, None]] = {}
-        self._sources: dict[str, AddressEvidence] = {}
+        self._sources: dict[str, AddressEvidenceKind] = {}
         self._aliases: dict[str, set[str]] = {}
         for alias, machine, source in self._entries:
             key, address = _normalise(alias), parse_ip_address(alias)
             is_own_loopback = (
-                address and address.is_loopback and source is not AddressEvidence.DECLARED
+                address and address.is_loopback and source is not AddressEvidenceKind.DECLARED
             )
             if is_own_loopback or (address and address.is_unspecified):
                 continue
@@ -91,11 +91,11 @@ class AddressMap:
                 self._aliases.setdefault(machine, set()).add(key)
 
     def extended(
-        self, entries: Iterable[AddressEntry], nodes: Mapping[str, str] | None = None
-    ) -> AddressMap:
+        self, entries: Iterable[MachineAddressEntry], nodes: Mapping[str, str] | None = None
+    ) -> MachineAddressIndex:
         """Return a map with further entries and guests."""
         nodes = {**(nodes or {}), **self.nodes}
-        return AddressMap((*self._entries, *entries), nodes, self._networks)
+        return MachineAddressIndex((*self._entries, *entries), nodes, self._networks)
 
     def owners(self, alias: str) -> tuple[str, ...]:
         """Return all machines that may have an address, such as the holders of a floating one."""
@@ -107,11 +107,11 @@ class AddressMap:
         The address of a private bridge is known only for a ``client`` on the same node.
         """
         owners = self.owners(alias)
-        if self.source_of(alias) is AddressEvidence.INTERNAL:
+        if self.source_of(alias) is AddressEvidenceKind.INTERNAL:
             return next((name for name in (client, self.node_of(client)) if name in owners), None)
         return owners[0] if len(owners) == 1 else None
 
-    def source_of(self, alias: str) -> AddressEvidence | None:
+    def source_of(self, alias: str) -> AddressEvidenceKind | None:
         """Return the best evidence for the owner of an address or name."""
         return self._sources.get(_normalise(alias))
 
@@ -160,7 +160,7 @@ class AddressMap:
                     yield f"{machine} is a {role} of {join_first(clients, _MAX_CLIENTS)}"
 
 
-def address_map(inventory: Inventory, facts: SiteFacts | None = None) -> AddressMap:
+def address_map(inventory: Inventory, facts: SiteFacts | None = None) -> MachineAddressIndex:
     """Return the map from the inventory, its census and, if given, a snapshot.
 
     Example: ``address_map(inventory, facts).machine_at("192.0.2.53")`` returns ``"pihole"``.
@@ -169,7 +169,9 @@ def address_map(inventory: Inventory, facts: SiteFacts | None = None) -> Address
 
 
 @cache_last_call
-def _build_map(inventory: Inventory, network: SiteNetwork, facts: SiteFacts | None) -> AddressMap:
+def _build_map(
+    inventory: Inventory, network: SiteNetwork, facts: SiteFacts | None
+) -> MachineAddressIndex:
     guests = dict(network.guests)
     for name, guest in inventory.guests.items():
         nics = guests.get(name, GuestNics())
@@ -183,57 +185,67 @@ def _build_map(inventory: Inventory, network: SiteNetwork, facts: SiteFacts | No
     for name, host in facts.hosts.items() if facts is not None else ():
         for interface, addresses in (host.addresses.value or {}).items():
             entries += interface_entries(name, dict.fromkeys(addresses, interface))
-    machines = AddressMap(entries, {name: own.node for name, own in guests.items()}, network.hosts)
+    machines = MachineAddressIndex(
+        entries, {name: own.node for name, own in guests.items()}, network.hosts
+    )
     return machines.extended(
-        AddressEntry(name, owner, AddressEvidence.CONFIGURED)
+        MachineAddressEntry(name, owner, AddressEvidenceKind.CONFIGURED)
         for name, record in (inventory.dns.names if inventory.dns else {}).items()
         for address in record.addresses
         for owner in machines.owners(str(address))
     )
 
 
-def _declared_entries(inventory: Inventory) -> Iterator[AddressEntry]:
+def _declared_entries(inventory: Inventory) -> Iterator[MachineAddressEntry]:
     for name, machine in (inventory.nodes | inventory.guests).items():
         guest = inventory.guests.get(name)
         is_declared = guest is None or (guest.running and not is_undeclared(guest))
-        source = AddressEvidence.DECLARED if is_declared else AddressEvidence.CONFIGURED
+        source = AddressEvidenceKind.DECLARED if is_declared else AddressEvidenceKind.CONFIGURED
         names = (name, f"{name}.{inventory.domain}", *(guest.names if guest else ()))
-        yield from (AddressEntry(alias, name, source) for alias in (str(machine.address), *names))
+        yield from (
+            MachineAddressEntry(alias, name, source) for alias in (str(machine.address), *names)
+        )
     for virtual in inventory.virtual_addresses.values():
         for name in virtual.held_by:
-            yield AddressEntry(str(virtual.address), name, AddressEvidence.DECLARED)
+            yield MachineAddressEntry(str(virtual.address), name, AddressEvidenceKind.DECLARED)
     for server in inventory.dns.servers.values() if inventory.dns else ():
         if server.host:
-            yield AddressEntry(str(server.address), server.host, AddressEvidence.CONFIGURED)
+            yield MachineAddressEntry(
+                str(server.address), server.host, AddressEvidenceKind.CONFIGURED
+            )
 
 
-def interface_entries(machine: str, interfaces: Mapping[str, str]) -> Iterator[AddressEntry]:
+def interface_entries(machine: str, interfaces: Mapping[str, str]) -> Iterator[MachineAddressEntry]:
     """Yield the entries for a machine's own addresses, given the interface of each."""
     for address, interface in interfaces.items():
         source = (
-            AddressEvidence.INTERNAL
+            AddressEvidenceKind.INTERNAL
             if _INTERNAL_INTERFACE.match(interface)
-            else AddressEvidence.REPORTED
+            else AddressEvidenceKind.REPORTED
         )
-        yield AddressEntry(address, machine, source)
+        yield MachineAddressEntry(address, machine, source)
 
 
 def observed_entries(
     hosts: Mapping[str, HostNetwork], guests: Mapping[str, GuestNics]
-) -> Iterator[AddressEntry]:
+) -> Iterator[MachineAddressEntry]:
     """Yield the addresses that hosts and hypervisors report. This needs no inventory."""
     for name, nics in guests.items():
         yield from (
-            AddressEntry(address, name, AddressEvidence.REPORTED) for address in nics.reported
+            MachineAddressEntry(address, name, AddressEvidenceKind.REPORTED)
+            for address in nics.reported
         )
         yield from (
-            AddressEntry(address, name, AddressEvidence.CONFIGURED) for address in nics.configured
+            MachineAddressEntry(address, name, AddressEvidenceKind.CONFIGURED)
+            for address in nics.configured
         )
         yield from (
-            AddressEntry(address, name, AddressEvidence.INTERNAL) for address in nics.internal
+            MachineAddressEntry(address, name, AddressEvidenceKind.INTERNAL)
+            for address in nics.internal
         )
         yield from (
-            AddressEntry(address, name, AddressEvidence.NEIGHBOUR) for address in nics.answered
+            MachineAddressEntry(address, name, AddressEvidenceKind.NEIGHBOUR)
+            for address in nics.answered
         )
     by_mac = {mac: name for name, nics in guests.items() for mac in nics.macs}
     for host, network in hosts.items():
@@ -242,7 +254,7 @@ def observed_entries(
         yield from interface_entries(host, network.addresses)
         for address, mac in network.neighbours.items():
             if mac in by_mac and not mac.startswith(_VRRP_MACS):
-                yield AddressEntry(address, by_mac[mac], AddressEvidence.NEIGHBOUR)
+                yield MachineAddressEntry(address, by_mac[mac], AddressEvidenceKind.NEIGHBOUR)
 
 
 def _macs_behind_ports(

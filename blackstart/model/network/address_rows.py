@@ -14,20 +14,20 @@ from blackstart.model.hypervisors.guest_network import (
     nic_address_config,
 )
 from blackstart.model.network.address_book import (
-    AddressAssignment,
-    AddressBook,
-    AddressCell,
+    AddressAssignmentMode,
+    AddressTableCell,
     Column,
     DhcpRangeWithSource,
     DhcpServedNetwork,
     GuestAddressRow,
+    IpAddressTable,
     SingleDhcpWaiver,
     Topic,
     UndeclaredAddressHolder,
 )
-from blackstart.model.network.dhcp_facts import AddressRange, DhcpFacts, DhcpHostEntry
-from blackstart.model.network.maas_facts import DnsRecord, MaasFacts, Reservation
-from blackstart.model.results.cause import Cause
+from blackstart.model.network.dhcp_facts import DhcpAddressRange, DhcpFacts, DhcpHostEntry
+from blackstart.model.network.maas_facts import DnsRecord, MaasFacts, MaasIpReservation
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.inventory import Guest, Inventory
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.ip_addresses import family, same_family_addresses
@@ -56,17 +56,19 @@ def reported_addresses(facts: SiteFacts, name: str, mac: str) -> tuple[str, ...]
 
 def unread_cell(
     column: Column, seen: Observed[Any] | None, source: str, note: str = ""
-) -> AddressCell:
+) -> AddressTableCell:
     """Return the cell for an unreadable source; ``source`` is used if ``seen`` is None."""
     if seen is None:
-        return AddressCell(column=column, source=source, error=NOT_READ, note=note)
+        return AddressTableCell(column=column, source=source, error=NOT_READ, note=note)
     error, because = seen.error or NOT_READ, seen.because
-    return AddressCell(column=column, source=seen.source, error=error, note=note, because=because)
+    return AddressTableCell(
+        column=column, source=seen.source, error=error, note=note, because=because
+    )
 
 
 def reservation_cells(
     inventory: Inventory, facts: SiteFacts, guest: Guest
-) -> Iterator[AddressCell]:
+) -> Iterator[AddressTableCell]:
     """Yield cells for MAAS's reservations that have the guest's MAC address or its IP address."""
     if inventory.maas is None:
         return
@@ -86,12 +88,14 @@ def reservation_cells(
         if ours and _is_additional_address(item.ip, guest, kept):
             agrees = None
         note = item.kind if ours or item.mac is None else f"{item.kind} for {item.mac}"
-        yield AddressCell(
+        yield AddressTableCell(
             column="reserved",
             says=(item.ip,),
             agrees=agrees,
             note=note,
-            binding=AddressAssignment.RESERVED_IP if ours and item.kind == "reservedip" else None,
+            binding=AddressAssignmentMode.RESERVED_IP
+            if ours and item.kind == "reservedip"
+            else None,
             source=item.source,
         )
 
@@ -115,12 +119,12 @@ def dhcp_server_cells(
     name: str,
     guest: Guest,
     settings: NicAddressConfig | None,
-) -> Iterator[AddressCell]:
+) -> Iterator[AddressTableCell]:
     """Yield cells for the DHCP servers' host entries and leases that concern a guest."""
     for other in non_maas_dhcp_servers(inventory):
         if other in facts.dhcp:
             yield from _host_entry_cells(
-                facts.dhcp[other], guest, f"on {other}", AddressAssignment.OTHER_SERVER
+                facts.dhcp[other], guest, f"on {other}", AddressAssignmentMode.OTHER_SERVER
             )
             yield from _lease_cells(facts.dhcp[other], facts, name, guest, f"on {other}")
     if inventory.maas is None:
@@ -135,7 +139,7 @@ def dhcp_server_cells(
     dhcp = settings is not None and settings.mode == "dhcp"
     linked = () if dhcp else _maas_addresses_of_nic(facts, guest)
     yield from _host_entry_cells(
-        server, guest, "dhcpd.conf", AddressAssignment.MAAS_HOST_ENTRY, linked
+        server, guest, "dhcpd.conf", AddressAssignmentMode.MAAS_HOST_ENTRY, linked
     )
     yield from _lease_cells(server, facts, name, guest)
 
@@ -153,13 +157,13 @@ def _host_entry_cells(
     server: DhcpFacts,
     guest: Guest,
     where: str,
-    configured: AddressAssignment,
+    configured: AddressAssignmentMode,
     linked: Collection[str] = (),
-) -> Iterator[AddressCell]:
+) -> Iterator[AddressTableCell]:
     recorded = {entry.name: entry for entry in server.lease_file_host_entries.value or ()}
     for seen, usual, binding in (
         (server.configured_host_entries, where, configured),
-        (server.lease_file_host_entries, "dynamic", AddressAssignment.DYNAMIC_HOST_ENTRY),
+        (server.lease_file_host_entries, "dynamic", AddressAssignmentMode.DYNAMIC_HOST_ENTRY),
     ):
         kept = {
             address
@@ -186,7 +190,7 @@ def _host_entry_cells(
             is_deleted = is_overridden and recorded[entry.name].deleted
             if is_deleted:
                 note, agrees = f"{usual}, deleted in the lease file", False
-            yield AddressCell(
+            yield AddressTableCell(
                 column="host entry",
                 says=entry.addresses,
                 agrees=agrees,
@@ -220,7 +224,7 @@ def _would_get_declared_address(server: DhcpFacts, guest: Guest) -> bool:
 
 def _lease_cells(
     server: DhcpFacts, facts: SiteFacts, name: str, guest: Guest, where: str = ""
-) -> Iterator[AddressCell]:
+) -> Iterator[AddressTableCell]:
     seen = server.leases
     if seen.value is None:
         yield unread_cell("leased", seen, "dhcpd")
@@ -246,12 +250,12 @@ def _lease_cells(
                 None,
                 "this lease will expire; a DHCP host entry has the declared address",
             )
-        yield AddressCell(
+        yield AddressTableCell(
             column="leased",
             says=(lease.address,),
             agrees=agrees,
             note=note,
-            binding=AddressAssignment.OTHER_SERVER if where and ours else None,
+            binding=AddressAssignmentMode.OTHER_SERVER if where and ours else None,
             source=seen.source,
         )
 
@@ -298,7 +302,7 @@ def _configured_nic_settings(
 
 def _hypervisor_config_cells(
     inventory: Inventory, settings: Observed[NicAddressConfig], name: str, guest: Guest
-) -> Iterator[AddressCell]:
+) -> Iterator[AddressTableCell]:
     """Yield the cell for the hypervisor's configuration, if the inventory declares a hypervisor."""
     found = settings.value
     if found is None:
@@ -311,12 +315,12 @@ def _hypervisor_config_cells(
         agrees: bool | None = found.address == str(guest.address)
     else:
         says, agrees = (found.mode,), (False if found.mode == "no such card" else None)
-    yield AddressCell(column="configured", says=says, agrees=agrees, source=source)
+    yield AddressTableCell(column="configured", says=says, agrees=agrees, source=source)
 
 
 def _reported_address_cells(
     inventory: Inventory, facts: SiteFacts, name: str, guest: Guest
-) -> Iterator[AddressCell]:
+) -> Iterator[AddressTableCell]:
     """Yield cells for the addresses that a guest reports, and for others that use its address."""
     shown = facts.guests[name].interfaces if name in facts.guests else None
     own = reported_addresses(facts, name, guest.mac)
@@ -329,12 +333,12 @@ def _reported_address_cells(
     else:
         agrees = str(guest.address) in own
         says = same_family_addresses(own, guest.address)
-        yield AddressCell(column="seen", says=says, agrees=agrees, source=shown.source)
+        yield AddressTableCell(column="seen", says=says, agrees=agrees, source=shown.source)
     address = str(guest.address)
     for other, mac in _nics_by_address(facts).get(address, ()):
         if other != name:
             note, source = f"on {other}, {mac}", facts.guests[other].interfaces.source
-            yield AddressCell(
+            yield AddressTableCell(
                 column="seen", says=(address,), agrees=False, note=note, source=source
             )
 
@@ -352,7 +356,7 @@ def _nics_by_address(facts: SiteFacts) -> dict[str, list[tuple[str, str]]]:
 
 def _forward_dns_cells(
     inventory: Inventory, facts: SiteFacts, guest: Guest
-) -> Iterator[AddressCell]:
+) -> Iterator[AddressTableCell]:
     """Yield cells for each DNS server's answers for the guest's names, and for MAAS's records."""
     dns = inventory.dns
     asked = {name: dns.names[name] for name in guest.names if dns is not None and name in dns.names}
@@ -369,7 +373,7 @@ def _forward_dns_cells(
         if record.rrtype in ("A", "AAAA") and name in guest.names:
             several = asked[name].addresses if name in asked else ()
             right = same_family_addresses({str(guest.address), *map(str, several)}, record.value)
-            yield AddressCell(
+            yield AddressTableCell(
                 column="DNS",
                 says=(record.value,),
                 agrees=record.value in right if right else None,
@@ -380,7 +384,7 @@ def _forward_dns_cells(
 
 def _reverse_dns_cells(
     inventory: Inventory, facts: SiteFacts, name: str, guest: Guest
-) -> Iterator[AddressCell]:
+) -> Iterator[AddressTableCell]:
     if inventory.dns is None or not guest.names:
         return
     wanted = _valid_reverse_names(inventory, facts, name, guest)
@@ -407,17 +411,19 @@ def _valid_reverse_names(
 
 def _dns_answer_cell(
     column: Column, seen: Observed[tuple[str, ...]] | None, note: str, wanted: set[str] | None
-) -> AddressCell:
+) -> AddressTableCell:
     """Return the cell for a DNS answer, which must contain one of ``wanted``, if given."""
     if seen is None or seen.value is None:
         return unread_cell(column, seen, "dns", note)
     agrees = bool(wanted & {*seen.value}) if wanted is not None else None
-    return AddressCell(column=column, says=seen.value, agrees=agrees, note=note, source=seen.source)
+    return AddressTableCell(
+        column=column, says=seen.value, agrees=agrees, note=note, source=seen.source
+    )
 
 
 def _certificate_cells(
     inventory: Inventory, facts: SiteFacts, name: str, guest: Guest
-) -> Iterator[AddressCell]:
+) -> Iterator[AddressTableCell]:
     for key, declared in inventory.certificates.items():
         if declared.guest != name:
             continue
@@ -426,7 +432,7 @@ def _certificate_cells(
             yield unread_cell("certificate", seen.addresses if seen else None, "tls", key)
             continue
         verifies = seen.verified.value is not False
-        yield AddressCell(
+        yield AddressTableCell(
             column="certificate",
             says=seen.addresses.value,
             agrees=str(guest.address) in seen.addresses.value and verifies,
@@ -446,7 +452,7 @@ ONE_SERVER = "dhcp_has_a_second_server"
 """The name of the check that a user with a single DHCP server accepts in the inventory."""
 
 
-def address_book(inventory: Inventory, facts: SiteFacts) -> AddressBook:
+def address_book(inventory: Inventory, facts: SiteFacts) -> IpAddressTable:
     """Build the address book of a site. Without MAAS in the inventory, it has only guest rows."""
     rows = tuple(
         guest_address_book_row(inventory, facts, name)
@@ -460,7 +466,7 @@ def address_book(inventory: Inventory, facts: SiteFacts) -> AddressBook:
     served = tuple(_dhcp_servers_by_network(sources)) if sources else ()
     serving = [server.guest for server in inventory.dhcp.values()]
     serving += [inventory.maas.guest] if inventory.maas is not None else []
-    return AddressBook(
+    return IpAddressTable(
         site=inventory.site,
         maas=sources is not None,
         rows=rows,
@@ -481,7 +487,7 @@ def address_book(inventory: Inventory, facts: SiteFacts) -> AddressBook:
     )
 
 
-def _dhcp_enabled_by_network(sources: _AddressSources) -> dict[str, bool] | None:
+def _dhcp_enabled_by_network(sources: _DhcpAndMaasFacts) -> dict[str, bool] | None:
     seen = sources.maas.subnets.value
     return {item.cidr: item.dhcp_on for item in seen} if seen is not None else None
 
@@ -496,7 +502,7 @@ def _single_server_acceptance(inventory: Inventory, taken_at: float) -> SingleDh
 
 
 @dataclass(frozen=True, slots=True)
-class _AddressSources:
+class _DhcpAndMaasFacts:
     """The DHCP and MAAS facts for an address book; ``unread`` collects those that are missing."""
 
     inventory: Inventory
@@ -504,7 +510,7 @@ class _AddressSources:
     maas: MaasFacts
     taken_at: float
     unread: dict[Topic, dict[str, None]] = field(default_factory=dict)
-    causes: dict[str, Cause] = field(default_factory=dict)
+    causes: dict[str, FindingRootCause] = field(default_factory=dict)
 
     def items(self, topic: Topic, seen: Observed[tuple[T, ...]]) -> tuple[T, ...]:
         """Return an observed list; if it could not be read, record why and return an empty one."""
@@ -521,14 +527,14 @@ class _AddressSources:
         self.unread.setdefault(topic, {})[why] = None
 
 
-def _gather_dhcp_sources(inventory: Inventory, facts: SiteFacts) -> _AddressSources | None:
+def _gather_dhcp_sources(inventory: Inventory, facts: SiteFacts) -> _DhcpAndMaasFacts | None:
     """Gather the DHCP and MAAS facts; return ``None`` if the inventory declares no MAAS."""
     if inventory.maas is None:
         return None
     unseen = unknown_record(DhcpFacts, "dhcpd", NOT_READ if inventory.maas.guest else NO_HOME)
     server = facts.dhcp.get(inventory.maas.guest, unseen) if inventory.maas.guest else unseen
     maas = facts.maas or unknown_record(MaasFacts, "MAAS", NOT_READ)
-    return _AddressSources(inventory, server, maas, facts.taken_at)
+    return _DhcpAndMaasFacts(inventory, server, maas, facts.taken_at)
 
 
 def _non_guest_addresses(inventory: Inventory) -> Iterator[tuple[str, str]]:
@@ -546,16 +552,16 @@ def _non_guest_addresses(inventory: Inventory) -> Iterator[tuple[str, str]]:
         yield str(node.address), f"node {name}"
 
 
-def _dynamic_ranges(sources: _AddressSources) -> Iterator[DhcpRangeWithSource]:
+def _dynamic_ranges(sources: _DhcpAndMaasFacts) -> Iterator[DhcpRangeWithSource]:
     """Yield the dynamic ranges in the DHCP server's files, and then those defined in MAAS."""
     for item in sources.items("ranges", sources.server.ranges):
         yield DhcpRangeWithSource(range=item, source=sources.server.ranges.source)
     for each in sources.items("ranges", sources.maas.dynamic_ranges):
-        meant = AddressRange(first=each.first, last=each.last)
+        meant = DhcpAddressRange(first=each.first, last=each.last)
         yield DhcpRangeWithSource(range=meant, source=sources.maas.dynamic_ranges.source)
 
 
-def _all_address_records(sources: _AddressSources) -> Iterator[UndeclaredAddressHolder]:
+def _all_address_records(sources: _DhcpAndMaasFacts) -> Iterator[UndeclaredAddressHolder]:
     """Yield every reservation, host entry and active lease, whoever owns it."""
     server, maas = sources.server, sources.maas
     for item in sources.items("holders", maas.reservations):
@@ -581,7 +587,7 @@ def _all_address_records(sources: _AddressSources) -> Iterator[UndeclaredAddress
 
 
 def _orphaned_records(
-    sources: _AddressSources, others: dict[str, str], ranges: tuple[DhcpRangeWithSource, ...]
+    sources: _DhcpAndMaasFacts, others: dict[str, str], ranges: tuple[DhcpRangeWithSource, ...]
 ) -> Iterator[UndeclaredAddressHolder]:
     """Yield the reservations, leases and DNS records that belong to nothing in the inventory.
 
@@ -629,7 +635,9 @@ def _orphaned_records(
             )
 
 
-def _may_belong_to_dns_record(held: Reservation, records: tuple[DnsRecord, ...] | None) -> bool:
+def _may_belong_to_dns_record(
+    held: MaasIpReservation, records: tuple[DnsRecord, ...] | None
+) -> bool:
     """Return whether a reservation may belong to a user-created DNS record; those have no MAC."""
     if held.mac is not None:
         return False
@@ -642,7 +650,7 @@ def _is_in_any_range(address: str, ranges: tuple[DhcpRangeWithSource, ...]) -> b
     return any(address in item.range for item in ranges)
 
 
-def _dhcp_servers_by_network(sources: _AddressSources) -> Iterator[DhcpServedNetwork]:
+def _dhcp_servers_by_network(sources: _DhcpAndMaasFacts) -> Iterator[DhcpServedNetwork]:
     """Yield the DHCP servers of each network according to MAAS, then according to dhcpd's files."""
     hostnames = {rack.system_id: rack.hostname for rack in sources.maas.racks.value or ()}
     for subnet in sources.items("served", sources.maas.subnets):

@@ -43,7 +43,7 @@ def fixed_addresses(server: DhcpFacts) -> Observed[Assignments]:
 
 
 @dataclass(frozen=True, slots=True)
-class LostAddress:
+class LostDhcpReservation:
     """Addresses that a server no longer gives a client; ``origin`` says what had fixed them."""
 
     client: str
@@ -61,7 +61,7 @@ class LostAddress:
         )
 
 
-def lost_addresses(before: SiteFacts, after: SiteFacts, host: str) -> Iterator[LostAddress]:
+def lost_addresses(before: SiteFacts, after: SiteFacts, host: str) -> Iterator[LostDhcpReservation]:
     """Yield the fixed addresses that a host's DHCP server lost; none if it is unreadable."""
     if host not in before.dhcp or host not in after.dhcp:
         return
@@ -71,7 +71,9 @@ def lost_addresses(before: SiteFacts, after: SiteFacts, host: str) -> Iterator[L
     for client, addresses in was.items():
         kept = now.get(client, ())
         if lost := tuple(it for it in addresses if it not in kept):
-            yield LostAddress(client, lost, kept, _origin(before.dhcp[host], client, lost[0]))
+            yield LostDhcpReservation(
+                client, lost, kept, _origin(before.dhcp[host], client, lost[0])
+            )
 
 
 def _origin(server: DhcpFacts, client: str, address: str) -> str:

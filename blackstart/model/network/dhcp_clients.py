@@ -38,7 +38,7 @@ class HostAddresses:
 
 
 @dataclass(frozen=True, slots=True)
-class LeaseLoss:
+class DhcpLeaseLossEvent:
     """A log message in which a DHCP client says that it has no lease; ``device`` may be empty."""
 
     at: float
@@ -59,7 +59,7 @@ class DhcpClientRecord:
 
     at_start: HostAddresses | None = None
     after: HostAddresses | None = None
-    losses: tuple[LeaseLoss, ...] = ()
+    losses: tuple[DhcpLeaseLossEvent, ...] = ()
     without_address: str = ""
 
 

@@ -55,7 +55,7 @@ _AWAY_BY_MINE = frozenset({"communications-interrupted", "partner-down", "resolu
 _AWAY_BY_PARTNERS = frozenset({"unknown-state", "paused", "shutdown"})
 
 
-class FailoverState(Record):
+class DhcpFailoverState(Record):
     """The failover state of a DHCP server and of its partner, as in dhcpd.leases(5)."""
 
     mine: str
@@ -74,7 +74,7 @@ class FailoverState(Record):
         return f"partner state {self.partner}, my state {self.mine}"
 
 
-class AddressRange(Record):
+class DhcpAddressRange(Record):
     """A dynamic DHCP range, including both ends."""
 
     first: str
@@ -91,7 +91,7 @@ class AddressRange(Record):
         return f"{self.first}-{self.last}"
 
 
-class LeaseTestResult(Record):
+class DhcpLeaseTestResult(Record):
     """The result of requesting a DHCP lease and renewing it immediately.
 
     ``address`` and ``lease_s`` describe the lease. ``refused`` says what the server did instead,
@@ -118,14 +118,14 @@ class DhcpFacts(Record):
     """Host entries in the lease file, made at run time; MAAS removes them at each start."""
     leases: Observed[tuple[DhcpLease, ...]]
     """The latest lease of each address that the server has assigned."""
-    ranges: Observed[tuple[AddressRange, ...]]
+    ranges: Observed[tuple[DhcpAddressRange, ...]]
     """The dynamic ranges from which the server assigns addresses."""
     failover_partners: Observed[tuple[str, ...]]
     """The failover partners that share the server's leases."""
     lease_s: Observed[int]
     """The longest default lease time, in seconds (``default-lease-time``)."""
     # Facts saved by earlier versions lack this.
-    failover: Observed[dict[str, FailoverState]] = Observed(
+    failover: Observed[dict[str, DhcpFailoverState]] = Observed(
         source="dhcpd.leases", error="not recorded"
     )
     """The last state of each failover partner."""

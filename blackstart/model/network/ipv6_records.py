@@ -10,7 +10,7 @@ _GLOBAL_UNICAST = IPv6Network("2000::/3")
 
 
 @dataclass(frozen=True, slots=True)
-class RecordChanges:
+class Ipv6RecordChanges:
     """The addresses that are gone: ``renumbered`` into a new delegated prefix, or else ``lost``."""
 
     lost: tuple[str, ...]
@@ -22,7 +22,7 @@ def _global_prefixes(addresses: Collection[str]) -> set[IPv6Network]:
     return {IPv6Network((it, 64), strict=False) for it in routed}
 
 
-def compare_records(before: Collection[str], after: Collection[str]) -> RecordChanges:
+def compare_records(before: Collection[str], after: Collection[str]) -> Ipv6RecordChanges:
     """Classify the addresses that a name no longer has.
 
     A provider may delegate another prefix after an outage. The rest of the address can change with
@@ -32,4 +32,4 @@ def compare_records(before: Collection[str], after: Collection[str]) -> RecordCh
     replaced = old - new if new - old else set()
     gone = [it for it in before if it not in after]
     renumbered = tuple(it for it in gone if _global_prefixes([it]) & replaced)
-    return RecordChanges(tuple(it for it in gone if it not in renumbered), renumbered)
+    return Ipv6RecordChanges(tuple(it for it in gone if it not in renumbered), renumbered)

@@ -29,7 +29,7 @@ class MaasVersion(Record):
     series: str
 
 
-class Reservation(Record):
+class MaasIpReservation(Record):
     """One address that MAAS reserves, and the API call that showed it.
 
     ``subnet`` is the id of its subnet. A reservation of an address alone has no ``mac``.
@@ -54,7 +54,7 @@ class Reservation(Record):
         return self.mac is not None
 
 
-class SubnetLink(Record):
+class MaasSubnetLink(Record):
     """How an interface gets its address on a subnet; ``address`` is ``None`` with DHCP."""
 
     mode: LinkMode
@@ -67,7 +67,7 @@ class MaasInterface(Record):
 
     name: str
     mac: str | None
-    links: tuple[SubnetLink, ...]
+    links: tuple[MaasSubnetLink, ...]
 
 
 class MaasNode(Record):
@@ -88,7 +88,7 @@ class MaasNode(Record):
     activity: str = Field(default="", exclude=True)
 
 
-class Subnet(Record):
+class MaasSubnet(Record):
     """A subnet in MAAS; ``racks`` are the system ids of the rack controllers that serve its DHCP.
 
     More than one rack means DHCP failover. ``managed`` is whether MAAS assigns the subnet's
@@ -105,7 +105,7 @@ class Subnet(Record):
     dns_servers: tuple[str, ...]
 
 
-class DynamicRange(Record):
+class MaasDynamicRange(Record):
     """A dynamic DHCP range in MAAS, including both ends."""
 
     subnet: int
@@ -131,7 +131,7 @@ class DnsRecord(Record):
     leased: bool = False
 
 
-class RackService(Record):
+class MaasRackService(Record):
     """A service of a rack controller, as reported every 30 s; ``info`` explains a bad state."""
 
     status: ServiceStatus
@@ -157,12 +157,12 @@ class RackService(Record):
         return not self.info and self.status in ("dead", "unknown")
 
 
-class RackController(Record):
+class MaasRackController(Record):
     """A rack controller and its services by name (``rackd``, ``dhcpd``, ``dns_rack``, …)."""
 
     system_id: str
     hostname: str
-    services: dict[str, RackService]
+    services: dict[str, MaasRackService]
 
     @property
     def just_started(self) -> bool:
@@ -171,7 +171,7 @@ class RackController(Record):
         return bool(own) and all(service.unheard for service in own)
 
 
-class BootImage(Record):
+class MaasBootImage(Record):
     """A MAAS boot image; ``complete`` is whether its newest version is fully downloaded.
 
     Only that proves an import, because the call that starts one returns 200 even if it then fails.
@@ -211,20 +211,20 @@ class MaasFacts(Record):
     """The version of MAAS."""
     is_admin_key: Observed[bool]
     """Whether the key belongs to an administrator, who alone sees everything."""
-    reservations: Observed[tuple[Reservation, ...]]
+    reservations: Observed[tuple[MaasIpReservation, ...]]
     """Every reserved address, of whatever kind; unknown when one of the lists could not be read.
     Without ``nodes`` the host names are missing."""
     nodes: Observed[tuple[MaasNode, ...]]
     """The machines and devices in MAAS."""
-    subnets: Observed[tuple[Subnet, ...]]
+    subnets: Observed[tuple[MaasSubnet, ...]]
     """The subnets in MAAS."""
-    dynamic_ranges: Observed[tuple[DynamicRange, ...]]
+    dynamic_ranges: Observed[tuple[MaasDynamicRange, ...]]
     """The dynamic ranges, from which any client can get an address."""
     dns_records: Observed[tuple[DnsRecord, ...]]
     """The DNS records that MAAS serves."""
-    racks: Observed[tuple[RackController, ...]]
+    racks: Observed[tuple[MaasRackController, ...]]
     """The rack controllers."""
-    images: Observed[tuple[BootImage, ...]]
+    images: Observed[tuple[MaasBootImage, ...]]
     """The boot images."""
     is_importing_images: Observed[bool]
     """Whether MAAS is importing images. False proves nothing: this lock is rarely visible."""

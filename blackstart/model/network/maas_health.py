@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from blackstart.model.network.maas_facts import RackController, RackService
+from blackstart.model.network.maas_facts import MaasRackController, MaasRackService
 
 ESSENTIAL = frozenset({"regiond", "rackd", "agent", "dhcpd", "bind9", "dns_rack"})
 """The services without which a controller cannot serve addresses or names."""
@@ -12,11 +12,11 @@ _WORKING = ("running", "degraded")
 _PATH = "maas/racks/{}"
 
 
-def _services(racks: Iterable[RackController]) -> dict[str, RackService]:
+def _services(racks: Iterable[MaasRackController]) -> dict[str, MaasRackService]:
     return {f"{rack.hostname}/{name}": it for rack in racks for name, it in rack.services.items()}
 
 
-def _describe(key: str, service: RackService | None) -> str:
+def _describe(key: str, service: MaasRackService | None) -> str:
     controller, _, name = key.partition("/")
     if service is None:
         return f"MAAS no longer lists {name} on {controller}"
@@ -25,7 +25,7 @@ def _describe(key: str, service: RackService | None) -> str:
 
 
 def running_services(
-    racks: Iterable[RackController], is_tolerated: Callable[[str], bool]
+    racks: Iterable[MaasRackController], is_tolerated: Callable[[str], bool]
 ) -> tuple[str, ...]:
     """Return ``CONTROLLER/SERVICE`` for each working service whose loss is not tolerated."""
     return tuple(
@@ -35,7 +35,9 @@ def running_services(
     )
 
 
-def describe_lost_services(expected: Iterable[str], racks: Iterable[RackController]) -> list[str]:
+def describe_lost_services(
+    expected: Iterable[str], racks: Iterable[MaasRackController]
+) -> list[str]:
     """Describe each of the expected services that is not working."""
     now = _services(racks)
     lost = (key for key in expected if key not in now or now[key].status not in _WORKING)
@@ -43,7 +45,7 @@ def describe_lost_services(expected: Iterable[str], racks: Iterable[RackControll
 
 
 def describe_dead_services(
-    racks: Iterable[RackController], is_tolerated: Callable[[str], bool]
+    racks: Iterable[MaasRackController], is_tolerated: Callable[[str], bool]
 ) -> list[str]:
     """Describe each essential service that is dead, unless the inventory tolerates that."""
     return [

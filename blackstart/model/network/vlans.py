@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from blackstart.model.hosts.network import BridgePortVlans, InterfaceConfig, Nic
-from blackstart.model.snapshots.readiness import DomainNic
+from blackstart.model.snapshots.readiness import LibvirtDomainNic
 
 MOST = 4094
 DEFAULT_VLAN = 1
@@ -87,7 +87,7 @@ def _describe_port_vlan_differences(
 
 
 def vlans_lost_at_restart(
-    port_vlans: BridgePortVlans, nic: DomainNic, default: int
+    port_vlans: BridgePortVlans, nic: LibvirtDomainNic, default: int
 ) -> frozenset[int]:
     """Return the VLANs that a guest's bridge port carries now but would lose at its next start.
 

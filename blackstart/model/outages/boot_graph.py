@@ -13,7 +13,7 @@ from functools import cached_property
 
 from pydantic import Field
 
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.values.observed import Observed, Record
 
 
@@ -147,7 +147,7 @@ class BootDependencyKind(StrEnum):
     USES = "uses"
 
 
-class LateProviderRisk(StrEnum):
+class LateDependencyRisk(StrEnum):
     """What is known about a service whose provider starts late, the worst first.
 
     ``race``: it did not recover in a twin, and ``tested``: it did. ``ordered``: it waits.
@@ -197,7 +197,7 @@ class BootDependency(Record):
     why: str
     evidence: tuple[str, ...]
     delay_s: float = 0.0
-    order: LateProviderRisk | None = None
+    order: LateDependencyRisk | None = None
 
 
 class UnknownBootFact(Record):
@@ -209,7 +209,7 @@ class UnknownBootFact(Record):
     part: str
     what: str
     source: str
-    because: Cause | None = Field(default=None, exclude=True)
+    because: FindingRootCause | None = Field(default=None, exclude=True)
 
     def __str__(self) -> str:
         return f"{self.part}: {self.what} ({self.source})"
@@ -244,7 +244,7 @@ class BootGraph(Record):
     def uses(self) -> tuple[BootDependency, ...]:
         """The observed dependencies between services, the least protected first."""
         return tuple(
-            link for order in LateProviderRisk for link in self.links if link.order is order
+            link for order in LateDependencyRisk for link in self.links if link.order is order
         )
 
     def _incoming_links(

@@ -26,7 +26,7 @@ class DisruptiveOperation(Protocol):
         """The other hosts and subjects that may go down."""
 
 
-class Disruption(NamedTuple):
+class SimpleDisruptiveOperation(NamedTuple):
     """The simplest ``DisruptiveOperation``."""
 
     nodes_down: Sequence[str] = ()
@@ -75,7 +75,9 @@ def impact(
     Undeclared guests count if the census has added them to the inventory.
     """
     if isinstance(operation, PlannedOperation):
-        operation = Disruption((operation.node,) if operation.node else (*inventory.nodes,))
+        operation = SimpleDisruptiveOperation(
+            (operation.node,) if operation.node else (*inventory.nodes,)
+        )
     placed = with_observed_placement(inventory, facts)
     listed = {name.removeprefix("node/").removeprefix("guest/") for name in operation.blast_radius}
     down = operation.nodes_down

@@ -33,14 +33,14 @@ class MemorySeries(_MemoryRecordBase):
     samples: tuple[MemorySample, ...]
 
 
-class BeforeAndDuring(_MemoryRecordBase):
+class MetricBeforeAndDuring(_MemoryRecordBase):
     """The worst value before and during the fault; ``None`` if there was no sample."""
 
     before: float | None = None
     during: float | None = None
 
 
-class MemoryImpact(_MemoryRecordBase):
+class MemoryPressureImpact(_MemoryRecordBase):
     """How a shortage of memory affected a host and its users.
 
     Attributes:
@@ -50,10 +50,10 @@ class MemoryImpact(_MemoryRecordBase):
     """
 
     host: str
-    available_mib: BeforeAndDuring
-    pressure: BeforeAndDuring
+    available_mib: MetricBeforeAndDuring
+    pressure: MetricBeforeAndDuring
     probe: str
-    response_s: BeforeAndDuring
+    response_s: MetricBeforeAndDuring
     requests: int
     failed_requests: int
     unsampled_s: float
@@ -65,7 +65,7 @@ class MemoryImpact(_MemoryRecordBase):
     def describe_memory(self) -> str:
         """Return the least available memory and the highest pressure, before and in the fault."""
         parts = [f"available {_format_change(self.available_mib, '{:.0f} MiB')}"]
-        if self.pressure == BeforeAndDuring():
+        if self.pressure == MetricBeforeAndDuring():
             parts.append("pressure not reported")
         else:
             parts.append(f"pressure {_format_change(self.pressure, '{:.0f}%')}")
@@ -80,7 +80,7 @@ class MemoryImpact(_MemoryRecordBase):
         return f"{failed}; slowest response {change} ({self.probe})" if self.probe else failed
 
 
-def _format_change(values: BeforeAndDuring, template: str, scale: float = 1) -> str:
+def _format_change(values: MetricBeforeAndDuring, template: str, scale: float = 1) -> str:
     return " -> ".join(
         "unknown" if value is None else template.format(value * scale)
         for value in (values.before, values.during)

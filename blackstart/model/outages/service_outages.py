@@ -10,7 +10,7 @@ from blackstart.model.values.observed import Record
 STEP = "services.timed"
 """The journal entry that holds a drill's ``HostOutages``."""
 RESOLVERS_STEP = "resolvers.timed"
-"""The journal entry that holds a drill's ``ResolverOutage`` records."""
+"""The journal entry that holds a drill's ``DnsResolverOutage`` records."""
 SERVICES = "services/"
 """The prefix of the subject that stands for all compared services of a host."""
 Measure = Literal["probes", "services"]
@@ -94,7 +94,7 @@ class HostOutages(Record):
         return f"{which}, {last.service}, was back {last.describe_return()} into the boot"
 
 
-class ResolverOutage(Record):
+class DnsResolverOutage(Record):
     """What the probe of an undeclared resolver has measured.
 
     Attributes:

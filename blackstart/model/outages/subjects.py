@@ -71,7 +71,7 @@ def mounts_to_probe(inventory: Inventory) -> dict[str, NfsMount]:
     return {name: mount for name, mount in inventory.mounts.items() if mount.host not in off}
 
 
-class ProbeTargetNode(BaseModel):
+class ProbeTargetTreeNode(BaseModel):
     """A probed subject in the tree of what runs on what.
 
     ``under`` is the full name of its parent, and ``budget_s`` its recovery time objective in
@@ -96,7 +96,7 @@ def maas_budget_s(inventory: Inventory) -> float:
     return (guest.budget if guest else inventory.nodes[maas.host].boot_budget) + MAAS_START_S
 
 
-def subjects_of(inventory: Inventory) -> tuple[ProbeTargetNode, ...]:
+def subjects_of(inventory: Inventory) -> tuple[ProbeTargetTreeNode, ...]:
     """Return every subject to probe, nodes first, except guests that are meant to be off."""
 
     def parent_of(full_name: str) -> str | None:
@@ -106,11 +106,11 @@ def subjects_of(inventory: Inventory) -> tuple[ProbeTargetNode, ...]:
         return subject("node" if host in inventory.nodes else "guest", host)
 
     found = [
-        ProbeTargetNode(name=subject("node", name), under=None, budget_s=node.boot_budget)
+        ProbeTargetTreeNode(name=subject("node", name), under=None, budget_s=node.boot_budget)
         for name, node in inventory.nodes.items()
     ]
     found += [
-        ProbeTargetNode(
+        ProbeTargetTreeNode(
             name=subject("guest", name), under=subject("node", guest.node), budget_s=guest.budget
         )
         for name, guest in inventory.guests.items()
@@ -124,7 +124,7 @@ def subjects_of(inventory: Inventory) -> tuple[ProbeTargetNode, ...]:
     served += [("maas", "api", maas_budget_s(inventory))] if inventory.maas is not None else []
     served += [("service", name, service.budget) for name, service in inventory.services.items()]
     found += [
-        ProbeTargetNode(
+        ProbeTargetTreeNode(
             name=subject(kind, name),
             under=parent_of(subject(kind, name)),
             budget_s=budget_s,
@@ -132,7 +132,7 @@ def subjects_of(inventory: Inventory) -> tuple[ProbeTargetNode, ...]:
         for kind, name, budget_s in served
     ]
     found += [
-        ProbeTargetNode(
+        ProbeTargetTreeNode(
             name=subject("mount", name),
             under=parent_of(subject("mount", name)),
             budget_s=mount.budget,

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 
 @dataclass(frozen=True, slots=True)
-class Cause:
+class FindingRootCause:
     """The root cause of findings. Findings whose causes have the same ``name`` are reported as one.
 
     ``name`` is the host, API or storage; ``problem`` is one sentence on what is wrong with it, and
@@ -28,52 +28,54 @@ NO_QUORUM = "no-quorum"
 """The ``kind`` of a cause that keeps a cluster's guests from starting. It is reported first."""
 
 
-def timeout_cause(source: str, host: str = "") -> Cause:
+def timeout_cause(source: str, host: str = "") -> FindingRootCause:
     """Return the cause for a fact that timed out; ``host`` defaults to that of its source."""
     method, _, rest = source.partition(":")[0].partition(" ")
     name = host or (rest if method == "ssh" else method)
     problem = f"{name} could not be read in time; it or this computer may be overloaded"
-    return Cause(f"timeout on {name}", problem, timed_out=True)
+    return FindingRootCause(f"timeout on {name}", problem, timed_out=True)
 
 
-def first_cause_if_all_known(causes: Iterable[Cause | None]) -> Cause | None:
+def first_cause_if_all_known(causes: Iterable[FindingRootCause | None]) -> FindingRootCause | None:
     """Return the first of these causes, or ``None`` if there is none or any of them is ``None``."""
     found = list(causes)
     return found[0] if found and None not in found else None
 
 
-def storage_not_active_cause(storage: str) -> Cause:
+def storage_not_active_cause(storage: str) -> FindingRootCause:
     """Return the cause for a storage that is enabled but not active."""
-    return Cause(
+    return FindingRootCause(
         f"store {storage}",  # in the JSON of verify
         f"storage {storage} is not active",
         "run pvesm status on the node, then mount or import the device behind the storage",
     )
 
 
-def offline_node_cause(node: str) -> Cause:
+def offline_node_cause(node: str) -> FindingRootCause:
     """Return the cause for a node that its cluster reports as offline."""
     fix = f"switch {node} on; if it is running, look there: journalctl -b -n 50 -u corosync"
-    return Cause(node, f"the other cluster nodes report {node} as offline", fix)
+    return FindingRootCause(node, f"the other cluster nodes report {node} as offline", fix)
 
 
-def needs_root_cause(host: str) -> Cause:
+def needs_root_cause(host: str) -> FindingRootCause:
     """Return the cause for facts that cannot be read without root privileges."""
     problem = f"some facts on {host} can be read only by root"
     fix = (
         "let the user run sudo (for a password, set `sudo_password:` in `ssh:`), or "
         "log in as root: `ssh: {user: root}`"
     )
-    return Cause(f"root on {host}", problem, fix)
+    return FindingRootCause(f"root on {host}", problem, fix)
 
 
-def no_systemd_cause(host: str, container: str = "") -> Cause:
+def no_systemd_cause(host: str, container: str = "") -> FindingRootCause:
     """Return the cause for a host, often a container, whose boot is unknown without systemd."""
     name = f"boot of {host}"
     if container:
         what = (
             f"{host} is a container ({container}) and does not boot by itself: its host starts it"
         )
-        return Cause(name, what, "verify that host instead: blackstart verify root@HOST")
+        return FindingRootCause(name, what, "verify that host instead: blackstart verify root@HOST")
     what = f"{host} does not run systemd, so blackstart cannot tell what it starts at boot"
-    return Cause(name, what, "if it is a container, verify its host: blackstart verify root@HOST")
+    return FindingRootCause(
+        name, what, "if it is a container, verify its host: blackstart verify root@HOST"
+    )

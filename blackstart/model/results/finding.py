@@ -15,7 +15,7 @@ from pydantic import TypeAdapter, model_validator
 
 from blackstart.model.outages.impact import scope_of
 from blackstart.model.outages.operation import PlannedOperation
-from blackstart.model.results.cause import NO_QUORUM, Cause
+from blackstart.model.results.cause import NO_QUORUM, FindingRootCause
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Acceptance, Inventory
 from blackstart.model.values.observed import Record
@@ -132,7 +132,7 @@ class Finding(Record):
     touches: tuple[str, ...] = ()
     harms: tuple[str, ...] = ()
     not_applicable: str | None = None
-    because: Cause | None = None
+    because: FindingRootCause | None = None
     own: str | None = None
     items: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()

@@ -83,7 +83,7 @@ _AT_END = (
 )
 
 
-class _CommandEffect(IntEnum):
+class _FixCommandEffect(IntEnum):
     """What pasting a command does. A command line has the highest effect of its steps."""
 
     READS = 0
@@ -124,36 +124,36 @@ def chain(*fixes: str) -> str:
     return f"{commands}{COMMENT}{comments}" if comments else commands
 
 
-def _effects(commands: str) -> Iterator[_CommandEffect]:
+def _effects(commands: str) -> Iterator[_FixCommandEffect]:
     for text in _STEP.findall(commands):
         step = _PREFIX.sub("", text.strip())
         unquoted = re.sub(QUOTED, "''", step)
         program = step.partition(" ")[0]
         if _PROSE.search(unquoted) or _PLACEHOLDER.search(unquoted):
-            yield _CommandEffect.UNUSABLE
+            yield _FixCommandEffect.UNUSABLE
         elif script := re.fullmatch(rf"(?:sh|bash|runuser .*?) -c ((?:{QUOTED})+)", step):
             yield from _effects(shlex.split(script[1])[0])
         elif inner := re.match(r"(?:runuser|qm guest exec|pct exec|incus exec) .*?-- (.+)", step):
             yield from _effects(inner[1])
         elif program in _NEUTRAL:
             yield (
-                _CommandEffect.CHANGES
+                _FixCommandEffect.CHANGES
                 if re.search(r" >>? ?['/]", unquoted)
-                else _CommandEffect.READS
+                else _FixCommandEffect.READS
             )
         elif program not in _CHANGING or _NEEDS_JUDGEMENT.search(step):
-            yield _CommandEffect.UNUSABLE
+            yield _FixCommandEffect.UNUSABLE
         else:
             verb = _VERB.search(unquoted)
             only_reads = _ONLY_READS.match(unquoted) or (verb and verb["reads"])
-            yield _CommandEffect.READS if only_reads else _CommandEffect.CHANGES
+            yield _FixCommandEffect.READS if only_reads else _FixCommandEffect.CHANGES
 
 
 def is_repair(fix: str) -> bool:
     """Return whether a suggestion can be pasted into a shell, and changes something."""
     commands, comment = split_comment(fix)
-    effect = max(_effects(_PLACE.sub("", commands)), default=_CommandEffect.READS)
-    return effect is _CommandEffect.CHANGES and not _UNFINISHED.search(comment)
+    effect = max(_effects(_PLACE.sub("", commands)), default=_FixCommandEffect.READS)
+    return effect is _FixCommandEffect.CHANGES and not _UNFINISHED.search(comment)
 
 
 def only_starts(fix: str) -> bool:
@@ -178,7 +178,7 @@ def for_pasting(fix: str) -> str:
     commands, comment = split_comment(fix)
     places = set(_PLACE.findall(commands))
     bare = _PLACE.sub("", commands)
-    if len(places) != 1 or not _PLACE.match(fix) or _CommandEffect.UNUSABLE in _effects(bare):
+    if len(places) != 1 or not _PLACE.match(fix) or _FixCommandEffect.UNUSABLE in _effects(bare):
         return fix
     return bare + COMMENT + "; ".join(filter(None, (*places, comment)))
 

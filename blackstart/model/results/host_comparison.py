@@ -16,7 +16,7 @@ COPY_OF = "copy of "
 COLUMNS = ("host", "result", "item", "before", "after", "details")
 
 
-class HostDifference(Record):
+class HostStateDifference(Record):
     """One difference. ``path`` names it in ``tolerate:``, and ``details`` explain it."""
 
     result: Literal["lost", "consequence", "warning", "tolerated"]
@@ -26,12 +26,12 @@ class HostDifference(Record):
     details: str
 
 
-class HostComparison(Record):
+class HostStateDiff(Record):
     """One host's differences. ``compared`` counts what was compared, as text."""
 
     host: str
     compared: str = ""
-    rows: tuple[HostDifference, ...] = ()
+    rows: tuple[HostStateDifference, ...] = ()
     uncompared: tuple[str, ...] = ()
     coverage: ComparisonCoverage | None = None
 

@@ -41,7 +41,7 @@ class AlertingResult(Record):
     sent_s: float | None = None
 
 
-class MonitorResults(Record):
+class MonitoringComparison(Record):
     """The comparison of the monitors before and after an outage.
 
     Attributes:

@@ -12,7 +12,7 @@ class RunRefusalReason(Record):
     text: str
 
 
-class RunPrecheck(Record):
+class DrillPrecheckResult(Record):
     """The obstacles to a run, and notes about the drills that it selects."""
 
     obstacles: tuple[RunRefusalReason, ...] = ()

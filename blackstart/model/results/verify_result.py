@@ -10,7 +10,7 @@ from pydantic import AwareDatetime, ConfigDict, Field, field_validator
 from blackstart.model.outages.service_outages import HostOutages
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.finding import Finding
-from blackstart.model.results.monitor_results import MonitorResults
+from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
 
@@ -47,7 +47,9 @@ class ObservedBoot(Record):
     brief: str = ""
     warnings: tuple[str, ...] = ()
     drill: str = ""
-    monitors: MonitorResults | None = Field(default=None, exclude_if=lambda value: value is None)
+    monitors: MonitoringComparison | None = Field(
+        default=None, exclude_if=lambda value: value is None
+    )
 
     def with_accepted(self, keys: Iterable[str]) -> ObservedBoot:
         """Return this boot with more accepted losses. Its verdict stays."""

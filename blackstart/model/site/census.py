@@ -18,7 +18,7 @@ from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor
 from blackstart.model.hypervisors.guest_tools import Api, Kind
 from blackstart.model.hypervisors.libvirt_guests import LibvirtUri
 from blackstart.model.network.site_network import GuestNics, HostNetwork, SiteNetwork
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.inventory import Guest, Inventory, NfsMount, Node, ProxmoxAccess
 from blackstart.model.site.placement import with_placement
 from blackstart.model.site.without_ssh import node_names_and_address
@@ -54,7 +54,7 @@ class UndeclaredMount(Record):
     required: bool
 
 
-class UndeclaredOnHost(Record):
+class UndeclaredHostWorkloads(Record):
     """The undeclared guests, mounts and containers of one host; ``gaps`` could not be listed."""
 
     api: Api | None = None
@@ -62,32 +62,32 @@ class UndeclaredOnHost(Record):
     guests: tuple[ActiveUndeclaredGuest, ...] = ()
     mounts: tuple[UndeclaredMount, ...] = ()
     has_containers: bool = False
-    gaps: tuple[Cause, ...] = ()
+    gaps: tuple[FindingRootCause, ...] = ()
     network: HostNetwork | None = None
 
 
-class UndeclaredByHost(Record):
+class UndeclaredSiteWorkloads(Record):
     """What each host runs that the inventory omits.
 
     ``nodes_of`` maps the guests among the ``hosts`` to their nodes. ``moved`` has the present node
     of each declared guest that is not on its declared one.
     """
 
-    hosts: dict[str, UndeclaredOnHost] = {}  # noqa: RUF012 - pydantic copies it
+    hosts: dict[str, UndeclaredHostWorkloads] = {}  # noqa: RUF012 - pydantic copies it
     nodes_of: dict[str, str] = {}  # noqa: RUF012 - pydantic copies it
     moved: dict[str, str] = {}  # noqa: RUF012 - pydantic copies it
 
-    def gaps_on(self, node: str) -> tuple[Cause, ...]:
+    def gaps_on(self, node: str) -> tuple[FindingRootCause, ...]:
         """Return the reasons why the census of a node and its guests is incomplete."""
         return self.gaps_of(node, *(guest for guest, it in self.nodes_of.items() if it == node))
 
-    def gaps_of(self, *hosts: str) -> tuple[Cause, ...]:
+    def gaps_of(self, *hosts: str) -> tuple[FindingRootCause, ...]:
         """Return the reasons why the census of these hosts is incomplete, without duplicates."""
         found = (gap for host in hosts if host in self.hosts for gap in self.hosts[host].gaps)
         return tuple(dict.fromkeys(found))
 
 
-def with_hypervisors(inventory: Inventory, census: UndeclaredByHost) -> Inventory:
+def with_hypervisors(inventory: Inventory, census: UndeclaredSiteWorkloads) -> Inventory:
     """Return the inventory with ``api:`` on every node that runs a hypervisor."""
     nodes = {
         name: _with_discovered_hypervisor(it, census.hosts.get(name))
@@ -100,7 +100,7 @@ def with_hypervisors(inventory: Inventory, census: UndeclaredByHost) -> Inventor
     return inventory.model_copy(update={"nodes": nodes, "proxmox": proxmox})
 
 
-def with_census_additions(inventory: Inventory, census: UndeclaredByHost) -> Inventory:
+def with_census_additions(inventory: Inventory, census: UndeclaredSiteWorkloads) -> Inventory:
     """Return the inventory with the hypervisors, guests and mounts that the census has found.
 
     Each declared guest is on the node where the census has found it. The result also carries
@@ -152,7 +152,7 @@ def undeclared_keys(inventory: Inventory) -> dict[str, str]:
     }
 
 
-def _with_discovered_hypervisor(node: Node, found: UndeclaredOnHost | None) -> Node:
+def _with_discovered_hypervisor(node: Node, found: UndeclaredHostWorkloads | None) -> Node:
     if found is None or found.api is None or node.api is not None:
         return node
     role = "hypervisor" if node.role == "host" else node.role

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 
 from blackstart.model.outages.subjects import guest_hosting_subject, subject
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import Cluster, ClusterMember, MemberHealth
+from blackstart.model.snapshots.cluster import Cluster, ClusterMember, ClusterMemberHealth
 from blackstart.model.values.observed import Observed, Record
 
 GROUP = "group"
@@ -62,7 +62,9 @@ def _cluster_of_guests(name: str, guests: Iterable[str], needed: int = 1) -> Clu
         name=name,
         title=f"group {name}",
         noun="guest",
-        members=tuple(ClusterMember(host=guest, health=MemberHealth.UNKNOWN) for guest in guests),
+        members=tuple(
+            ClusterMember(host=guest, health=ClusterMemberHealth.UNKNOWN) for guest in guests
+        ),
         needed=needed,
     )
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.inventory import Inventory
 
 GRANT = "declare `ssh:` with a user and a key that can log in to the host"
@@ -16,9 +16,9 @@ LOGIN = (
 BY_CLIENTS = "a NAS with `ssh: none` is checked only through its clients' mounts"
 
 
-def ssh_none_cause(host: str) -> Cause:
+def ssh_none_cause(host: str) -> FindingRootCause:
     """Return the cause for facts that were not read because the host has ``ssh: none``."""
-    return Cause(host, f"{host} is not inspected (`ssh: none` in the inventory)", LOGIN)
+    return FindingRootCause(host, f"{host} is not inspected (`ssh: none` in the inventory)", LOGIN)
 
 
 def is_nas_without_login(inventory: Inventory, host: str) -> bool:

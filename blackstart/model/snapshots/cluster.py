@@ -18,7 +18,7 @@ from blackstart.model.values.observed import Record
 _DOCKER_UNITS = frozenset({"docker.service", "snap.docker.dockerd.service"})
 
 
-class MemberHealth(StrEnum):
+class ClusterMemberHealth(StrEnum):
     """Whether a member does its part. The values are ordered from the least to the most severe."""
 
     UNKNOWN = "unknown"
@@ -68,7 +68,7 @@ class ClusterMember(Record):
     addresses: tuple[str, ...] = ()
     is_local: bool = False
     host: str = ""
-    health: MemberHealth
+    health: ClusterMemberHealth
     is_unconfirmed: bool = False
     problem: str = ""
     fix: str = ""
@@ -93,17 +93,17 @@ class ClusterMember(Record):
     @property
     def is_impaired(self) -> bool:
         """Whether it is known not to do its part now."""
-        return self.health in (MemberHealth.RECOVERING, MemberHealth.UNHEALTHY)
+        return self.health in (ClusterMemberHealth.RECOVERING, ClusterMemberHealth.UNHEALTHY)
 
     @property
     def is_unread(self) -> bool:
         """Whether neither its health nor its resources are known."""
-        return self.health is MemberHealth.UNKNOWN and not self.is_unconfirmed
+        return self.health is ClusterMemberHealth.UNKNOWN and not self.is_unconfirmed
 
     def as_unconfirmed(self, problem: str, fix: str) -> ClusterMember:
         """Return a copy that does not count as healthy. The ``fix`` produces the evidence."""
         update = {
-            "health": MemberHealth.UNKNOWN,
+            "health": ClusterMemberHealth.UNKNOWN,
             "is_unconfirmed": True,
             "problem": problem,
             "fix": fix,
@@ -198,7 +198,7 @@ class ClusterVisibilityGap(Record):
     fix: str = ""
 
 
-class ReportingMachine(Record):
+class ClusterReportOrigin(Record):
     """A node or guest that has reported on a cluster, and the boot in which it did."""
 
     name: str
@@ -248,7 +248,7 @@ class Cluster(Record):
     consequences: tuple[str, ...] = ()
     failover_managers: tuple[str, ...] = ()
     error: str = ""
-    viewers: tuple[ReportingMachine, ...] = ()
+    viewers: tuple[ClusterReportOrigin, ...] = ()
 
     @property
     def key(self) -> str:
@@ -306,7 +306,7 @@ class MachineClusterReport(Record):
     error: str = ""
 
 
-class ExclusiveRole(Record):
+class ClusterPrimaryRole(Record):
     """The role of a primary, which the ``managers`` may give to a standby while it is down.
 
     The ``machines`` are those that can report whether that has happened.

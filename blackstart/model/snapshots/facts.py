@@ -6,9 +6,9 @@ nothing may be concluded from it.
 
 from __future__ import annotations
 
-from blackstart.model.network.dhcp_facts import DhcpFacts, LeaseTestResult
+from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpLeaseTestResult
 from blackstart.model.network.maas_facts import MaasFacts
-from blackstart.model.site.census import UndeclaredByHost
+from blackstart.model.site.census import UndeclaredSiteWorkloads
 from blackstart.model.snapshots.k3s_facts import K3sFacts
 from blackstart.model.values.observed import (
     Observed,
@@ -187,7 +187,7 @@ class SiteFacts(Record):
     """Each DHCP server's configuration and leases, by the guest or node that it runs on."""
     dhcp_offers: dict[str, Observed[tuple[str, ...]]] = {}
     """The DHCP servers that offered an address, by the local interface that asked."""
-    trial_leases: dict[str, Observed[LeaseTestResult]] = {}
+    trial_leases: dict[str, Observed[DhcpLeaseTestResult]] = {}
     """The result of a trial lease, by DHCP server; only around a drill, and with ``lease: true``.
     """
     compose: dict[str, ComposeFacts] = {}
@@ -204,7 +204,7 @@ class SiteFacts(Record):
     """Running Docker containers outside ``compose:``, by host; only around a drill."""
     undeclared_mounts: dict[str, Observed[dict[str, str]]] = {}
     """The state of network mounts outside ``mounts:``, by host and path; only around a drill."""
-    undeclared_at_start: UndeclaredByHost | None = None
+    undeclared_at_start: UndeclaredSiteWorkloads | None = None
     """What the inventory omits, as found when the run began."""
     proxmox_cluster: ProxmoxClusterFacts | None = None
     """The Proxmox VE cluster; ``None`` without one."""

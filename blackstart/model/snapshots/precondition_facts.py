@@ -20,7 +20,7 @@ MIGRATIONS = frozenset({"qmigrate", "vzmigrate"})
 """The kinds of task that move a guest to another node."""
 
 
-class RunningTask(Record):
+class RunningProxmoxTask(Record):
     """A running Proxmox VE task; ``subject`` is a vmid or empty.
 
     ``target`` is the node of a migration or the storage of a backup, if that is known.
@@ -44,7 +44,7 @@ class JobInterruptionEffect(StrEnum):
     """A reboot of its host, or of the other end, aborts it, as with a backup."""
 
 
-class RunningJob(Record):
+class RunningHostJob(Record):
     """Work that is running on a host. ``peers`` are the addresses that it is connected to."""
 
     name: str
@@ -57,8 +57,8 @@ class RunningJob(Record):
 class SiteActivity:
     """The cluster's tasks, the work on each host, and the status of each declared UPS."""
 
-    tasks: Observed[tuple[RunningTask, ...]]
-    work: Mapping[str, Observed[tuple[RunningJob, ...]]]
+    tasks: Observed[tuple[RunningProxmoxTask, ...]]
+    work: Mapping[str, Observed[tuple[RunningHostJob, ...]]]
     ups: Mapping[str, Observed[str]]
 
 
@@ -192,7 +192,7 @@ class LocalMount(Record):
     server: str | None
 
 
-class LocalMachine(Record):
+class LocalMachineFacts(Record):
     """The machine that runs blackstart: its kernel's boot id, network settings and mounts."""
 
     boot_id: str

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from blackstart.model.hypervisors.domain_needs import DomainRequirement
+from blackstart.model.hypervisors.domain_needs import LibvirtDomainRequirement
 from blackstart.model.hypervisors.incus_guests import IncusFacts
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.model.values.observed import Observed, Record, stored_keys
@@ -62,7 +62,7 @@ class PveConfigBackup(Record):
         return cls(path="", age_s=0.0, files=(), parsed={})
 
 
-class HostFiles(Record):
+class HostPathFacts(Record):
     """Which of some paths exist on a host, and the minimum size of its ZFS cache in bytes."""
 
     model_config = stored_keys(exists="there")
@@ -86,7 +86,7 @@ class LibvirtDomain(Record):
     persistent: bool
 
 
-class DomainDisk(Record):
+class LibvirtDomainDisk(Record):
     """A disk of the libvirt domain with the UUID ``domain``; links in ``path`` are resolved.
 
     ``kind`` is ``file``, ``block`` or ``dir`` for a path on the host, otherwise ``network`` or
@@ -131,7 +131,7 @@ class LibvirtHook(Record):
     interpreter: str
 
 
-class DomainNic(Record):
+class LibvirtDomainNic(Record):
     """A NIC of a libvirt domain, as the domain's next start would create it.
 
     ``vlans`` are those that libvirt sets on the NIC's bridge port, if any, and ``untagged`` is one
@@ -147,7 +147,7 @@ class DomainNic(Record):
     port: str = ""
 
 
-class DomainLogEvent(Record):
+class LibvirtLogEvent(Record):
     """The last start or stop in a libvirt domain's log: its ``line`` and its Unix time.
 
     ``reason`` is libvirt's reason for a stop (shutdown, destroyed, crashed, failed ...). It is
@@ -159,7 +159,7 @@ class DomainLogEvent(Record):
     line: str
 
 
-class DomainLogEvents(Record):
+class LibvirtLogEvents(Record):
     """The last logged start or stop of each libvirt guest on a host, by name.
 
     ``booted_at`` is when the host last booted, and ``before`` when its previous boot ended.
@@ -167,7 +167,7 @@ class DomainLogEvents(Record):
 
     booted_at: float
     before: float | None
-    guests: dict[str, DomainLogEvent]
+    guests: dict[str, LibvirtLogEvent]
 
 
 class LibvirtFacts(Record):
@@ -180,14 +180,18 @@ class LibvirtFacts(Record):
     model_config = stored_keys(nics="cards")
 
     domains: Observed[tuple[LibvirtDomain, ...]]
-    disks: Observed[tuple[DomainDisk, ...]]
+    disks: Observed[tuple[LibvirtDomainDisk, ...]]
     needed: Observed[tuple[LibvirtResource, ...]]
     hooks: Observed[tuple[LibvirtHook, ...]]
     # Facts saved by earlier versions have none.
-    nics: Observed[tuple[DomainNic, ...]] = Observed(source="virsh dumpxml", error="not recorded")
+    nics: Observed[tuple[LibvirtDomainNic, ...]] = Observed(
+        source="virsh dumpxml", error="not recorded"
+    )
     vlan_scripts: Observed[tuple[str, ...]] = Observed(source="grep vlan", error="not recorded")
-    ends: Observed[DomainLogEvents] = Observed(source="/var/log/libvirt/qemu", error="not recorded")
-    needs: Observed[tuple[DomainRequirement, ...]] = Observed(
+    ends: Observed[LibvirtLogEvents] = Observed(
+        source="/var/log/libvirt/qemu", error="not recorded"
+    )
+    needs: Observed[tuple[LibvirtDomainRequirement, ...]] = Observed(
         source="virsh dumpxml", error="not recorded"
     )
 
@@ -210,7 +214,7 @@ class HypervisorAndBmcFacts(Record):
     """The BMC of each node that declares one."""
     pve_config_backup: Observed[PveConfigBackup] | None = None
     """The newest copy of ``/etc/pve``; ``None`` where none is declared."""
-    host_paths_of_guests: dict[str, Observed[HostFiles]] = {}
+    host_paths_of_guests: dict[str, Observed[HostPathFacts]] = {}
     """Whether the host paths in guests' configurations exist, by hypervisor."""
     libvirt: dict[str, LibvirtFacts] = {}
     """The guests of each libvirt host."""

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from blackstart.model.network.dhcp_assignments import Assignments, fixed_addresses
-from blackstart.model.network.dhcp_facts import AddressRange, DhcpFacts, DhcpHostEntry
+from blackstart.model.network.dhcp_facts import DhcpAddressRange, DhcpFacts, DhcpHostEntry
 from blackstart.model.network.maas_facts import (
-    BootImage,
     DnsRecord,
-    DynamicRange,
+    MaasBootImage,
+    MaasDynamicRange,
     MaasEvent,
     MaasFacts,
+    MaasIpReservation,
     MaasNode,
-    RackController,
-    Reservation,
-    Subnet,
+    MaasRackController,
+    MaasSubnet,
 )
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.readings import (
@@ -54,7 +54,7 @@ def maas_readings(maas: MaasFacts) -> Iterator[tuple[str, ComparableFact]]:
     yield "domains", to_reading(maas.is_authoritative_by_domain, "volatile", presence_members)
 
 
-def _reservation_members(reservations: Iterable[Reservation]) -> Members:
+def _reservation_members(reservations: Iterable[MaasIpReservation]) -> Members:
     return _join_values_by_name(
         (f"{held.ip} {held.kind}", held.mac or "no interface") for held in reservations
     )
@@ -76,7 +76,7 @@ def _maas_node_members(nodes: Iterable[MaasNode]) -> Members:
     }
 
 
-def _subnet_members(subnets: Iterable[Subnet]) -> Members:
+def _subnet_members(subnets: Iterable[MaasSubnet]) -> Members:
     return {
         subnet.cidr: ", ".join(
             (
@@ -90,7 +90,7 @@ def _subnet_members(subnets: Iterable[Subnet]) -> Members:
     }
 
 
-def _range_members(ranges: Iterable[DynamicRange]) -> Members:
+def _range_members(ranges: Iterable[MaasDynamicRange]) -> Members:
     return presence_members(f"{found.first}-{found.last}" for found in ranges)
 
 
@@ -99,7 +99,7 @@ def _dns_records_reading(maas: MaasFacts) -> ComparableFact:
     pools = maas.dynamic_ranges
     if maas.dns_records.known and not pools.known:
         return to_reading(pools, "converging", single_member)
-    ranges = [AddressRange(first=pool.first, last=pool.last) for pool in pools.value or ()]
+    ranges = [DhcpAddressRange(first=pool.first, last=pool.last) for pool in pools.value or ()]
 
     def records_by_name(records: Iterable[DnsRecord]) -> Members:
         return _join_values_by_name(
@@ -111,7 +111,7 @@ def _dns_records_reading(maas: MaasFacts) -> ComparableFact:
     return to_reading(maas.dns_records, "converging", records_by_name)
 
 
-def _rack_service_members(racks: Iterable[RackController]) -> Members:
+def _rack_service_members(racks: Iterable[MaasRackController]) -> Members:
     return {
         f"{rack.hostname}/{name}": service.status
         for rack in racks
@@ -119,7 +119,7 @@ def _rack_service_members(racks: Iterable[RackController]) -> Members:
     }
 
 
-def _boot_image_members(images: Iterable[BootImage]) -> Members:
+def _boot_image_members(images: Iterable[MaasBootImage]) -> Members:
     return {
         f"{image.name} {image.architecture}": "complete" if image.complete else "incomplete"
         for image in images

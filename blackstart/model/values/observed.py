@@ -13,7 +13,7 @@ from typing import Any, Generic, TypeVar, TypeVarTuple
 
 from pydantic import VERSION, BaseModel, ConfigDict, Field
 
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
@@ -49,7 +49,7 @@ class Observed(Record, Generic[T]):
     value: T | None = None
     source: str
     error: str | None = None
-    because: Cause | None = Field(default=None, exclude=True)
+    because: FindingRootCause | None = Field(default=None, exclude=True)
 
     @property
     def known(self) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Address, IPv4Network
 
-from blackstart.model.snapshots.cluster import ClusterMember, MemberHealth
+from blackstart.model.snapshots.cluster import ClusterMember, ClusterMemberHealth
 from blackstart.model.values.ip_addresses import address_or_none
 from blackstart.observe.clusters.replication import ReplicationMember
 
@@ -103,7 +103,7 @@ def _as_members(server: ReplicationMember, links: Sequence[_Link]) -> Iterator[C
             yield peer
         # A container's name identifies it while it is stopped, whereas its address is reused.
         names = [name for name in peer.addresses if address_or_none(name) is None]
-        report = peer if len(found) == 1 else ClusterMember(health=MemberHealth.UNKNOWN)
+        report = peer if len(found) == 1 else ClusterMember(health=ClusterMemberHealth.UNKNOWN)
         for other in found:
             identity = {"instance": other.instance, "units": other.output.services}
             yield report.model_copy(update=identity | {"addresses": ("localhost", *names)})

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterMember,
+    ClusterMemberHealth,
     FailoverResource,
-    MemberHealth,
 )
 from blackstart.observe.clusters.rules import (
     ClusterProblem,
@@ -28,7 +28,7 @@ _MIN_ENTRIES = 100
 
 
 @dataclass(frozen=True, slots=True)
-class ResourceMove:
+class ClusterResourceMove:
     """A resource that has other holders than before. A move is not a loss."""
 
     resource: FailoverResource
@@ -63,14 +63,16 @@ class ClusterChanges:
     """
 
     damage: tuple[ClusterProblem, ...] = ()
-    moves: tuple[ResourceMove, ...] = ()
+    moves: tuple[ClusterResourceMove, ...] = ()
     unread: tuple[ClusterProblem, ...] = ()
     gaps: tuple[str, ...] = ()
 
 
 def compare_cluster(before: Cluster, present: Sequence[Cluster]) -> ClusterChanges:
     """Compare a cluster with its match among the ``present`` ones, if it still has one."""
-    if before.error and all(member.health is MemberHealth.UNKNOWN for member in before.members):
+    if before.error and all(
+        member.health is ClusterMemberHealth.UNKNOWN for member in before.members
+    ):
         return ClusterChanges(gaps=(f"{before.title}: it could not be read: {before.error}",))
     after = next((it for it in present if it.is_same_as(before)), None)
     errors = [it.error for it in present if it.error and _may_hide(it, before)]
@@ -150,7 +152,7 @@ def _is_cut_off(cluster: Cluster, damage: Sequence[ClusterProblem]) -> bool:
     """Return whether only members that have dropped out report, which cannot see their peers."""
     dropped = {item.host for item in damage if item.member and not item.is_recovering}
     viewers = {viewer.name for viewer in cluster.viewers}
-    has_unseen = any(member.health is MemberHealth.UNKNOWN for member in cluster.members)
+    has_unseen = any(member.health is ClusterMemberHealth.UNKNOWN for member in cluster.members)
     return cluster.needs_quorum and has_unseen and bool(viewers) and viewers <= dropped
 
 
@@ -164,7 +166,7 @@ def _has_gap(cluster: Cluster) -> bool:
     return is_alone or any(member.is_unread for member in cluster.members)
 
 
-def _moves(before: Cluster, after: Cluster) -> Iterator[ResourceMove]:
+def _moves(before: Cluster, after: Cluster) -> Iterator[ClusterResourceMove]:
     for resource in after.resources:
         old, new = before.holders(resource), after.holders(resource)
         sources = [member for member in old if not any(map(member.is_same_as, new))]
@@ -176,4 +178,4 @@ def _moves(before: Cluster, after: Cluster) -> Iterator[ResourceMove]:
             earlier = before.find(member)
             started = (unit for unit in member.running if earlier and unit not in earlier.running)
             targets.append(member.model_copy(update={"running": tuple(started)}))
-        yield ResourceMove(resource, tuple(sources), tuple(targets))
+        yield ClusterResourceMove(resource, tuple(sources), tuple(targets))

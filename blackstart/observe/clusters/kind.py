@@ -10,9 +10,9 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterMember,
+    ClusterMemberHealth,
     ClusterVisibilityGap,
     MachineClusterReport,
-    MemberHealth,
 )
 from blackstart.model.snapshots.facts import SiteFacts
 
@@ -67,7 +67,7 @@ def unjudged_cluster(
         id=name,
         title=title,
         noun=f"{title} on",
-        members=(ClusterMember(is_local=True, health=MemberHealth.UNKNOWN, units=units),),
+        members=(ClusterMember(is_local=True, health=ClusterMemberHealth.UNKNOWN, units=units),),
         lists_all_members=False,
         blindspots=(gap,),
     )

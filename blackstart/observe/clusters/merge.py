@@ -12,16 +12,16 @@ from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterDefect,
     ClusterMember,
+    ClusterMemberHealth,
+    ClusterReportOrigin,
     FailoverResource,
     MachineClusterReport,
-    MemberHealth,
-    ReportingMachine,
 )
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kinds import all_kinds
 
 T = TypeVar("T")
-_SEVERITY = [*MemberHealth]
+_SEVERITY = [*ClusterMemberHealth]
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")
 
 
@@ -36,7 +36,7 @@ def merge(
     ``known`` are clusters of an earlier time. They connect members that no longer see each other,
     and supply those whose host cannot be read now. ``facts`` add what the site's APIs report.
     """
-    hosts = _MachineLookup(inventory, views)
+    hosts = _MachineNameResolver(inventory, views)
     reports = [
         hosts.locate(report, name)
         for name, view in views.items()
@@ -55,7 +55,7 @@ def merge(
 
 def locate(inventory: Inventory, report: Cluster) -> Cluster:
     """Return an API's report with the inventory's names for its members."""
-    return _MachineLookup(inventory, {}).locate(report, "")
+    return _MachineNameResolver(inventory, {}).locate(report, "")
 
 
 def _declared_reports(
@@ -65,7 +65,7 @@ def _declared_reports(
         yield from kind.from_view(inventory, machine, view)
 
 
-class _MachineLookup:
+class _MachineNameResolver:
     """Finds the node or guest that a name or address belongs to."""
 
     def __init__(self, inventory: Inventory, views: Mapping[str, MachineClusterReport]) -> None:
@@ -91,7 +91,9 @@ class _MachineLookup:
         )
         answers = (answer.model_copy(update={"host": viewer}) for answer in report.stop_answers)
         viewers = (
-            [ReportingMachine(name=viewer, boot_id=self._views[viewer].boot_id)] if viewer else []
+            [ClusterReportOrigin(name=viewer, boot_id=self._views[viewer].boot_id)]
+            if viewer
+            else []
         )
         return report.model_copy(
             update={
@@ -126,7 +128,7 @@ def _skeleton(known: Cluster) -> Cluster:
     """Return an earlier cluster as a report that claims nothing about the present."""
     members = (
         member.model_copy(
-            update={"health": MemberHealth.UNKNOWN, "problem": "", "is_local": False}
+            update={"health": ClusterMemberHealth.UNKNOWN, "problem": "", "is_local": False}
             | {"holds": (), "running": (), "settings": {}, "entries": None, "hazard": ""}
             | {"copies": {}, "is_unconfirmed": False}
         )
@@ -205,7 +207,9 @@ def _combine_member(reports: Sequence[ClusterMember], silent: set[str]) -> Clust
     informed = [report for report in own if not report.is_unread] or reports
     host = next((report.host for report in reports if report.host), "")
     # A member may not know that it has no vote, as with an asynchronous standby.
-    has_no_vote = any(not it.votes and it.health is not MemberHealth.UNKNOWN for it in reports)
+    has_no_vote = any(
+        not it.votes and it.health is not ClusterMemberHealth.UNKNOWN for it in reports
+    )
     update = {
         "host": host,
         "name": next((report.name for report in reports if report.name), ""),
@@ -219,8 +223,12 @@ def _combine_member(reports: Sequence[ClusterMember], silent: set[str]) -> Clust
     }
     for report in own:
         update |= report.model_dump(include={"entries", "hazard", "hazard_fix"})
-    if worst.health is MemberHealth.UNKNOWN and host in silent:
-        update |= {"health": MemberHealth.UNHEALTHY, "problem": "does not answer", "holds": ()}
+    if worst.health is ClusterMemberHealth.UNKNOWN and host in silent:
+        update |= {
+            "health": ClusterMemberHealth.UNHEALTHY,
+            "problem": "does not answer",
+            "holds": (),
+        }
         update["is_unconfirmed"] = False
     return worst.model_copy(update=update)
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import shlex
 from dataclasses import dataclass, field
 
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.linux.cgroups import CgroupOwner, locate
 from blackstart.model.faults.service_target import service_key
 
-FUNCTIONS = ShellFile(__file__)("functions")
+FUNCTIONS = ShellScriptFile(__file__)("functions")
 """Defines the shell functions whose lines ``ServerScriptOutput`` reads."""
 
 

@@ -10,9 +10,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterMember,
-    ExclusiveRole,
+    ClusterMemberHealth,
+    ClusterPrimaryRole,
     MachineClusterReport,
-    MemberHealth,
 )
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.replication import FAILOVER
@@ -24,12 +24,12 @@ def exclusive_roles(
     views: Mapping[str, MachineClusterReport],
     host: str,
     services: Collection[str],
-) -> list[ExclusiveRole]:
+) -> list[ClusterPrimaryRole]:
     """Return the roles of a host's services to which a standby can be promoted automatically.
 
     A failover manager on any machine counts for all clusters of the kinds that it supports.
     """
-    roles: list[ExclusiveRole] = []
+    roles: list[ClusterPrimaryRole] = []
     for cluster in clusters:
         supported = all_kinds()[cluster.kind].failover_managers
         running = [
@@ -43,7 +43,7 @@ def exclusive_roles(
             continue
         machines = {*cluster.hosts, *(machine for machine, _ in running)}
         roles += (
-            ExclusiveRole(
+            ClusterPrimaryRole(
                 holder=member,
                 cluster=cluster,
                 managers=tuple(sorted(managers)),
@@ -69,7 +69,7 @@ def _may_be_primary(cluster: Cluster, member: ClusterMember) -> bool:
 
 
 def reason_not_to_start(
-    role: ExclusiveRole, views: Mapping[str, MachineClusterReport]
+    role: ClusterPrimaryRole, views: Mapping[str, MachineClusterReport]
 ) -> str | None:
     """Return why the former holder of a role must stay stopped, or ``None`` if it may start.
 
@@ -78,7 +78,9 @@ def reason_not_to_start(
     return next(_objections(role, views), None)
 
 
-def _objections(role: ExclusiveRole, views: Mapping[str, MachineClusterReport]) -> Iterator[str]:
+def _objections(
+    role: ClusterPrimaryRole, views: Mapping[str, MachineClusterReport]
+) -> Iterator[str]:
     cluster = role.cluster
     others = (member for member in cluster.members if member != role.holder)
     unread = []
@@ -113,4 +115,6 @@ def _present_state(
         return max(matches, key=lambda own: (bool(own.holds), own.is_unread))
     if not member.units or any(own.is_unread and not own.units for _, own in local):
         return None
-    return ClusterMember(health=MemberHealth.UNHEALTHY)  # a stopped container does not report
+    return ClusterMember(
+        health=ClusterMemberHealth.UNHEALTHY
+    )  # a stopped container does not report

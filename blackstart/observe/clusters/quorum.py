@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from blackstart.model.snapshots.cluster import Cluster, ClusterMember, MemberHealth
+from blackstart.model.snapshots.cluster import Cluster, ClusterMember, ClusterMemberHealth
 from blackstart.model.values.text import join_with_and
 
 
 @dataclass(frozen=True, slots=True)
-class QuorumWait:
+class QuorumWaitStatus:
     """The members whose guests wait, the ``absent`` nodes, and the ``votes`` that are present."""
 
     cluster: Cluster
@@ -49,7 +49,9 @@ class QuorumWait:
         return join_with_and(names)
 
 
-def find_quorum_wait(cluster: Cluster, unreachable: Collection[str] = ()) -> QuorumWait | None:
+def find_quorum_wait(
+    cluster: Cluster, unreachable: Collection[str] = ()
+) -> QuorumWaitStatus | None:
     """Return the wait for quorum, if starting machines would end it.
 
     There is none if the missing members are running, or may have quorum among themselves: the
@@ -66,9 +68,9 @@ def find_quorum_wait(cluster: Cluster, unreachable: Collection[str] = ()) -> Quo
     votes_elsewhere = sum(
         peer.votes
         for peer in missing
-        if peer.health is not MemberHealth.UNHEALTHY
+        if peer.health is not ClusterMemberHealth.UNHEALTHY
         and {peer.machine, *peer.addresses}.isdisjoint(unreachable)
     )
     if absent and votes_elsewhere < cluster.needed <= votes + sum(peer.votes for peer in absent):
-        return QuorumWait(cluster, tuple(waiting), tuple(absent), votes)
+        return QuorumWaitStatus(cluster, tuple(waiting), tuple(absent), votes)
     return None

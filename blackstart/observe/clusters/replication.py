@@ -10,14 +10,14 @@ import glob
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from blackstart.drivers.sections import ScriptSection, ShellFile, shell_section
+from blackstart.drivers.sections import ScriptSection, ShellScriptFile, shell_section
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterDefect,
     ClusterMember,
+    ClusterMemberHealth,
     ClusterVisibilityGap,
     FailoverResource,
-    MemberHealth,
 )
 from blackstart.model.values.ip_addresses import address_or_none
 from blackstart.observe.clusters.owners import FUNCTIONS, ServerScriptOutput
@@ -27,7 +27,7 @@ FAILOVER = "failover"
 """The key of the defect that a failover in progress is."""
 MAX_LAG_S = 60
 """A replica that is further behind is catching up. Less is the ordinary lag of a busy server."""
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 def replication_section(name: str, script: str) -> ScriptSection:
@@ -46,7 +46,7 @@ def split_servers(lines: Iterable[str]) -> list[ServerScriptOutput]:
 
 
 def peer(
-    address: str, health: MemberHealth, problem: str = "", instance: str = ""
+    address: str, health: ClusterMemberHealth, problem: str = "", instance: str = ""
 ) -> ClusterMember:
     """Return another server, as this one sees it."""
     address = address.removeprefix("::ffff:")
@@ -79,7 +79,7 @@ class ReplicationMember:
     name: str = ""
     instance: str = ""
     default_port: str = ""
-    health: MemberHealth = MemberHealth.UNKNOWN
+    health: ClusterMemberHealth = ClusterMemberHealth.UNKNOWN
     problem: str = ""
     is_primary: bool = False
     is_followed: bool = False
@@ -92,9 +92,9 @@ class ReplicationMember:
     blindspot: ClusterVisibilityGap | None = None
     details: dict[str, object] = field(default_factory=dict)
 
-    def report(self, health: MemberHealth, problem: str) -> None:
+    def report(self, health: ClusterMemberHealth, problem: str) -> None:
         """Record a problem, unless a more severe one is known. ``UNKNOWN`` means unconfirmed."""
-        if self.health is not MemberHealth.UNHEALTHY:
+        if self.health is not ClusterMemberHealth.UNHEALTHY:
             self.health, self.problem = health, problem
 
     @property
@@ -110,7 +110,7 @@ class ReplicationMember:
             is_local=True,
             instance=self.instance,
             health=self.health,
-            is_unconfirmed=self.health is MemberHealth.UNKNOWN and bool(self.problem),
+            is_unconfirmed=self.health is ClusterMemberHealth.UNKNOWN and bool(self.problem),
             problem=self.problem,
             fix=self.output.log_command,
             retry_s=self.retry_s,
@@ -139,7 +139,9 @@ class ReplicationMember:
             host_items=self.role_items,
             fix="choose one server as the primary, and back up any other that has accepted writes "
             "before you make it a replica again",
-            has_remote_holder=any(source.health is MemberHealth.HEALTHY for source in self.sources),
+            has_remote_holder=any(
+                source.health is ClusterMemberHealth.HEALTHY for source in self.sources
+            ),
         )
         read_only = ClusterDefect(
             key="read-only",

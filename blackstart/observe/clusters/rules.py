@@ -9,8 +9,8 @@ from enum import StrEnum
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterMember,
+    ClusterMemberHealth,
     FailoverResource,
-    MemberHealth,
     OkToStopResult,
 )
 from blackstart.model.values.text import join_with_and
@@ -93,7 +93,7 @@ def find_cluster_problems(cluster: Cluster) -> Iterator[ClusterProblem]:
                 cluster.describe(member),
                 label_fix_with_machine(member.machine, member.fix),
                 member.host,
-                member.health is MemberHealth.RECOVERING,
+                member.health is ClusterMemberHealth.RECOVERING,
                 member,
             )
     for resource in cluster.resources:
@@ -199,7 +199,7 @@ def _ask_or_count_members(
     cluster: Cluster, lost: Sequence[ClusterMember], names: str, answers: Sequence[OkToStopResult]
 ) -> MemberLossVerdict:
     """Decide by the vendor's answers if there are any, and otherwise by votes."""
-    if all(member.health is MemberHealth.UNHEALTHY and not member.holds for member in lost):
+    if all(member.health is ClusterMemberHealth.UNHEALTHY and not member.holds for member in lost):
         text = f"{cluster.title} loses nothing with {names}: {cluster.describe(lost[0])}"
         return MemberLossVerdict(cluster, MemberLossOutcome.SAFE, text)
     if refusals := [answer.reason for answer in answers if not answer.is_safe]:
@@ -240,8 +240,8 @@ def _damage_elsewhere(cluster: Cluster, lost: Sequence[ClusterMember]) -> list[C
 
 def _count_votes(cluster: Cluster, lost: Sequence[ClusterMember], names: str) -> MemberLossVerdict:
     others = [member for member in cluster.members if member not in lost]
-    healthy = sum(member.votes for member in others if member.health is MemberHealth.HEALTHY)
-    unseen = [member for member in others if member.health is MemberHealth.UNKNOWN]
+    healthy = sum(member.votes for member in others if member.health is ClusterMemberHealth.HEALTHY)
+    unseen = [member for member in others if member.health is ClusterMemberHealth.UNKNOWN]
     total = sum(member.votes for member in cluster.members)
     unit = "members" if total == len(cluster.members) else "votes"
     text = (
@@ -266,11 +266,14 @@ def _count_votes(cluster: Cluster, lost: Sequence[ClusterMember], names: str) ->
 
 def _count_copies(cluster: Cluster, lost: Sequence[ClusterMember], names: str) -> MemberLossVerdict:
     """Decide whether every volume keeps a healthy replica on a healthy member."""
-    if any(member.health is MemberHealth.UNKNOWN for member in lost):
+    if any(member.health is ClusterMemberHealth.UNKNOWN for member in lost):
         return _unseen(cluster, f"the replicas of {cluster.title} on {names} were not seen")
     others = (member for member in cluster.members if member not in lost)
     kept = {
-        key for member in others if member.health is MemberHealth.HEALTHY for key in member.copies
+        key
+        for member in others
+        if member.health is ClusterMemberHealth.HEALTHY
+        for key in member.copies
     }
     last = {key: title for own in lost for key, title in own.copies.items() if key not in kept}
     if not last:

@@ -10,8 +10,8 @@ from dataclasses import replace
 
 from blackstart.drivers.sections import (
     ScriptSection,
-    SectionOutput,
-    ShellFile,
+    ScriptSectionOutput,
+    ShellScriptFile,
     builtin_section,
     shell_section,
 )
@@ -19,9 +19,9 @@ from blackstart.model.site.compare_options import Comparing
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterMember,
+    ClusterMemberHealth,
     ClusterVisibilityGap,
     MachineClusterReport,
-    MemberHealth,
 )
 from blackstart.observe.clusters.kind import ClusterKind
 from blackstart.observe.clusters.kinds import all_kinds
@@ -33,7 +33,7 @@ _NO_REQUESTS = ClusterVisibilityGap(
     text="its status needs requests, which are turned off",
     fix="allow them in the inventory's `compare:`, and leave out --no-state",
 )
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _DETECTION = builtin_section(
     "cluster_detection",
     _SH("detection", PROGRAMS=" ".join(PROGRAMS), PATTERN="|".join(PROGRAMS)),
@@ -70,17 +70,17 @@ def _only_if(condition: str, section: ScriptSection) -> ScriptSection:
     return replace(section, line=line)
 
 
-def parse_view(answers: Mapping[str, SectionOutput]) -> MachineClusterReport:
+def parse_view(answers: Mapping[str, ScriptSectionOutput]) -> MachineClusterReport:
     """Return a machine's view. A kind whose commands failed has a cluster with an ``error``."""
     clusters = [it for kind in all_kinds().values() for it in _parse_kind(kind, answers)]
-    lines = answers.get(NAMES.name, SectionOutput()).lines
-    software = parse_software(answers.get(_DETECTION.name, SectionOutput()).lines)
+    lines = answers.get(NAMES.name, ScriptSectionOutput()).lines
+    software = parse_software(answers.get(_DETECTION.name, ScriptSectionOutput()).lines)
     return MachineClusterReport(
         clusters=tuple(clusters), software=software, boot_id="".join(lines[:1]), names=lines[1:]
     )
 
 
-def _parse_kind(kind: ClusterKind, answers: Mapping[str, SectionOutput]) -> Iterator[Cluster]:
+def _parse_kind(kind: ClusterKind, answers: Mapping[str, ScriptSectionOutput]) -> Iterator[Cluster]:
     names = (section.name for section in kind.sections)
     own = {name: answers[name] for name in names if name in answers}
     if all(answer.lines == (ABSENT,) for answer in own.values()):
@@ -104,7 +104,7 @@ def _unreadable(kind: ClusterKind, error: str) -> Cluster:
         kind=kind.name,
         title=kind.title,
         noun=f"{kind.title} on",
-        members=(ClusterMember(is_local=True, health=MemberHealth.UNKNOWN),),
+        members=(ClusterMember(is_local=True, health=ClusterMemberHealth.UNKNOWN),),
         is_within_host=not kind.detect,
         error=error,
     )

@@ -14,17 +14,21 @@ from blackstart.drivers.proxmox.driver import create_client
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hosts.survey import Domains
-from blackstart.model.hypervisors.guest_address import KnownGuestAddress, ReportedGuest, address_of
+from blackstart.model.hypervisors.guest_address import (
+    GuestInfoProtocol,
+    KnownGuestAddress,
+    address_of,
+)
 from blackstart.model.hypervisors.guest_ids import hypervisor_of, proxmox_cluster_members
 from blackstart.model.hypervisors.guest_tools import HypervisorKind, hypervisor
 from blackstart.model.hypervisors.libvirt_guests import CONNECTIONS
 from blackstart.model.network.address_map import guest_nics
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_login
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.census import (
     ActiveUndeclaredGuest,
-    UndeclaredByHost,
-    UndeclaredOnHost,
+    UndeclaredHostWorkloads,
+    UndeclaredSiteWorkloads,
     with_hypervisors,
 )
 from blackstart.model.site.inventory import Inventory
@@ -38,7 +42,7 @@ HOST_S = paced(40.0)
 GUESTS_S = paced(90.0)
 
 
-def take_census(wires: DriverContext, *, containers: bool) -> UndeclaredByHost:
+def take_census(wires: DriverContext, *, containers: bool) -> UndeclaredSiteWorkloads:
     """List what the inventory omits. A failed listing is recorded as a gap, not raised."""
     inventory = wires.inventory
     hosts = gather(
@@ -49,9 +53,9 @@ def take_census(wires: DriverContext, *, containers: bool) -> UndeclaredByHost:
         workers=AT_ONCE,
         timeout_s=(HOST_S + GUESTS_S) * host_batch_count(inventory),
     )
-    census = UndeclaredByHost(
+    census = UndeclaredSiteWorkloads(
         hosts={
-            host: UndeclaredOnHost(
+            host: UndeclaredHostWorkloads(
                 gaps=(
                     _listing_failure_cause("guests and mounts", host, unknown_fact("ssh", found)),
                 )
@@ -68,11 +72,11 @@ def take_census(wires: DriverContext, *, containers: bool) -> UndeclaredByHost:
     return census.model_copy(update={"nodes_of": nodes_of})
 
 
-def _take_host_census(wires: DriverContext, host: str, containers: bool) -> UndeclaredOnHost:
+def _take_host_census(wires: DriverContext, host: str, containers: bool) -> UndeclaredHostWorkloads:
     inventory = wires.inventory
     seen = read_contents(wires.runner, inventory, host, containers=containers, timeout_s=HOST_S)
     is_node = host in inventory.nodes
-    found = _detect_hypervisor(wires, host, seen) if is_node else UndeclaredOnHost()
+    found = _detect_hypervisor(wires, host, seen) if is_node else UndeclaredHostWorkloads()
     parts: dict[str, Observed[Any] | None] = {
         "hypervisors": seen.kinds if is_node else None,
         "mounts": seen.mounts,
@@ -93,7 +97,9 @@ def _take_host_census(wires: DriverContext, host: str, containers: bool) -> Unde
     )
 
 
-def _detect_hypervisor(wires: DriverContext, node: str, seen: HostWorkloads) -> UndeclaredOnHost:
+def _detect_hypervisor(
+    wires: DriverContext, node: str, seen: HostWorkloads
+) -> UndeclaredHostWorkloads:
     """Detect a node's hypervisor, and list the guests on it that the inventory omits.
 
     Proxmox VE guests are not listed here. A node can declare only one ``api:``, so guests of a
@@ -101,10 +107,10 @@ def _detect_hypervisor(wires: DriverContext, node: str, seen: HostWorkloads) -> 
     """
     inventory, kinds = wires.inventory, seen.kinds.value or ()
     declared = inventory.nodes[node]
-    found = UndeclaredOnHost(api=declared.api, libvirt_uri=declared.libvirt_uri)
+    found = UndeclaredHostWorkloads(api=declared.api, libvirt_uri=declared.libvirt_uri)
     if found.api is None and "proxmox" in kinds:
-        found = UndeclaredOnHost(api="proxmox")
-    gaps: list[Cause] = []
+        found = UndeclaredHostWorkloads(api="proxmox")
+    gaps: list[FindingRootCause] = []
     for row, candidate in dict(_candidate_hypervisors(found, kinds)).items():
         is_own = found.api is not None and row == hypervisor(found.api, found.libvirt_uri)
         listed = _undeclared_domains(wires, node, candidate, is_own=is_own)
@@ -123,20 +129,20 @@ def _detect_hypervisor(wires: DriverContext, node: str, seen: HostWorkloads) -> 
 
 
 def _candidate_hypervisors(
-    own: UndeclaredOnHost, kinds: tuple[str, ...]
-) -> Iterator[tuple[HypervisorKind, UndeclaredOnHost]]:
+    own: UndeclaredHostWorkloads, kinds: tuple[str, ...]
+) -> Iterator[tuple[HypervisorKind, UndeclaredHostWorkloads]]:
     """Yield the hypervisors to query over ssh, the declared one first."""
     if own.api in OVER_SSH:
         yield hypervisor(own.api, own.libvirt_uri), own
     for uri in filter(kinds.__contains__, CONNECTIONS):
-        yield hypervisor("libvirt", uri), UndeclaredOnHost(api="libvirt", libvirt_uri=uri)
+        yield hypervisor("libvirt", uri), UndeclaredHostWorkloads(api="libvirt", libvirt_uri=uri)
     for api in OVER_SSH:
         if api in kinds and api != "libvirt":
-            yield hypervisor(api), UndeclaredOnHost(api=api)
+            yield hypervisor(api), UndeclaredHostWorkloads(api=api)
 
 
 def _undeclared_domains(
-    wires: DriverContext, node: str, tried: UndeclaredOnHost, *, is_own: bool
+    wires: DriverContext, node: str, tried: UndeclaredHostWorkloads, *, is_own: bool
 ) -> Domains:
     inventory: Inventory = wires.inventory
     if not is_own:
@@ -148,27 +154,33 @@ def _undeclared_domains(
     )
 
 
-def _with_proxmox_guests(wires: DriverContext, census: UndeclaredByHost) -> UndeclaredByHost:
+def _with_proxmox_guests(
+    wires: DriverContext, census: UndeclaredSiteWorkloads
+) -> UndeclaredSiteWorkloads:
     inventory = wires.inventory
     members = proxmox_cluster_members(inventory)
     if inventory.proxmox is None or not members:
         return census
-    hosts = {**dict.fromkeys(members, UndeclaredOnHost()), **census.hosts}
+    hosts = {**dict.fromkeys(members, UndeclaredHostWorkloads()), **census.hosts}
     try:
         cluster = find_undeclared(create_client(wires, inventory.proxmox), inventory)
     except DriverError as error:
         gap = _listing_failure_cause("guests", ", ".join(members), unknown_fact("api", error))
-        return UndeclaredByHost(hosts=_with_gap(hosts, members, gap))
+        return UndeclaredSiteWorkloads(hosts=_with_gap(hosts, members, gap))
     if cluster.members:
         problem = f"the cluster also has {', '.join(cluster.members)}, which the inventory omits"
         fix = "declare every node below `nodes:`, with its `address:` and `api: proxmox`"
-        hosts = _with_gap(hosts, members, Cause("other nodes of the cluster", problem, fix))
+        hosts = _with_gap(
+            hosts, members, FindingRootCause("other nodes of the cluster", problem, fix)
+        )
     if cluster.hidden:
         problem = (
             f"the API token has no access to {', '.join(cluster.hidden)}, so guests may be missing"
         )
         fix = f"{'; '.join(cluster.hidden.values())}; or remove `proxmox:` to use pvesh over ssh"
-        hosts = _with_gap(hosts, members, Cause("guests hidden from the token", problem, fix))
+        hosts = _with_gap(
+            hosts, members, FindingRootCause("guests hidden from the token", problem, fix)
+        )
     meant = [
         it for it in cluster.guests if _is_expected_to_run(it) or str(it.vmid) in cluster.managed
     ]
@@ -179,27 +191,29 @@ def _with_proxmox_guests(wires: DriverContext, census: UndeclaredByHost) -> Unde
     moved = {
         name: node for name, node in cluster.nodes.items() if node != inventory.guests[name].node
     }
-    return UndeclaredByHost(hosts=_with_field_values(hosts, "guests", guests), moved=moved)
+    return UndeclaredSiteWorkloads(hosts=_with_field_values(hosts, "guests", guests), moved=moved)
 
 
 def _with_gap(
-    hosts: Mapping[str, UndeclaredOnHost], nodes: tuple[str, ...], gap: Cause
-) -> dict[str, UndeclaredOnHost]:
+    hosts: Mapping[str, UndeclaredHostWorkloads], nodes: tuple[str, ...], gap: FindingRootCause
+) -> dict[str, UndeclaredHostWorkloads]:
     return _with_field_values(hosts, "gaps", {node: (*hosts[node].gaps, gap) for node in nodes})
 
 
 def _with_field_values(
-    hosts: Mapping[str, UndeclaredOnHost], field: str, values: Mapping[str, object]
-) -> dict[str, UndeclaredOnHost]:
+    hosts: Mapping[str, UndeclaredHostWorkloads], field: str, values: Mapping[str, object]
+) -> dict[str, UndeclaredHostWorkloads]:
     return {**hosts, **{it: hosts[it].model_copy(update={field: values[it]}) for it in values}}
 
 
-def _is_expected_to_run(guest: ReportedGuest) -> bool:
+def _is_expected_to_run(guest: GuestInfoProtocol) -> bool:
     """Return whether a guest should be running: true unless it is stopped and has no autostart."""
     return guest.facts.status.value != "stopped" or guest.facts.onboot.value is not False
 
 
-def _to_found_guest(own_id: int | str, name: str, guest: ReportedGuest) -> ActiveUndeclaredGuest:
+def _to_found_guest(
+    own_id: int | str, name: str, guest: GuestInfoProtocol
+) -> ActiveUndeclaredGuest:
     known, nics = address_of(guest, {}), guest_nics(guest.kind, guest.facts)
     address, mac = None, next(iter(nics.macs), None)
     if isinstance(known, KnownGuestAddress):
@@ -209,16 +223,18 @@ def _to_found_guest(own_id: int | str, name: str, guest: ReportedGuest) -> Activ
     )
 
 
-def _listing_failure_cause(what: str, host: str, seen: Observed[Any]) -> Cause:
+def _listing_failure_cause(what: str, host: str, seen: Observed[Any]) -> FindingRootCause:
     problem = f"the {what} of {host} could not be listed: {seen.error}"
-    return seen.because or Cause(f"{what} of {host}", problem, blackstart_command("doctor"))
+    return seen.because or FindingRootCause(
+        f"{what} of {host}", problem, blackstart_command("doctor")
+    )
 
 
 def _second_hypervisor_cause(
     node: str, row: HypervisorKind, guests: tuple[ActiveUndeclaredGuest, ...]
-) -> Cause:
+) -> FindingRootCause:
     names = ", ".join(guest.name for guest in guests)
-    return Cause(
+    return FindingRootCause(
         f"{row.title} on {node}",
         f"{node} also has {row.title} guests ({names}), but blackstart checks only one "
         "hypervisor per node",

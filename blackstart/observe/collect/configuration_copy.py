@@ -12,7 +12,7 @@ import shlex
 from collections.abc import Sequence
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import ScriptSection, ShellFile, run_section, shell_section
+from blackstart.drivers.sections import ScriptSection, ShellScriptFile, run_section, shell_section
 from blackstart.drivers.timeouts import observe
 from blackstart.model.site.inventory import Backup
 from blackstart.model.snapshots.readiness import PveConfigBackup
@@ -23,7 +23,7 @@ SECONDS = 25
 _LISTED = "--"
 _NONE = "none"
 _PUBLIC = r"(^|/)(storage\.cfg|nodes/[^/]+/(qemu-server|lxc)/[0-9]+\.conf)$"
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _SECTION = re.compile(r"^[a-z]+:\s*(\S+)\s*$")
 _ENTRY = re.compile(r"^([a-z][a-z0-9_-]*):")
 

@@ -15,11 +15,11 @@ from typing import TypeVar
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.dhcpd.conf import DhcpServerConfig, read_configuration
 from blackstart.drivers.dhcpd.files import DhcpConfigFiles, File
-from blackstart.drivers.dhcpd.leases import LeaseFile, read_leases
+from blackstart.drivers.dhcpd.leases import DhcpLeaseFile, read_leases
 from blackstart.drivers.sections import (
     ScriptSection,
-    SectionOutput,
-    ShellFile,
+    ScriptSectionOutput,
+    ShellScriptFile,
     run,
     run_section,
     shell_section,
@@ -38,7 +38,7 @@ READ_S = 10
 ROUNDS = 6
 """The maximum depth of includes; each round trip fetches all newly referenced files."""
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 T = TypeVar("T")
 
@@ -187,7 +187,7 @@ def collect_isc_dhcpd(
 
 
 def _file_as_fact(
-    guest: str, answer: SectionOutput, usual: str, parse: Callable[[Sequence[str]], T]
+    guest: str, answer: ScriptSectionOutput, usual: str, parse: Callable[[Sequence[str]], T]
 ) -> Observed[T]:
     """Parse a file into a fact; the first line of the output is the file's path."""
     if answer.error is not None or not answer.lines:
@@ -196,7 +196,7 @@ def _file_as_fact(
     return observe(f"ssh {guest}: {path}", lambda: parse(lines))
 
 
-def _unpack_leases(lines: Sequence[str]) -> LeaseFile:
+def _unpack_leases(lines: Sequence[str]) -> DhcpLeaseFile:
     """Decompress and parse a lease file. Raises ``Rejected`` if it is incomplete."""
     stream = zlib.decompressobj(zlib.MAX_WBITS | 16)  # with gzip's header
     try:

@@ -10,10 +10,10 @@ from functools import partial
 from typing import TypeVar
 
 from blackstart.drivers.base import CommandRunner, SiteDrivers
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.network.dhcp_clients import HostAddresses, LeaseLoss, NicAddress
+from blackstart.model.network.dhcp_clients import DhcpLeaseLossEvent, HostAddresses, NicAddress
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.site.hosting import running_hosts
 from blackstart.pace import paced
@@ -39,7 +39,7 @@ _LOSS_MESSAGES = tuple(
         r"(?P<device>)lease lost, entering init state",  # udhcpc
     )
 )
-READ_MAAS_BACKENDS = shlex.join(["sh", "-c", ShellFile(__file__)("maas_backends")])
+READ_MAAS_BACKENDS = shlex.join(["sh", "-c", ShellScriptFile(__file__)("maas_backends")])
 _LOG_LINE = re.compile(r"(?P<time>\d+\.\d+) (?P<program>[\w-]+)(\[\d+\])?: (?P<text>.*)")
 
 
@@ -49,7 +49,9 @@ def read_addresses(site: SiteDrivers) -> dict[str, HostAddresses]:
     return _read_each(site, hosts, READ_ADDRESSES, parse_addresses)
 
 
-def read_lease_losses(site: SiteDrivers, hosts: Iterable[str]) -> dict[str, tuple[LeaseLoss, ...]]:
+def read_lease_losses(
+    site: SiteDrivers, hosts: Iterable[str]
+) -> dict[str, tuple[DhcpLeaseLossEvent, ...]]:
     """Read from each host's journal when its DHCP client had no lease."""
     return _read_each(site, hosts, READ_CLIENT_LOG, parse_lease_losses)
 
@@ -77,7 +79,7 @@ def parse_addresses(output: str, read_at: float) -> HostAddresses:
     return HostAddresses(read_at, float(uptime), tuple(addresses))
 
 
-def parse_lease_losses(output: str, read_at: float) -> tuple[LeaseLoss, ...]:
+def parse_lease_losses(output: str, read_at: float) -> tuple[DhcpLeaseLossEvent, ...]:
     """Parse the output of ``READ_CLIENT_LOG``. Raises ``ValueError``."""
     host_time, _, log = output.partition("\n")
     offset_s = read_at - float(re.sub(r"\.\D*$", "", host_time))  # BusyBox's date lacks %N
@@ -85,7 +87,9 @@ def parse_lease_losses(output: str, read_at: float) -> tuple[LeaseLoss, ...]:
     for line in filter(None, map(_LOG_LINE.fullmatch, log.splitlines())):
         for loss in filter(None, (pattern.search(line["text"]) for pattern in _LOSS_MESSAGES)):
             message = f"{line['program']}: {loss[0]}"
-            losses.append(LeaseLoss(float(line["time"]) + offset_s, loss["device"], message))
+            losses.append(
+                DhcpLeaseLossEvent(float(line["time"]) + offset_s, loss["device"], message)
+            )
     return tuple(losses)
 
 

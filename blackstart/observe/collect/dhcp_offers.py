@@ -7,16 +7,16 @@ from concurrent.futures import Future
 from dataclasses import dataclass, field
 from functools import partial
 
-from blackstart.drivers.base import DhcpDiscovery
+from blackstart.drivers.base import DhcpScannerProtocol
 from blackstart.drivers.timeouts import in_background
 from blackstart.model.values.observed import Observed
 
 
 @dataclass
 class DhcpOfferListener:
-    """The ``EarlyDhcpDiscovery`` for the ``interfaces`` of a site's DHCP servers."""
+    """The ``EarlyDhcpScannerProtocol`` for the ``interfaces`` of a site's DHCP servers."""
 
-    source: DhcpDiscovery
+    source: DhcpScannerProtocol
     interfaces: Collection[str]
     _started: dict[str, Future[Observed[tuple[str, ...]]]] = field(default_factory=dict)
 

@@ -20,7 +20,7 @@ from blackstart.drivers.dhcpd.conf import DhcpServerConfig
 from blackstart.drivers.dhcpd.dnsmasq import arguments_as_config, read_dnsmasq, read_dnsmasq_leases
 from blackstart.drivers.dhcpd.files import DhcpConfigFiles
 from blackstart.drivers.dhcpd.kea import read_kea, read_kea_leases
-from blackstart.drivers.sections import ScriptSection, ShellFile, run_section, shell_section
+from blackstart.drivers.sections import ScriptSection, ShellScriptFile, run_section, shell_section
 from blackstart.drivers.timeouts import observe
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpLease
@@ -42,7 +42,7 @@ _INTERNAL_BRIDGE = re.compile(r"/(libvirt|lxc|lxd|incus|NetworkManager|multipass
 
 T = TypeVar("T")
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Literal
 
-from blackstart.drivers.base import AddressKind, Clock, NameLookup
+from blackstart.drivers.base import AddressKind, Clock, DnsResolverProtocol
 from blackstart.errors import DriverError
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import Observed
 
@@ -38,7 +38,7 @@ class _DnsQuery:
     subject: str
     kind: AddressKind | Literal["PTR"]
 
-    def ask(self, names: NameLookup) -> Answer:
+    def ask(self, names: DnsResolverProtocol) -> Answer:
         """Send the query and return the server's answer."""
         if self.kind == "PTR":
             return names.pointers(self.at, self.subject)
@@ -67,7 +67,7 @@ def _merge_ip_versions(first: Answer, second: Answer) -> Answer:
 def query_declared_names(
     inventory: Inventory,
     server: str,
-    names: NameLookup,
+    names: DnsResolverProtocol,
     clock: Clock,
     *,
     pause_s: float = PAUSE_S,
@@ -94,7 +94,7 @@ def _blame_silent_server(server: str, found: DnsServerResponses) -> DnsServerRes
     if not answers or any(answer.known for answer in answers):
         return found
     message = f"{answers[0].source}: {answers[0].error}"
-    cause = Cause(server, f"name server {server} does not answer ({message})", SEE)
+    cause = FindingRootCause(server, f"name server {server} does not answer ({message})", SEE)
     return DnsServerResponses(
         *(
             {key: answer.model_copy(update={"because": cause}) for key, answer in part.items()}

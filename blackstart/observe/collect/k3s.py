@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from blackstart.drivers.base import CertificateReader, K3sApi
+from blackstart.drivers.base import CertificateReader, K3sClientProtocol
 from blackstart.drivers.timeouts import gather_with_fallbacks, observe
 from blackstart.errors import DriverError
 from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sServer
@@ -13,7 +13,9 @@ from blackstart.model.values.observed import unknown_fact
 SOURCE = "api k3s"
 
 
-def collect_k3s(api: K3sApi, certificates: CertificateReader, *, timeout_s: float) -> K3sFacts:
+def collect_k3s(
+    api: K3sClientProtocol, certificates: CertificateReader, *, timeout_s: float
+) -> K3sFacts:
     """Read a cluster's facts; a server that is down affects only its own, if another answers.
 
     The servers are read in parallel, within ``timeout_s`` seconds.
@@ -33,7 +35,7 @@ def collect_k3s(api: K3sApi, certificates: CertificateReader, *, timeout_s: floa
     )
 
 
-def unreadable_k3s(api: K3sApi, error: str | DriverError) -> K3sFacts:
+def unreadable_k3s(api: K3sClientProtocol, error: str | DriverError) -> K3sFacts:
     """Build the facts for a cluster that could not be read, with the error in each."""
     return K3sFacts(
         version=unknown_fact(SOURCE, error),
@@ -42,7 +44,7 @@ def unreadable_k3s(api: K3sApi, error: str | DriverError) -> K3sFacts:
     )
 
 
-def _read_server(api: K3sApi, certificates: CertificateReader, name: str) -> K3sServer:
+def _read_server(api: K3sClientProtocol, certificates: CertificateReader, name: str) -> K3sServer:
     address, port = api.servers[name]
     certificate = certificates.look(address, port, api.ca)
     return K3sServer(
@@ -53,7 +55,7 @@ def _read_server(api: K3sApi, certificates: CertificateReader, name: str) -> K3s
     )
 
 
-def _unreadable_server(api: K3sApi, name: str, why: str | DriverError) -> K3sServer:
+def _unreadable_server(api: K3sClientProtocol, name: str, why: str | DriverError) -> K3sServer:
     nothing = unknown_fact(f"{SOURCE} {name}", why)
     return K3sServer(
         address=api.servers[name][0],

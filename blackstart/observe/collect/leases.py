@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.base import LeaseTester
-from blackstart.model.network.dhcp_facts import LeaseTestResult
+from blackstart.drivers.base import DhcpLeaseTesterProtocol
+from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed
 
 
-def try_leases(inventory: Inventory, client: LeaseTester) -> dict[str, Observed[LeaseTestResult]]:
+def try_leases(
+    inventory: Inventory, client: DhcpLeaseTesterProtocol
+) -> dict[str, Observed[DhcpLeaseTestResult]]:
     """Test one lease at each server with ``lease: true``, and return the results by name.
 
     The tests run one after another: the client has a single MAC address, so two servers on one

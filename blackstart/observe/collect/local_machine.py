@@ -9,7 +9,7 @@ from pathlib import Path
 
 from blackstart.linux.resolvers import upstream_servers
 from blackstart.model.snapshots.facts import Observed
-from blackstart.model.snapshots.precondition_facts import LocalMachine, LocalMount, LocalRoute
+from blackstart.model.snapshots.precondition_facts import LocalMachineFacts, LocalMount, LocalRoute
 from blackstart.observe.collect.host.mounts import read_mounted
 
 SOURCE = "/proc/net, /proc/self/mounts, /etc/resolv.conf of this machine"
@@ -20,12 +20,12 @@ _ADDRESS = re.compile(r"(?:^|,)addr=([^,]+)")
 _SERVER = re.compile(r"^(?://([^/]+)/|([^/:]+|\[[^]]+\]):/)")
 
 
-def describe_local_machine(root: Path = ROOT) -> Observed[LocalMachine]:
+def describe_local_machine(root: Path = ROOT) -> Observed[LocalMachineFacts]:
     """Read this machine's boot id, addresses, routes, resolvers and mounts."""
     try:
         return Observed(
             source=SOURCE,
-            value=LocalMachine(
+            value=LocalMachineFacts(
                 boot_id=(root / "proc/sys/kernel/random/boot_id").read_text().strip(),
                 addresses=(
                     *_local_ipv4_addresses(root / "proc/net/fib_trie"),

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping
 from blackstart.drivers.base import Clock, CommandRunner
 from blackstart.drivers.sections import (
     ScriptSection,
-    ShellFile,
+    ShellScriptFile,
     builtin_section,
     only_if_installed,
     require_outputs,
@@ -26,7 +26,7 @@ from blackstart.model.hosts.storage import RaidArray
 from blackstart.model.snapshots.facts import Observed
 from blackstart.model.snapshots.precondition_facts import (
     JobInterruptionEffect,
-    RunningJob,
+    RunningHostJob,
     StorageHealth,
 )
 from blackstart.model.values.ip_addresses import canonical_address
@@ -35,7 +35,7 @@ from blackstart.observe.collect.host.storage import POOLS
 from blackstart.pace import paced
 
 ABSENT = "absent"
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _DM = "if [ -e /sys/module/dm_raid ]; then dmsetup status --target raid; else echo absent; fi"
 _ZFS_WORK = "if [ -e /sys/module/zfs ]; then zpool status; else echo absent; fi"
 _ZFS_HEALTH = "if [ -e /sys/module/zfs ]; then zpool status -x; else echo absent; fi"
@@ -83,7 +83,7 @@ Lines = tuple[str, ...]
 
 def collect_running_maintenance(
     runner: CommandRunner, host: str
-) -> Observed[tuple[RunningJob, ...]]:
+) -> Observed[tuple[RunningHostJob, ...]]:
     """Read the backups, scrubs, resyncs and upgrades that are running on a host."""
     return observe(
         f"ssh {host}",
@@ -95,19 +95,19 @@ def collect_running_maintenance(
 
 def collect_lasting_work(
     runner: CommandRunner, host: str, clock: Clock
-) -> Observed[tuple[RunningJob, ...]]:
+) -> Observed[tuple[RunningHostJob, ...]]:
     """Read a host's work for a planned reboot, which does not need root.
 
     Work that a reboot harms is read twice, because monitoring runs the same programs for a moment.
     Sections that show only resumable work may fail.
     """
 
-    def read_once(*more: ScriptSection) -> tuple[RunningJob, ...]:
+    def read_once(*more: ScriptSection) -> tuple[RunningHostJob, ...]:
         answers = run(runner, host, (*WORK, *more), timeout_s=TIMEOUT_S)
         require_outputs({name: answers[name] for name in answers.keys() - _OPTIONAL})
         return parse_running_maintenance({name: answer.lines for name, answer in answers.items()})
 
-    def read() -> tuple[RunningJob, ...]:
+    def read() -> tuple[RunningHostJob, ...]:
         first = read_once()
         if all(work.kind is JobInterruptionEffect.RESUMABLE for work in first):
             return first
@@ -128,7 +128,7 @@ def collect_storage_health(runner: CommandRunner, host: str) -> Observed[Storage
     )
 
 
-def parse_running_maintenance(lines: Mapping[str, Lines]) -> tuple[RunningJob, ...]:
+def parse_running_maintenance(lines: Mapping[str, Lines]) -> tuple[RunningHostJob, ...]:
     """Parse the running maintenance from the script's output."""
     # A reshape may need its backup file to be assembled again (mdadm(8)).
     found = [
@@ -139,7 +139,7 @@ def parse_running_maintenance(lines: Mapping[str, Lines]) -> tuple[RunningJob, .
     found += (_program_work(name, lines) for name in sorted(set(lines["programs"])))
     found += (_lock_work(path, lines) for path in lines["packages"])
     found += [
-        RunningJob(
+        RunningHostJob(
             name="snapd", text=f"snapd is busy: {change[1]}", kind=JobInterruptionEffect.LOCAL
         )
         for change in filter(None, map(_SNAP_CHANGE.match, lines["snaps"]))
@@ -160,29 +160,33 @@ def parse_running_maintenance(lines: Mapping[str, Lines]) -> tuple[RunningJob, .
     return tuple(found)
 
 
-def _storage_work(action: str, subject: str, *, is_resumable: bool = True) -> RunningJob:
+def _storage_work(action: str, subject: str, *, is_resumable: bool = True) -> RunningHostJob:
     kind = JobInterruptionEffect.RESUMABLE if is_resumable else JobInterruptionEffect.LOCAL
-    return RunningJob(name=subject.removeprefix("pool "), text=f"{action} of {subject}", kind=kind)
+    return RunningHostJob(
+        name=subject.removeprefix("pool "), text=f"{action} of {subject}", kind=kind
+    )
 
 
 def _is_btrfs_scrubbing(lines: Mapping[str, Lines]) -> bool:
     return any(re.match(r"\s*Status:\s+running", line) for line in lines["btrfs"])
 
 
-def _lock_work(path: str, lines: Mapping[str, Lines]) -> RunningJob:
+def _lock_work(path: str, lines: Mapping[str, Lines]) -> RunningHostJob:
     if path.endswith("/.rpm.lock"):
-        return RunningJob(name="rpm", text=f"{path} is locked", kind=JobInterruptionEffect.LOCAL)
+        return RunningHostJob(
+            name="rpm", text=f"{path} is locked", kind=JobInterruptionEffect.LOCAL
+        )
     return _package_work(f"{path} is locked", lines)
 
 
-def _package_work(text: str, lines: Mapping[str, Lines]) -> RunningJob:
+def _package_work(text: str, lines: Mapping[str, Lines]) -> RunningHostJob:
     """Return a sign of APT at work. Without dpkg, it only downloads or simulates."""
     if "dpkg" in lines["programs"] or any("/dpkg/" in path for path in lines["packages"]):
-        return RunningJob(name="dpkg", text=text, kind=JobInterruptionEffect.LOCAL)
-    return RunningJob(name="apt", text=text, kind=JobInterruptionEffect.RESUMABLE)
+        return RunningHostJob(name="dpkg", text=text, kind=JobInterruptionEffect.LOCAL)
+    return RunningHostJob(name="apt", text=text, kind=JobInterruptionEffect.RESUMABLE)
 
 
-def _program_work(name: str, lines: Mapping[str, Lines]) -> RunningJob:
+def _program_work(name: str, lines: Mapping[str, Lines]) -> RunningHostJob:
     if name in _APT_PROGRAMS:
         return _package_work(f"{name} is running", lines)
     kind = (
@@ -196,7 +200,7 @@ def _program_work(name: str, lines: Mapping[str, Lines]) -> RunningJob:
         for address, _, program in connections
         if program == name[:_MAX_PROGRAM_NAME]
     )
-    return RunningJob(
+    return RunningHostJob(
         name=name, text=f"{name} is running", kind=kind, peers=tuple(dict.fromkeys(peers))
     )
 

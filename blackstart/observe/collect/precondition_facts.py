@@ -11,13 +11,13 @@ from typing import TypeVar
 from blackstart.drivers.base import Clock, CommandRunner
 from blackstart.drivers.timeouts import gather_with_fallbacks, observe
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.hosts.open_writes import HostWrites, ServerQuery
+from blackstart.model.hosts.open_writes import FileServerQuery, HostShareWrites
 from blackstart.model.hosts.ups_status import without_false_discharge
 from blackstart.model.snapshots.facts import Mount, Observed, unknown_fact
 from blackstart.model.snapshots.precondition_facts import (
-    LocalMachine,
+    LocalMachineFacts,
     NewestFile,
-    RunningJob,
+    RunningHostJob,
     StorageHealth,
 )
 from blackstart.observe.collect import jump_hosts, rescue
@@ -54,19 +54,19 @@ class GuardFactsCollector:
 
     runner: CommandRunner
 
-    def describe_local_machine(self) -> Observed[LocalMachine]:
+    def describe_local_machine(self) -> Observed[LocalMachineFacts]:
         """Describe the machine that the harness runs on."""
         return describe_local_machine()
 
     def running_maintenance(
         self, hosts: Iterable[str]
-    ) -> Mapping[str, Observed[tuple[RunningJob, ...]]]:
+    ) -> Mapping[str, Observed[tuple[RunningHostJob, ...]]]:
         """Return the backups, scrubs, resyncs and upgrades that are running on each host."""
         return _run_in_parallel(
             {host: partial(collect_running_maintenance, self.runner, host) for host in hosts}
         )
 
-    def lasting_work(self, host: str, clock: Clock) -> Observed[tuple[RunningJob, ...]]:
+    def lasting_work(self, host: str, clock: Clock) -> Observed[tuple[RunningHostJob, ...]]:
         """Return a host's work for a planned reboot, without programs that run for a moment."""
         return collect_lasting_work(self.runner, host, clock)
 
@@ -82,8 +82,8 @@ class GuardFactsCollector:
         return _run_in_parallel({host: partial(look, host) for host in hosts})
 
     def open_writes(
-        self, hosts: Iterable[str], server: ServerQuery | None
-    ) -> Mapping[str, Observed[HostWrites]]:
+        self, hosts: Iterable[str], server: FileServerQuery | None
+    ) -> Mapping[str, Observed[HostShareWrites]]:
         """Return what each host has open for writing on shares, and what ``server`` reports."""
         return _observe_each_host(hosts, lambda host: read_open_writes(self.runner, host, server))
 

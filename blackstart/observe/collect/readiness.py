@@ -10,7 +10,7 @@ from typing import Any
 from blackstart.drivers.base import CommandRunner, PowerControl
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.reachability import UnreachableEndpoints
-from blackstart.drivers.switches.base import OutletSwitch
+from blackstart.drivers.switches.base import PowerOutletDriver
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hypervisors.guest_ids import nodes_with_api, proxmox_cluster_members
@@ -19,7 +19,7 @@ from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, unknown_pro
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.readiness import (
     BmcFacts,
-    HostFiles,
+    HostPathFacts,
     HypervisorAndBmcFacts,
     PowerOnSetting,
 )
@@ -122,7 +122,7 @@ class HypervisorAndBmcCollector:
         """Return the power-on setting of a host's power switch, if it is a kind that has one."""
         for kind, driver in self.power.by_protocol(host).items():
             try:
-                if isinstance(driver, OutletSwitch) and (setting := driver.power_on_setting()):
+                if isinstance(driver, PowerOutletDriver) and (setting := driver.power_on_setting()):
                     return Observed(source=f"{kind} {host}", value=setting)
             except DriverError as error:
                 return unknown_fact(f"{kind} {host}", error)
@@ -143,7 +143,7 @@ class HypervisorAndBmcCollector:
             plug_power_on_setting=propagate_unknown(answers) if has_plug else None,
         )
 
-    def _check_guest_paths(self, proxmox: ProxmoxFacts) -> dict[str, Observed[HostFiles]]:
+    def _check_guest_paths(self, proxmox: ProxmoxFacts) -> dict[str, Observed[HostPathFacts]]:
         wanted: dict[str, set[str]] = {
             name: set() for name in proxmox_cluster_members(self.inventory)
         }

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
-    SectionOutput,
+    ScriptSectionOutput,
     program_section,
     require_outputs,
     run,
@@ -68,7 +68,7 @@ def collect_rescue_notes(runner: CommandRunner, host: str, guests: Iterable[str]
     return observe(f"ssh {host}", read)
 
 
-def format_rescue_notes(host: str, answers: Mapping[str, SectionOutput]) -> str:
+def format_rescue_notes(host: str, answers: Mapping[str, ScriptSectionOutput]) -> str:
     """Format the rescue notes: each section's output under its name, without secrets."""
     parts = [f"# State of {host} before the drill. Secrets and comments have been removed."]
     for section in SECTIONS:

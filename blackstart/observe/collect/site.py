@@ -10,15 +10,15 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.drivers.base import (
-    AddressSource,
     CertificateReader,
     Clock,
-    ClusterView,
+    ClusterReaderProtocol,
     CommandRunner,
-    DhcpDiscovery,
+    DhcpScannerProtocol,
+    DnsResolverProtocol,
     GuestControl,
-    K3sApi,
-    NameLookup,
+    IpamProtocol,
+    K3sClientProtocol,
 )
 from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.timeouts import Part, gather, gather_with_fallbacks
@@ -28,7 +28,7 @@ from blackstart.model.network.address_rows import non_maas_dhcp_servers
 from blackstart.model.network.dhcp_facts import DhcpFacts
 from blackstart.model.network.maas_facts import MaasFacts
 from blackstart.model.outages.subjects import mounts_to_probe
-from blackstart.model.site.census import UndeclaredByHost
+from blackstart.model.site.census import UndeclaredSiteWorkloads
 from blackstart.model.site.inventory import Certificate, Inventory, NfsMount
 from blackstart.model.snapshots.facts import (
     CertificateFacts,
@@ -68,7 +68,7 @@ DEADLINE_S = paced(60.0)
 
 
 @dataclass(frozen=True, slots=True)
-class SiteCollector:
+class SiteFactsCollector:
     """The ``FactsSource`` for a real site. ``cluster``, ``k3s`` and ``maas`` are optional.
 
     ``authorities`` has the CA file of each declared certificate. A snapshot takes at most
@@ -80,16 +80,16 @@ class SiteCollector:
     clock: Clock
     runner: CommandRunner
     guests: GuestControl
-    cluster: ClusterView | None
-    names: NameLookup
+    cluster: ClusterReaderProtocol | None
+    names: DnsResolverProtocol
     certificates: CertificateReader
     authorities: Mapping[str, Path]
-    offers: DhcpDiscovery
-    k3s: K3sApi | None = None
-    maas: AddressSource | None = None
+    offers: DhcpScannerProtocol
+    k3s: K3sClientProtocol | None = None
+    maas: IpamProtocol | None = None
     deadline_s: float = DEADLINE_S
     reachability: UnreachableEndpoints = field(default_factory=UnreachableEndpoints)
-    census: UndeclaredByHost | None = None
+    census: UndeclaredSiteWorkloads | None = None
     _next_trigger_at: dict[str, float] = field(default_factory=dict, init=False)
 
     def __call__(self) -> SiteFacts:
@@ -250,7 +250,7 @@ class SiteCollector:
     def _unreadable_guests(self, error: DriverError) -> dict[str, GuestFacts]:
         return dict.fromkeys(self.inventory.guests, unknown_record(GuestFacts, "api", error))
 
-    def _read_k3s(self, api: K3sApi) -> K3sFacts:
+    def _read_k3s(self, api: K3sClientProtocol) -> K3sFacts:
         return collect_k3s(api, self.certificates, timeout_s=self._seconds_left())
 
     def _cluster_facts(
@@ -276,7 +276,7 @@ def _dhcp_fallback(host: str) -> Callable[[str | DriverError], DhcpFacts]:
     return partial(unknown_record, DhcpFacts, f"ssh {host}")
 
 
-def _read_membership(cluster: ClusterView) -> tuple[Observed[Any], ...]:
+def _read_membership(cluster: ClusterReaderProtocol) -> tuple[Observed[Any], ...]:
     return cluster.quorate(), cluster.online(), cluster.is_standalone()
 
 

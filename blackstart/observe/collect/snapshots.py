@@ -17,7 +17,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable
 from blackstart.model.outages.subjects import host_batch_count
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.pace import paced, scaled_monotonic
 from blackstart.runtime.invocation import blackstart_command
 
@@ -110,7 +110,7 @@ def _with_endpoint_cause(name: str, error: DriverError) -> DriverError:
         f"check that {name} is up and reachable, then test the connection with: "
         f"{blackstart_command('doctor')}"
     )
-    own.because = Cause(
+    own.because = FindingRootCause(
         name, f"{name} does not answer ({error})", fix, timed_out=isinstance(error, TimedOut)
     )
     return own

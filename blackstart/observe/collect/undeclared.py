@@ -12,8 +12,8 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.site.census import (
-    UndeclaredByHost,
     UndeclaredMount,
+    UndeclaredSiteWorkloads,
     undeclared_keys,
     with_census_additions,
 )
@@ -38,7 +38,7 @@ class UndeclaredFactsSource:
     source: Callable[[], SiteFacts]
     inventory: Inventory
     runner: CommandRunner
-    census: UndeclaredByHost
+    census: UndeclaredSiteWorkloads
 
     def __call__(self) -> SiteFacts:
         """Take a snapshot with separate fields for undeclared guests, containers and mounts."""

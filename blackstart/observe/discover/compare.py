@@ -31,7 +31,7 @@ def render_comparison(
     settings that only the user knows are not compared. ``hosts`` are those that were read over ssh,
     and ``source`` is the text of the inventory.
     """
-    same, hosts = _NameTranslator(found, declared), hosts or DiscoveredHosts()
+    same, hosts = _InventoryNameMapper(found, declared), hosts or DiscoveredHosts()
     lacking = [
         line
         for kind, new in find_missing_entries(found, declared).items()
@@ -67,12 +67,12 @@ def render_comparison(
 
 def find_missing_entries(found: Inventory, declared: Inventory) -> dict[tuple[str, ...], Entries]:
     """Return the discovered entries that the inventory lacks, by section path and name."""
-    same = _NameTranslator(found, declared)
+    same = _InventoryNameMapper(found, declared)
     every = {kind: _missing_entries(kind, found, declared, same) for kind in _KINDS}
     return {kind: new for kind, new in every.items() if new}
 
 
-class _NameTranslator:
+class _InventoryNameMapper:
     """Maps a discovered machine's name to the name of the inventory entry with the same address."""
 
     def __init__(self, found: Inventory, declared: Inventory) -> None:
@@ -175,7 +175,7 @@ _KINDS: Mapping[tuple[str, ...], _Of] = {
 
 
 def _missing_entries(
-    kind: tuple[str, ...], found: Inventory, declared: Inventory, same: _NameTranslator
+    kind: tuple[str, ...], found: Inventory, declared: Inventory, same: _InventoryNameMapper
 ) -> Entries:
     known = {key for key, _, _ in _KINDS[kind](declared, str)}
     new = {name: body for key, name, body in _KINDS[kind](found, same) if key not in known}
@@ -206,7 +206,7 @@ def _ssh_override(found: Inventory, declared: Inventory, name: str) -> Entries:
 
 
 def _describe_undiscovered_entries(
-    kind: tuple[str, ...], found: Inventory, declared: Inventory, same: _NameTranslator
+    kind: tuple[str, ...], found: Inventory, declared: Inventory, same: _InventoryNameMapper
 ) -> Iterator[str]:
     if kind == ("dhcp",):  # discovery finds only that of MAAS, and only with --maas
         return
@@ -221,7 +221,7 @@ def _describe_unmentioned(
     hosts: DiscoveredHosts, found: Inventory, declared: Inventory, source: str
 ) -> Iterator[str]:
     """Yield the ports and Podman projects that the inventory lacks, even as a comment."""
-    same, machines = _NameTranslator(found, declared), _nodes_and_guests(found)
+    same, machines = _InventoryNameMapper(found, declared), _nodes_and_guests(found)
     suggestions: list[str] = []
     for own_name, machine in machines.items():
         name = same(own_name)
@@ -238,7 +238,7 @@ def _describe_unmentioned(
 
 
 def _describe_undeclared_services(
-    found: Inventory, declared: Inventory, same: _NameTranslator
+    found: Inventory, declared: Inventory, same: _InventoryNameMapper
 ) -> Iterator[str]:
     known = {"docker": docker_hosts, "dns": dns_hosts, "dhcp": dhcp_hosts, "maas": maas_hosts}
     for name, host in _nodes_and_guests(found).items():
@@ -255,7 +255,7 @@ def _describe_changed_addresses(found: Inventory, declared: Inventory) -> Iterat
 
 
 def _describe_ups_mismatches(
-    found: Inventory, declared: Inventory, same: _NameTranslator
+    found: Inventory, declared: Inventory, same: _InventoryNameMapper
 ) -> Iterator[str]:
     """Yield a comment for each machine whose UPS monitor disagrees with the declared ``power:``."""
     actual = {key: body for key, _, body in _ups_entries(found, same)}

@@ -29,7 +29,11 @@ from blackstart.observe.discover.hosts import (
     ssh_hypervisors,
     ssh_section,
 )
-from blackstart.observe.discover.maas_services import NO_SERVICES, MaasServices, render_dhcp_section
+from blackstart.observe.discover.maas_services import (
+    NO_SERVICES,
+    DiscoveredMaasDnsDhcp,
+    render_dhcp_section,
+)
 from blackstart.observe.discover.members import ProxmoxApiSettings
 from blackstart.observe.discover.naming import dump_yaml, one_line, to_host_label
 from blackstart.observe.discover.unread_guests import render_unread_comments
@@ -195,7 +199,7 @@ class DiscoveredMaas:
     remarks: tuple[str, ...]
     version: str = ""
     machines: tuple[MaasNode, ...] = ()
-    services: MaasServices = NO_SERVICES
+    services: DiscoveredMaasDnsDhcp = NO_SERVICES
 
 
 def render_proxmox_inventory(
@@ -214,7 +218,7 @@ def render_proxmox_inventory(
     homes = {item.known.address: item.name for item in placement.placed}
     guests_at = {name: address for address, name in homes.items()}
     whole = not placement.left_out and survey.hidden.value == {}
-    read = _SshDiscovery.match_to_api_listing(
+    read = _SshDiscoveryResult.match_to_api_listing(
         hosts, found.addresses, guests_at, maas.reserved if maas else {}, whole=whole
     )
     source = f"the API of Proxmox VE {survey.version}"
@@ -260,7 +264,7 @@ def render_maas_inventory(
     homes = {item.address: item.name for item in found.guests}
     known = {item.name: item.address for item in found.nodes}
     guests_at = {name: address for address, name in homes.items()}
-    read = _SshDiscovery.match_to_api_listing(
+    read = _SshDiscoveryResult.match_to_api_listing(
         hosts, known, guests_at, maas.reserved, whole=not found.left_out
     )
     found = machines.classify_maas_machines(maas.machines, read.macs_and_addresses)
@@ -297,7 +301,7 @@ def render_hosts_inventory(hosts: DiscoveredHosts, taken_at: str) -> str:
     if text := render_cluster_inventory(hosts, None, taken_at):
         return text
     read, domain = (
-        _SshDiscovery.match_to_api_listing(hosts, {}, {}, {}, whole=True),
+        _SshDiscoveryResult.match_to_api_listing(hosts, {}, {}, {}, whole=True),
         hosts.most_common_domain,
     )
     lines = [
@@ -315,7 +319,7 @@ def render_hosts_inventory(hosts: DiscoveredHosts, taken_at: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _SshDiscovery:
+class _SshDiscoveryResult:
     """The hosts that were read over ssh, with their guests and mounts, named for the inventory."""
 
     placement: HostInventoryEntries
@@ -333,7 +337,7 @@ class _SshDiscovery:
         reserved: Reserved,
         *,
         whole: bool,
-    ) -> _SshDiscovery:
+    ) -> _SshDiscoveryResult:
         """Match the hosts read over ssh to the nodes and guests that an API listed.
 
         ``whole`` is true if no guest was left out of the API's list.
@@ -380,7 +384,7 @@ class _SshDiscovery:
             yield ""
 
     def served(
-        self, maas: MaasServices = NO_SERVICES, guests: Mapping[str, str] = NO_NODES
+        self, maas: DiscoveredMaasDnsDhcp = NO_SERVICES, guests: Mapping[str, str] = NO_NODES
     ) -> Iterator[str]:
         """Yield the sections for services; ``guests`` has the addresses of an API's guests."""
         machines = {**guests, **self.domains.addresses, **self.known}
@@ -445,7 +449,7 @@ def _render_proxmox_section(access: ProxmoxApiSettings) -> Iterator[str]:
 
 
 def _render_maas_section(
-    maas: DiscoveredMaas, read: _SshDiscovery, guests: Mapping[str, str]
+    maas: DiscoveredMaas, read: _SshDiscoveryResult, guests: Mapping[str, str]
 ) -> Iterator[str]:
     """Yield the ``maas:`` section and the machine that runs it; ``guests`` has addresses."""
     section = dict(maas.section)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import chain, count
 from typing import Any
 
-from blackstart.model.hosts.survey import DiscoveredDomain
+from blackstart.model.hosts.survey import SshDiscoveredGuest
 from blackstart.model.hypervisors.guest_address import (
     KnownGuestAddress,
     Reserved,
@@ -33,7 +33,7 @@ class SshGuestEntry:
 
     name: str
     node: str
-    seen: DiscoveredDomain
+    seen: SshDiscoveredGuest
     known: KnownGuestAddress
     hypervisor: HypervisorKind
 
@@ -116,7 +116,7 @@ def render_ssh_guests(found: SshGuestEntries, hosts: HostInventoryEntries) -> It
 
 
 def _identifying_keys(
-    name: str, node: str, seen: DiscoveredDomain, hypervisor: HypervisorKind
+    name: str, node: str, seen: SshDiscoveredGuest, hypervisor: HypervisorKind
 ) -> dict[str, Any]:
     body: dict[str, Any] = {} if seen.id == name else {hypervisor.id_key: seen.id}
     if len(hypervisor.tools) > 1:
@@ -129,7 +129,7 @@ def _host_name_at_address(address: str, hosts: Collection[HostInventoryEntry]) -
     return next((it.name for it in hosts if address in it.host.addresses), None)
 
 
-def _unused_guest_name(seen: DiscoveredDomain, node: str, taken: Collection[str]) -> str:
+def _unused_guest_name(seen: SshDiscoveredGuest, node: str, taken: Collection[str]) -> str:
     """Return an unused name for a guest: its own, else with its node's name or a number added."""
     plain = to_host_label(seen.name, "vm")
     ends = chain(("", f"-{node}"), (f"-{number}" for number in count(2)))

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from blackstart.model.hosts.survey import DiscoveredDomain
+from blackstart.model.hosts.survey import SshDiscoveredGuest
 from blackstart.model.hypervisors.guest_address import (
     KnownGuestAddress,
     Reserved,
@@ -49,7 +49,7 @@ class GuestInventoryEntries:
 
 
 def find_guest_address(
-    guest: DiscoveredGuest | DiscoveredDomain, reserved: Reserved
+    guest: DiscoveredGuest | SshDiscoveredGuest, reserved: Reserved
 ) -> KnownGuestAddress | UnknownGuestAddress:
     """Return a guest's address from ``address_of``, or else one that a host has seen it use."""
     known = address_of(guest, reserved)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
 
-from blackstart.drivers.base import NameLookup
+from blackstart.drivers.base import DnsResolverProtocol
 from blackstart.model.network.maas_facts import MaasFacts
 from blackstart.model.values.ip_addresses import family
 from blackstart.observe.discover.naming import dump_yaml
@@ -17,7 +17,7 @@ BUDGET = "5m"
 
 
 @dataclass(frozen=True, slots=True)
-class MaasServices:
+class DiscoveredMaasDnsDhcp:
     """What MAAS serves at ``address``.
 
     ``names`` are its lasting A records that its DNS server was seen to resolve. ``interface`` is
@@ -30,12 +30,15 @@ class MaasServices:
     interface: str | None = None
 
 
-NO_SERVICES = MaasServices()
+NO_SERVICES = DiscoveredMaasDnsDhcp()
 
 
 def find_maas_services(
-    facts: MaasFacts, address: str, lookup: NameLookup, interface_to: Callable[[str], str | None]
-) -> MaasServices:
+    facts: MaasFacts,
+    address: str,
+    lookup: DnsResolverProtocol,
+    interface_to: Callable[[str], str | None],
+) -> DiscoveredMaasDnsDhcp:
     """Find out whether MAAS serves DNS and DHCP at the IPv4 address of its API."""
     subnets = [
         it
@@ -56,10 +59,14 @@ def find_maas_services(
             break
         if {*answer} == records[name]:
             names[name] = answer
-    return MaasServices(address, names, any(it.dhcp_on for it in subnets), interface_to(address))
+    return DiscoveredMaasDnsDhcp(
+        address, names, any(it.dhcp_on for it in subnets), interface_to(address)
+    )
 
 
-def render_dhcp_section(maas: MaasServices, host: str | None, *, is_seen: bool) -> Iterator[str]:
+def render_dhcp_section(
+    maas: DiscoveredMaasDnsDhcp, host: str | None, *, is_seen: bool
+) -> Iterator[str]:
     """Yield the ``dhcp:`` section, as a comment unless this machine can probe the server.
 
     ``is_seen`` says that the DHCP server was seen running on ``host``.

@@ -8,14 +8,14 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TypeVar
 
-from blackstart.model.hosts.survey import DiscoveredDomain
+from blackstart.model.hosts.survey import SshDiscoveredGuest
 from blackstart.model.hypervisors.guest_network import nic_macs
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster, DiscoveredGuest
-from blackstart.model.network.address_map import AddressMap, guest_nics, observed_entries
+from blackstart.model.network.address_map import MachineAddressIndex, guest_nics, observed_entries
 from blackstart.model.network.site_network import GuestNics, HostNetwork
 from blackstart.observe.discover.hosts import DiscoveredHosts
 
-_Guest = TypeVar("_Guest", DiscoveredGuest, DiscoveredDomain)
+_Guest = TypeVar("_Guest", DiscoveredGuest, SshDiscoveredGuest)
 
 
 def _networks(hosts: DiscoveredHosts) -> dict[str, HostNetwork]:
@@ -28,7 +28,7 @@ def _with_neighbour_addresses(
     """Add to each guest the IPv4 addresses at which any of the hosts has seen its NICs."""
     macs = [nic_macs(guest.facts.config.value or {}) for guest in guests]
     nics = {mac: GuestNics(macs=(mac,)) for own in macs for mac in own}
-    by_mac = AddressMap(observed_entries(_networks(hosts), nics))
+    by_mac = MachineAddressIndex(observed_entries(_networks(hosts), nics))
     completed = []
     for guest, own in zip(guests, macs, strict=True):
         outside = dict(guest.outside)
@@ -62,7 +62,7 @@ def hosts_with_arp_addresses(hosts: DiscoveredHosts) -> DiscoveredHosts:
 
 def resolvers_in_guests(hosts: DiscoveredHosts, cluster: DiscoveredCluster | None) -> list[str]:
     """Return the addresses of the hosts' resolvers that are guests without a login."""
-    placed: list[tuple[str, int | None, DiscoveredGuest | DiscoveredDomain]] = [
+    placed: list[tuple[str, int | None, DiscoveredGuest | SshDiscoveredGuest]] = [
         *((guest.node, guest.vmid, guest) for guest in (cluster.guests if cluster else ())),
         *((host.name, None, guest) for host in hosts.found for guest in host.domains.value or ()),
     ]
@@ -73,7 +73,7 @@ def resolvers_in_guests(hosts: DiscoveredHosts, cluster: DiscoveredCluster | Non
         for node, vmid, guest in placed
     }
     networks = _networks(hosts)
-    machines = AddressMap(observed_entries(networks, guests))
+    machines = MachineAddressIndex(observed_entries(networks, guests))
     used = {address for network in networks.values() for address in network.resolvers}
     return sorted(
         address for address in used if machines.machine_at(address) in guests and "%" not in address

@@ -29,7 +29,7 @@ from blackstart.observe.discover.hosts import (
     is_nas,
     ssh_hypervisors,
 )
-from blackstart.observe.discover.maas_services import NO_SERVICES, MaasServices
+from blackstart.observe.discover.maas_services import NO_SERVICES, DiscoveredMaasDnsDhcp
 from blackstart.observe.discover.mounts import (
     describe_missing_mounts,
     network_mounts,
@@ -155,7 +155,7 @@ def render_service_sections(
     found: HostInventoryEntries,
     mounts: DiscoveredMounts,
     nodes: Mapping[str, str],
-    maas: MaasServices = NO_SERVICES,
+    maas: DiscoveredMaasDnsDhcp = NO_SERVICES,
     maas_host: str | None = None,
 ) -> Iterator[str]:
     """Yield the sections after nodes and guests: mounts, DNS, Compose projects and services."""
@@ -194,7 +194,10 @@ def _render_mounts(mounts: DiscoveredMounts) -> Iterator[str]:
 
 
 def _render_dns_section(
-    found: HostInventoryEntries, nodes: Mapping[str, str], maas: MaasServices, maas_host: str | None
+    found: HostInventoryEntries,
+    nodes: Mapping[str, str],
+    maas: DiscoveredMaasDnsDhcp,
+    maas_host: str | None,
 ) -> Iterator[str]:
     """Yield the ``dns:`` section, with the node names that every DNS server resolves correctly.
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.model.hypervisors.guest_address import (
-    ReportedGuest,
+    GuestInfoProtocol,
     UnknownGuestAddress,
     address_of,
     is_agent_disabled,
@@ -88,7 +88,7 @@ def _unread_over_ssh(host: DiscoveredHost) -> Iterator[GuestDiscoveryWarning]:
             yield _unread_guest(one_line(guest.name), name, error, driver.fix_for(error, user))
 
 
-def _read_error(guest: ReportedGuest) -> str | None:
+def _read_error(guest: GuestInfoProtocol) -> str | None:
     """Return the error, if any, that kept a guest's address from being read."""
     facts = guest.facts
     if not isinstance(address_of(guest, {}), UnknownGuestAddress):

@@ -5,10 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from blackstart.drivers.base import CommandRunner, K3sApi, NameLookup, PowerControl
+from blackstart.drivers.base import (
+    CommandRunner,
+    DnsResolverProtocol,
+    K3sClientProtocol,
+    PowerControl,
+)
 from blackstart.drivers.endpoint_results import Question
-from blackstart.drivers.maas.api import MaasApi
-from blackstart.drivers.sudo import Privilege
+from blackstart.drivers.maas.api import MaasApiClient
+from blackstart.drivers.sudo import RootAccessMode
 from blackstart.model.site.inventory import Inventory
 
 
@@ -19,9 +24,9 @@ class EndpointDrivers:
     inventory: Inventory
     runner: CommandRunner
     power: PowerControl
-    names: NameLookup
+    names: DnsResolverProtocol
     hypervisors: Mapping[str, Question]
     """The test of each hypervisor API endpoint, by the endpoint's name."""
-    maas: MaasApi | None
-    k3s: K3sApi | None
-    privilege: Callable[[str], Privilege] | None = None
+    maas: MaasApiClient | None
+    k3s: K3sClientProtocol | None
+    privilege: Callable[[str], RootAccessMode] | None = None

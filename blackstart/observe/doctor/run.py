@@ -11,7 +11,7 @@ import struct
 from collections.abc import Iterator, Mapping
 from functools import partial
 
-from blackstart.drivers.base import K3sApi
+from blackstart.drivers.base import K3sClientProtocol
 from blackstart.drivers.dhcp.client import CLIENT_PORT, DhcpEndpoints
 from blackstart.drivers.endpoint_results import (
     Question,
@@ -21,10 +21,10 @@ from blackstart.drivers.endpoint_results import (
 )
 from blackstart.drivers.hypervisors import ssh_driver_of
 from blackstart.drivers.maas import responses as maas_answers
-from blackstart.drivers.maas.api import MaasApi
+from blackstart.drivers.maas.api import MaasApiClient
 from blackstart.drivers.ssh.connection import KeyRefused
-from blackstart.drivers.sudo import Privilege
-from blackstart.drivers.switches.base import OutletSwitch, switch_of
+from blackstart.drivers.sudo import RootAccessMode
+from blackstart.drivers.switches.base import PowerOutletDriver, switch_of
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
@@ -212,22 +212,22 @@ def check_host(contacts: EndpointDrivers, host: str) -> tuple[ConnectivityResult
                 thing, error, _suggest_no_login(contacts.inventory, host).removeprefix("  # or, ")
             ),
         )
-    privilege = contacts.privilege(host) if contacts.privilege else Privilege.NONE
-    if privilege is Privilege.WRONG_PASSWORD:
+    privilege = contacts.privilege(host) if contacts.privilege else RootAccessMode.NONE
+    if privilege is RootAccessMode.WRONG_PASSWORD:
         fix = "correct the secret that `sudo_password:` refers to"
         return (misconfigured_result(thing, f"{access.user} {privilege.value}", fix),)
     # A container has no kernel, so it has no kernel journal either.
     if not login.root and not login.journal and host in contacts.inventory.nodes:
         problem = f"{access.user} may not read the kernel's journal"
         fix = f"usermod -aG systemd-journal {shlex.quote(access.user)}  # on {host}"
-        if privilege is Privilege.NEEDS_PASSWORD:
+        if privilege is RootAccessMode.NEEDS_PASSWORD:
             problem, fix = f"sudo needs a password for {access.user}", SET_PASSWORD
         return (misconfigured_result(thing, problem, fix),)
     identity = f"{access.user}, who {privilege.value}" if privilege.uses_sudo else "root"
     if not login.root:
         why = (
             f"; sudo needs a password: {SET_PASSWORD}"
-            if privilege is Privilege.NEEDS_PASSWORD
+            if privilege is RootAccessMode.NEEDS_PASSWORD
             else ""
         )
         identity = f"{access.user}, who is not root: {NEEDS_ROOT}{why}"
@@ -290,7 +290,7 @@ NODE_READER = (
 _AUTH_STATUSES = (" 401 ", " 403 ")
 
 
-def check_maas(inventory: Inventory, api: MaasApi) -> tuple[ConnectivityResult, ...]:
+def check_maas(inventory: Inventory, api: MaasApiClient) -> tuple[ConnectivityResult, ...]:
     """Test that MAAS responds, and that the API key belongs to an administrator."""
     thing = "maas"
     try:
@@ -305,7 +305,7 @@ def check_maas(inventory: Inventory, api: MaasApi) -> tuple[ConnectivityResult, 
     return (reachable_result(thing, f"as an administrator{warning * readable}"),)
 
 
-def check_k3s_server(api: K3sApi, server: str) -> tuple[ConnectivityResult, ...]:
+def check_k3s_server(api: K3sClientProtocol, server: str) -> tuple[ConnectivityResult, ...]:
     """Test that one k3s server responds, and report whether it is ready."""
     thing = f"k3s {server}"
     try:
@@ -316,7 +316,7 @@ def check_k3s_server(api: K3sApi, server: str) -> tuple[ConnectivityResult, ...]
     return (reachable_result(thing, f"responds {readiness}"),)
 
 
-def check_k3s_nodes(api: K3sApi) -> tuple[ConnectivityResult, ...]:
+def check_k3s_nodes(api: K3sClientProtocol) -> tuple[ConnectivityResult, ...]:
     """Test that the k3s token may list the cluster's nodes."""
     try:
         nodes = api.nodes()
@@ -367,7 +367,7 @@ def _endpoint_tests(contacts: EndpointDrivers) -> Mapping[str, Question]:
         for protocol, driver in contacts.power.by_protocol(node).items():
             tests[f"{protocol} {node}"] = (
                 partial(check_power_switch, contacts, node)
-                if isinstance(driver, OutletSwitch)
+                if isinstance(driver, PowerOutletDriver)
                 else partial(check_bmc, contacts, node, protocol)
             )
     for server in inventory.dns.servers if inventory.dns else ():

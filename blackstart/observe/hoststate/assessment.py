@@ -9,24 +9,24 @@ from datetime import date
 from typing import Literal
 
 from blackstart.model.results.coverage import ComparisonCoverage
-from blackstart.model.results.host_comparison import HostComparison, HostDifference
+from blackstart.model.results.host_comparison import HostStateDiff, HostStateDifference
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.site.inventory import Inventory, Tolerance
-from blackstart.observe.hoststate.causes import RootCauseGroup, group_by_cause, owner_of
+from blackstart.observe.hoststate.causes import RegressionCauseGroup, group_by_cause, owner_of
 from blackstart.observe.hoststate.changes import (
     ANY_CONTAINER,
     STOPPED,
-    StateChanges,
+    HostStateChanges,
     StateRegression,
     join_first_names,
 )
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.comparison import ComparisonOptions, rules_for
+from blackstart.observe.hoststate.comparison import StateComparisonOptions, rules_for
 from blackstart.observe.hoststate.logs import explain, relevant_lines, with_error_text
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.questions import dns_clients, dns_servers, missing_items
-from blackstart.observe.hoststate.recovery import PendingReason, RecoverySample
+from blackstart.observe.hoststate.recovery import RecoveryPendingReason, RecoverySample
 from blackstart.observe.hoststate.restorers import idle_s
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.workloads import NODE
@@ -42,7 +42,7 @@ _KINDS = {"guests": "guest", "clusters": "cluster"} | {
 
 
 @dataclass(frozen=True, slots=True)
-class RootCauseProblems:
+class CauseWithRegressions:
     """One cause, and the problems that follow from it.
 
     Attributes:
@@ -65,13 +65,15 @@ class RootCauseProblems:
     other_paths: tuple[str, ...] = ()
 
     @property
-    def status(self) -> PendingReason:
+    def status(self) -> RecoveryPendingReason:
         """Return whether waiting may bring it back."""
         if self.is_pending:
             return (
-                PendingReason.RECOVERING if self.problem.is_recovering else PendingReason.STARTING
+                RecoveryPendingReason.RECOVERING
+                if self.problem.is_recovering
+                else RecoveryPendingReason.STARTING
             )
-        return PendingReason.FINAL if self.problem.final else PendingReason.MISSING
+        return RecoveryPendingReason.FINAL if self.problem.final else RecoveryPendingReason.MISSING
 
     @property
     def keys(self) -> tuple[str, ...]:
@@ -99,7 +101,7 @@ class RootCauseProblems:
 
 
 @dataclass(frozen=True, slots=True)
-class ItemResult:
+class RecoveryItemResult:
     """A failed or unproven item, in the words that every method reports.
 
     ``path`` names it in ``tolerate:``, and ``item`` in ``accept:``. ``services`` are the units and
@@ -107,7 +109,7 @@ class ItemResult:
     """
 
     problem: StateRegression
-    status: PendingReason
+    status: RecoveryPendingReason
     verdict: Verdict
     path: str
     reason: str
@@ -125,14 +127,14 @@ class RecoveryAssessment:
     """Whether a host came back: it did if there are no ``losses`` and nothing is ``unread``.
 
     ``tolerated`` pairs each tolerated problem with the reason that its entry gives. ``peers`` are
-    those of the ``ComparisonOptions``.
+    those of the ``StateComparisonOptions``.
     """
 
     host: str
     before: HostState = field(repr=False)
     after: HostState = field(repr=False)
-    changes: StateChanges
-    losses: tuple[RootCauseProblems, ...]
+    changes: HostStateChanges
+    losses: tuple[CauseWithRegressions, ...]
     unread: tuple[StateRegression, ...]
     warnings: tuple[StateRegression, ...]
     tolerated: tuple[tuple[StateRegression, str], ...]
@@ -150,9 +152,11 @@ class RecoveryAssessment:
         return tuple(problem.text for problem in harmless)
 
     @property
-    def awaited(self) -> list[tuple[StateRegression, PendingReason]]:
+    def awaited(self) -> list[tuple[StateRegression, RecoveryPendingReason]]:
         """Return the causes of the losses, and what may be readable in a later read."""
-        unread = ((problem, PendingReason.UNREAD) for problem in self.unread if not problem.final)
+        unread = (
+            (problem, RecoveryPendingReason.UNREAD) for problem in self.unread if not problem.final
+        )
         return [*((loss.problem, loss.status) for loss in self.losses), *unread]
 
     def sample(self, began: float, at: float, *, has_retried: bool) -> RecoverySample:
@@ -168,7 +172,7 @@ class RecoveryAssessment:
             {
                 problem.key: seconds
                 for problem, status in self.awaited
-                if status is PendingReason.MISSING and self.changes.rebooted
+                if status is RecoveryPendingReason.MISSING and self.changes.rebooted
                 if (seconds := idle_s(problem, self.before, self.after))
             },
             frozenset(
@@ -178,10 +182,10 @@ class RecoveryAssessment:
             ),
         )
 
-    def results(self, still_starting: Verdict = Verdict.FAIL) -> list[ItemResult]:
+    def results(self, still_starting: Verdict = Verdict.FAIL) -> list[RecoveryItemResult]:
         """Return each cause of a loss, and then each item or part that could not be read."""
         results = [
-            ItemResult(
+            RecoveryItemResult(
                 loss.problem,
                 loss.status,
                 loss.status.verdict(still_starting),
@@ -194,13 +198,17 @@ class RecoveryAssessment:
         ]
         for problem in self.unread:
             verdict, path = (
-                PendingReason.UNREAD.verdict(still_starting),
+                RecoveryPendingReason.UNREAD.verdict(still_starting),
                 path_of(self.host, problem),
             )
-            results.append(ItemResult(problem, PendingReason.UNREAD, verdict, path, problem.text))
+            results.append(
+                RecoveryItemResult(
+                    problem, RecoveryPendingReason.UNREAD, verdict, path, problem.text
+                )
+            )
         return results
 
-    def brief_results(self, still_starting: Verdict = Verdict.FAIL) -> list[ItemResult]:
+    def brief_results(self, still_starting: Verdict = Verdict.FAIL) -> list[RecoveryItemResult]:
         """Return ``results`` with one unreadable part only: they usually share their cause."""
         parts = [problem for problem in self.unread if not problem.subject]
         return [
@@ -237,7 +245,7 @@ class RecoveryAssessment:
     def with_logs(self, logs: Mapping[str, Sequence[str]]) -> RecoveryAssessment:
         """Return this assessment with each loss explained by its owner's log."""
 
-        def explained(loss: RootCauseProblems) -> RootCauseProblems:
+        def explained(loss: CauseWithRegressions) -> CauseWithRegressions:
             log = tuple(logs.get(owner_of(loss.problem), ()))
             explanation = explain(loss.problem, log, self.before, self.after)
             relevant = tuple(relevant_lines(loss.problem, log, self.before))
@@ -266,7 +274,7 @@ class RecoveryAssessment:
             yield f"except {len(self.tolerated)} tolerated"
 
     @property
-    def table(self) -> HostComparison:
+    def table(self) -> HostStateDiff:
         """Return the differences as reports show them."""
         rows = []
         for loss in self.losses:
@@ -274,7 +282,7 @@ class RecoveryAssessment:
             rows += [self._row("consequence", it, it.text) for it in loss.consequences]
         rows += [self._row("warning", it, it.text_with_fix) for it in self.warnings if it.fix]
         rows += [self._row("tolerated", it, reason) for it, reason in self.tolerated]
-        return HostComparison(
+        return HostStateDiff(
             host=self.host,
             compared=self.changes.describe_compared,
             coverage=self.coverage,
@@ -287,8 +295,8 @@ class RecoveryAssessment:
         result: Literal["lost", "consequence", "warning", "tolerated"],
         problem: StateRegression,
         details: str,
-    ) -> HostDifference:
-        return HostDifference(
+    ) -> HostStateDifference:
+        return HostStateDifference(
             result=result,
             path=path_of(self.host, problem),
             before=problem.before or ("running" if problem.part in _PROCESSES else "absent"),
@@ -313,7 +321,7 @@ def _relation(problem: StateRegression, cause: StateRegression | None) -> str:
 
 
 def _covering_problems(
-    problem: StateRegression, cause: RootCauseGroup
+    problem: StateRegression, cause: RegressionCauseGroup
 ) -> Iterator[StateRegression]:
     """Yield the problems whose ``tolerate:`` entries cover one problem of a cause.
 
@@ -383,7 +391,7 @@ def assess(  # noqa: PLR0913
     host: str,
     before: HostState,
     after: HostState,
-    rules: ComparisonOptions | None = None,
+    rules: StateComparisonOptions | None = None,
     *,
     tolerate: Sequence[Tolerance] = (),
     today: date = date.max,
@@ -404,7 +412,7 @@ def assess(  # noqa: PLR0913
             else:
                 remaining.append(problem)
     losses = (
-        RootCauseProblems(
+        CauseWithRegressions(
             problem=it.problem,
             consequences=tuple(with_error_text(other, before, after) for other in it.consequences),
             path=path_of(host, it.problem),

@@ -19,7 +19,7 @@ _OF_SERVICE = ("ports", "databases", "directories", "behaviour", "answers", "err
 
 
 @dataclass(frozen=True, slots=True)
-class RootCauseGroup:
+class RegressionCauseGroup:
     """A loss that follows from no other, and the losses that follow from it."""
 
     problem: StateRegression
@@ -33,7 +33,9 @@ def owner_of(problem: StateRegression) -> str:
     return problem.subject if problem.part == "units" else problem.owner
 
 
-def group_by_cause(problems: Sequence[StateRegression], before: HostState) -> list[RootCauseGroup]:
+def group_by_cause(
+    problems: Sequence[StateRegression], before: HostState
+) -> list[RegressionCauseGroup]:
     """Return the causes among these problems, in their order, each with its consequences."""
     distinct = list({it.key: it for it in reversed(problems)}.values())[::-1]
     providers: dict[str, StateRegression] = {}
@@ -56,7 +58,7 @@ def group_by_cause(problems: Sequence[StateRegression], before: HostState) -> li
     for problem in distinct:
         groups.setdefault(root_of(problem).key, []).append(problem)
     return [
-        RootCauseGroup(it, tuple(other for other in groups[it.key] if other is not it))
+        RegressionCauseGroup(it, tuple(other for other in groups[it.key] if other is not it))
         for it in distinct
         if it.key in groups
     ]

@@ -98,7 +98,7 @@ class StateRegression(Record):
         return any(fnmatchcase(name, pattern) for pattern in patterns for name in names)
 
 
-class StateChanges(Record):
+class HostStateChanges(Record):
     """The differences between a system's state before and after an upgrade or reboot.
 
     - ``lost``: what worked before and does not now.

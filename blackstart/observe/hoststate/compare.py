@@ -10,28 +10,28 @@ from collections.abc import Iterable
 from typing import Any
 
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.changes import StateChanges, StateRegression
-from blackstart.observe.hoststate.comparison import ComparisonOptions, StateChangesBuilder
+from blackstart.observe.hoststate.changes import HostStateChanges, StateRegression
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, StateComparisonOptions
 from blackstart.observe.hoststate.gaps import describe_gaps, gaps_of
 from blackstart.observe.hoststate.guests.compare import compare_guests
 from blackstart.observe.hoststate.guests.resources import drop_guest_resources
 from blackstart.observe.hoststate.kubernetes.attribution import attribute_to_workloads
 from blackstart.observe.hoststate.model import (
     NOT_READ,
-    ErrorKind,
     HostState,
+    StateReadErrorKind,
     error_kind,
     error_reason,
 )
 from blackstart.observe.hoststate.storage.readers import compare_share_readers
-from blackstart.observe.hoststate.subject import StateTopic
+from blackstart.observe.hoststate.subject import HostStateTopic
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.clusters import compare_clusters
 from blackstart.observe.hoststate.subjects.custom import custom_subject
 
 __all__ = [
-    "ComparisonOptions",
-    "StateChanges",
+    "HostStateChanges",
+    "StateComparisonOptions",
     "StateRegression",
     "SystemState",
     "compare",
@@ -44,10 +44,10 @@ _NOT_READ: Observed[Any] = Observed(source="", error=NOT_READ)
 
 
 def compare(
-    before: HostState, after: HostState, rules: ComparisonOptions | None = None
-) -> StateChanges:
+    before: HostState, after: HostState, rules: StateComparisonOptions | None = None
+) -> HostStateChanges:
     """Compare two states: what was lost, what changed, and what could not be determined."""
-    comparison = StateChangesBuilder(before, after, rules or ComparisonOptions())
+    comparison = HostStateChangesBuilder(before, after, rules or StateComparisonOptions())
     compare_guests(comparison, compare)
     parts = [(it, getattr(before, it.name), getattr(after, it.name)) for it in SUBJECTS]
     parts += [
@@ -56,7 +56,7 @@ def compare(
     ]
     comparison.gaps += gaps_of(before)
     for subject, old, new in parts:
-        if subject.name in comparison.rules.omit or ErrorKind.NOT_READ in map(
+        if subject.name in comparison.rules.omit or StateReadErrorKind.NOT_READ in map(
             error_kind, (old, new)
         ):
             continue
@@ -64,7 +64,7 @@ def compare(
             subject.compare(comparison, old.value, new.value)
             if subject.counts:
                 comparison.counts[subject.counts[0]] += subject.counts[1](old.value)
-        elif error_kind(old) is ErrorKind.UNAVAILABLE:
+        elif error_kind(old) is StateReadErrorKind.UNAVAILABLE:
             comparison.add_gap("", subject.title, error_reason(old))
         else:
             comparison.unread.append(_unread(subject, old, new, comparison.rules))
@@ -85,7 +85,7 @@ def compare(
     def steady(problems: Iterable[StateRegression]) -> tuple[StateRegression, ...]:
         return tuple(it for it in problems if it.key not in before.varying)
 
-    return StateChanges(
+    return HostStateChanges(
         **comparison.fields,
         rebooted=comparison.rebooted,
         notes=tuple(comparison.notes),
@@ -100,7 +100,7 @@ def compare(
     )
 
 
-def _add_restart_loops(comparison: StateChangesBuilder) -> None:
+def _add_restart_loops(comparison: HostStateChangesBuilder) -> None:
     """Record the loops that only a series of reads has shown."""
     for key in comparison.after.restarting:
         if all(problem.key != key for problem in comparison.lost):
@@ -112,7 +112,7 @@ def _add_restart_loops(comparison: StateChangesBuilder) -> None:
 
 
 def _unread(
-    subject: StateTopic, old: Observed[Any], new: Observed[Any], rules: ComparisonOptions
+    subject: HostStateTopic, old: Observed[Any], new: Observed[Any], rules: StateComparisonOptions
 ) -> StateRegression:
     when, part = (rules.labels[1], new) if old.known else (rules.labels[0], old)
     text = f"the {subject.title} could not be read {when}: {error_reason(part)}"

@@ -18,7 +18,7 @@ from blackstart.observe.hoststate.model import LONGEST_BOOT_S, HostState
 
 
 @dataclass(frozen=True, slots=True)
-class ComparisonOptions:
+class StateComparisonOptions:
     """The circumstances of a comparison.
 
     Attributes:
@@ -48,15 +48,15 @@ class ComparisonOptions:
 
 
 @dataclass
-class StateChangesBuilder:
-    """Accumulates the result of a comparison; ``fields`` are passed to ``StateChanges``.
+class HostStateChangesBuilder:
+    """Accumulates the result of a comparison; ``fields`` are passed to ``HostStateChanges``.
 
     The keyword arguments of the methods are fields of ``StateRegression``.
     """
 
     before: HostState
     after: HostState
-    rules: ComparisonOptions = field(default_factory=ComparisonOptions)
+    rules: StateComparisonOptions = field(default_factory=StateComparisonOptions)
     fields: dict[str, Any] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
     moves: list[str] = field(default_factory=list)
@@ -175,9 +175,9 @@ def rules_for(
     inventory: Inventory,
     host: str,  # noqa: ARG001
     peers: Mapping[str, str] | None = None,
-) -> ComparisonOptions:
+) -> StateComparisonOptions:
     """Return the rules for a host that stays where it is, as in a drill or an upgrade."""
-    return ComparisonOptions(
+    return StateComparisonOptions(
         floating=frozenset(str(it.address) for it in inventory.virtual_addresses.values()),
         peers={**address_map(inventory).machines_by_address(), **(peers or {})},
         nodes=address_map(inventory).nodes,

@@ -7,17 +7,17 @@ from urllib.parse import urlsplit
 
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import Inventory, Service
-from blackstart.observe.hoststate.assessment import RecoveryAssessment, RootCauseProblems
+from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.recovery import PendingReason
+from blackstart.observe.hoststate.recovery import RecoveryPendingReason
 from blackstart.observe.hoststate.restorers import idle_s
 
 
-def needs_repair(loss: RootCauseProblems, result: RecoveryAssessment) -> bool:
+def needs_repair(loss: CauseWithRegressions, result: RecoveryAssessment) -> bool:
     """Return whether a loss lasts until the owner or a scheduled job acts."""
-    if loss.status is PendingReason.MISSING and result.changes.rebooted:
+    if loss.status is RecoveryPendingReason.MISSING and result.changes.rebooted:
         return idle_s(loss.problem, result.before, result.after) > 0
-    return loss.status is PendingReason.FINAL
+    return loss.status is RecoveryPendingReason.FINAL
 
 
 def lost_subjects(inventory: Inventory, result: RecoveryAssessment) -> Iterator[str]:

@@ -26,16 +26,16 @@ from blackstart.model.results.fixes import (
 )
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import (
+    CauseWithRegressions,
     RecoveryAssessment,
-    RootCauseProblems,
     services_of,
 )
 from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.logs import best_line, read_logs
-from blackstart.observe.hoststate.model import FailedCheck, HostState, Listener, SystemdUnit
+from blackstart.observe.hoststate.model import FailedCheck, HostState, ListeningPort, SystemdUnit
 from blackstart.observe.hoststate.startup.lost_races import read_lost_races, with_lost_races
 from blackstart.observe.hoststate.subjects.firewall_fixes import FLUSHING_UNITS, RESTART_DOCKER
 from blackstart.observe.hoststate.subjects.kernel_settings import set_sysctl_command
@@ -50,7 +50,7 @@ _VOLATILE_FILE = re.compile(r"(?<![\w/])(?:/var(?=/run))?(/(?:run|var/log)/[\w./
 _CREATES_FILE = re.compile(r"(?i)bind|creat|writ|listen|\.(pid|lock|log)\b")
 
 
-class _Diagnosis(NamedTuple):
+class _ServiceFailureDiagnosis(NamedTuple):
     """A cause, and the command that removes it without starting the service, if one is known."""
 
     cause: str
@@ -87,7 +87,7 @@ def with_diagnoses(result: RecoveryAssessment) -> RecoveryAssessment:
     return replace(result, losses=tuple(_diagnose(loss, result) for loss in result.losses))
 
 
-def _diagnose(loss: RootCauseProblems, result: RecoveryAssessment) -> RootCauseProblems:
+def _diagnose(loss: CauseWithRegressions, result: RecoveryAssessment) -> CauseWithRegressions:
     problem, owner = loss.problem, owner_of(loss.problem)
     if only_starts(problem.fix):
         problem = problem.model_copy(update={"fix": until_next_boot(problem.fix)})
@@ -124,11 +124,13 @@ def _is_restartable(owner: str, result: RecoveryAssessment) -> bool:
 
 def _restart_command(owner: str, result: RecoveryAssessment) -> str:
     if owner.startswith("container "):
-        return StateChangesBuilder(result.before, result.after).container_command(owner, "restart")
+        return HostStateChangesBuilder(result.before, result.after).container_command(
+            owner, "restart"
+        )
     return f"systemctl restart {quote_units(owner)}"
 
 
-def _restart_dependents(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterator[str]:
+def _restart_dependents(loss: CauseWithRegressions, result: RecoveryAssessment) -> Iterator[str]:
     """Yield the commands for the services that do not return by themselves after a repair."""
     for other in loss.consequences:
         if other.part == "units" and other.subject:
@@ -139,8 +141,8 @@ def _restart_dependents(loss: RootCauseProblems, result: RecoveryAssessment) -> 
 
 
 def _failed_checks(
-    loss: RootCauseProblems, result: RecoveryAssessment, *, is_explained: bool
-) -> Iterator[_Diagnosis]:
+    loss: CauseWithRegressions, result: RecoveryAssessment, *, is_explained: bool
+) -> Iterator[_ServiceFailureDiagnosis]:
     """Find the checks that named the service. A fix that saves its live state comes too late."""
     names = {loss.problem.subject, *services_of([loss.problem], result.before)}
     for check in result.before.failed_checks:
@@ -148,17 +150,21 @@ def _failed_checks(
             continue
         cause = f"the check {check.name} had failed"
         if is_explained:
-            yield _Diagnosis(cause)
+            yield _ServiceFailureDiagnosis(cause)
         else:
             is_obsolete = re.search(r"/proc/|cp (-\w+ )?/run/|wg showconf|[ -]save\b", check.fix)
-            yield _Diagnosis(f"{cause}: {check.problem}", "" if is_obsolete else check.fix)
+            yield _ServiceFailureDiagnosis(
+                f"{cause}: {check.problem}", "" if is_obsolete else check.fix
+            )
 
 
-def _holder_of(port: str, listener: Listener, state: HostState) -> str:
+def _holder_of(port: str, listener: ListeningPort, state: HostState) -> str:
     return next(iter(sockets_at(state, port, listener)), owner_of_port(state, port, listener))
 
 
-def _port_conflict(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterator[_Diagnosis]:
+def _port_conflict(
+    loss: CauseWithRegressions, result: RecoveryAssessment
+) -> Iterator[_ServiceFailureDiagnosis]:
     """Find another service that listens on one of the lost service's ports."""
     before, after, owner = result.before, result.after, owner_of(loss.problem)
     old, new = (
@@ -171,7 +177,9 @@ def _port_conflict(loss: RootCauseProblems, result: RecoveryAssessment) -> Itera
         is_logged = any(re.search("in use|already allocated", line) for line in loss.log)
         was_running = rival in _units(before) and _units(before)[rival].is_up
         if is_logged or not was_running:  # two services can share a port on different addresses
-            yield _Diagnosis(f"{rival} has taken port {port}", _free_port_command(rival, result))
+            yield _ServiceFailureDiagnosis(
+                f"{rival} has taken port {port}", _free_port_command(rival, result)
+            )
 
 
 def _free_port_command(rival: str, result: RecoveryAssessment) -> str:
@@ -194,7 +202,9 @@ def _free_port_command(rival: str, result: RecoveryAssessment) -> str:
     return f"systemctl {'mask' if is_pulled_in and not now.local else 'disable'} --now {units}"
 
 
-def _missing_directory(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterator[_Diagnosis]:
+def _missing_directory(
+    loss: CauseWithRegressions, result: RecoveryAssessment
+) -> Iterator[_ServiceFailureDiagnosis]:
     """Find a directory below /run or /var/log in which a service could not create a file."""
     unit, behaviour = loss.problem.subject, result.before.behaviour.value
     service = behaviour.services.get(unit) if behaviour else None
@@ -207,10 +217,12 @@ def _missing_directory(loss: RootCauseProblems, result: RecoveryAssessment) -> I
         file = f"/etc/tmpfiles.d/{unit.removesuffix('.service')}-local.conf"
         entry = append_lines_command(file, f"d {path[1]} 0755 {min(users, default='root')} -")
         fix = chain(entry, f"systemd-tmpfiles --create {shlex.quote(file)}")
-        yield _Diagnosis(f"nothing creates {path[1]} at boot", fix)
+        yield _ServiceFailureDiagnosis(f"nothing creates {path[1]} at boot", fix)
 
 
-def _moved_container(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterator[_Diagnosis]:
+def _moved_container(
+    loss: CauseWithRegressions, result: RecoveryAssessment
+) -> Iterator[_ServiceFailureDiagnosis]:
     """Find a container whose former address a proxy's upstream or an error still names."""
     question = question_of(loss.problem, result.before)
     named = {
@@ -222,13 +234,15 @@ def _moved_container(loss: RootCauseProblems, result: RecoveryAssessment) -> Ite
         is_other = owner_of(loss.problem) != f"container {key}"
         if former and is_other and not is_repair(loss.problem.fix):
             now = ", ".join(new[key].addresses) or "none"
-            yield _Diagnosis(
+            yield _ServiceFailureDiagnosis(
                 f"{min(former)} was the address of container {key}, which now has {now}",
                 f"give {new[key].name} a fixed address, or reach it by a published port",
             )
 
 
-def _late_address(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterator[_Diagnosis]:
+def _late_address(
+    loss: CauseWithRegressions, result: RecoveryAssessment
+) -> Iterator[_ServiceFailureDiagnosis]:
     """Find an address or interface that a service could not bind to, and that exists now."""
     problem, line = loss.problem, best_line(loss.log)
     error = _NO_ADDRESS.search(line)
@@ -241,9 +255,15 @@ def _late_address(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterat
     if wanted and wanted <= present:
         cause = f"{', '.join(sorted(wanted))} appeared only after that"
         if problem.part == "containers":
-            yield _Diagnosis(cause, set_sysctl_command("net/ipv4/ip_nonlocal_bind", "1"))
+            yield _ServiceFailureDiagnosis(
+                cause, set_sysctl_command("net/ipv4/ip_nonlocal_bind", "1")
+            )
         elif problem.subject.endswith(".service"):
-            yield _Diagnosis(cause, add_drop_in_command(problem.subject, "retry", *RETRY_SETTINGS))
+            yield _ServiceFailureDiagnosis(
+                cause, add_drop_in_command(problem.subject, "retry", *RETRY_SETTINGS)
+            )
         elif problem.subject.endswith(".socket"):
             settings = "[Socket]", "FreeBind=yes"
-            yield _Diagnosis(cause, add_drop_in_command(problem.subject, "bind", *settings))
+            yield _ServiceFailureDiagnosis(
+                cause, add_drop_in_command(problem.subject, "bind", *settings)
+            )

@@ -14,7 +14,7 @@ from blackstart.observe.hoststate.clients.site import site_resolvers
 from blackstart.observe.hoststate.questions import lost_resolver
 
 
-class DnsLoss(Record):
+class DnsRegression(Record):
     """A loss of ``host`` that would stop DNS on the machine ``server``, or shows that it has."""
 
     host: str
@@ -23,7 +23,7 @@ class DnsLoss(Record):
     is_symptom: bool
 
 
-def dns_losses(result: RecoveryAssessment) -> Iterator[DnsLoss]:
+def dns_losses(result: RecoveryAssessment) -> Iterator[DnsRegression]:
     """Yield a host's lost resolvers, and its losses that could explain those of other hosts."""
     for loss in result.losses:
         if address := lost_resolver(loss.problem) or _resolver_without_names(loss.problem, result):
@@ -32,7 +32,9 @@ def dns_losses(result: RecoveryAssessment) -> Iterator[DnsLoss]:
             problems = (loss.problem, *loss.consequences)
             servers = {_stopped_server(problem, result) for problem in problems} - {""}
         for server in sorted(servers):
-            yield DnsLoss(host=result.host, path=loss.path, server=server, is_symptom=bool(address))
+            yield DnsRegression(
+                host=result.host, path=loss.path, server=server, is_symptom=bool(address)
+            )
 
 
 def _resolver_without_names(problem: StateRegression, result: RecoveryAssessment) -> str:
@@ -58,13 +60,13 @@ def _stopped_server(problem: StateRegression, result: RecoveryAssessment) -> str
     return to_label(name) if is_down or is_of_dns_port else ""
 
 
-def group_symptoms(losses: Iterable[DnsLoss]) -> dict[str, list[DnsLoss]]:
+def group_symptoms(losses: Iterable[DnsRegression]) -> dict[str, list[DnsRegression]]:
     """Map the path of each loss that is reported to the symptoms that need no finding of their own.
 
     If nothing explains a lost resolver, the first of its clients reports it.
     """
     causes: dict[str, str] = {}
-    groups: dict[str, list[DnsLoss]] = {}
+    groups: dict[str, list[DnsRegression]] = {}
     for loss in sorted(losses, key=lambda loss: loss.is_symptom):
         cause = causes.setdefault(loss.server, loss.path)
         if loss.is_symptom and cause != loss.path:
@@ -72,7 +74,7 @@ def group_symptoms(losses: Iterable[DnsLoss]) -> dict[str, list[DnsLoss]]:
     return groups
 
 
-def describe_symptoms(symptoms: Iterable[DnsLoss]) -> str:
+def describe_symptoms(symptoms: Iterable[DnsRegression]) -> str:
     """Return the end of the sentence about a cause, which names the other affected hosts."""
     hosts = sorted({symptom.host for symptom in symptoms})
     return f"; DNS clients on {join_first_names(hosts)} are affected too" if hosts else ""

@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from blackstart.model.snapshots.cluster import MemberHealth
+from blackstart.model.snapshots.cluster import ClusterMemberHealth
 from blackstart.observe.clusters.kinds import etcd
-from blackstart.observe.hoststate.model import HostState, Listener
+from blackstart.observe.hoststate.model import HostState, ListeningPort
 
 _PORT = re.compile(r"the answer of port (\d+/\w+)(?: \((.*)\))?")
 """Matches a port in ``HostState.gaps``. Earlier versions stored its program, and no owner."""
@@ -65,7 +65,7 @@ def _member_units(state: HostState) -> set[str]:
         for cluster in clusters
         if cluster.kind != etcd.NAME and not cluster.is_dormant
         for member in cluster.members
-        if member.is_local and member.health is not MemberHealth.UNKNOWN
+        if member.is_local and member.health is not ClusterMemberHealth.UNKNOWN
         for unit in member.units
     }
 
@@ -114,7 +114,7 @@ def _join_items(items: list[str]) -> str:
 def _owner_of_port(state: HostState, port: str) -> str:
     """Return the unit that listens on a port, or the one that systemd would start for it."""
     listeners = state.ports.value.listeners if state.ports.value else {}
-    listener = listeners.get(port, Listener())
+    listener = listeners.get(port, ListeningPort())
     if listener.unit not in ("", "init.scope", "docker.service"):
         return listener.unit
     for name, unit in state.units.value.units.items() if state.units.value else ():

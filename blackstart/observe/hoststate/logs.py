@@ -11,13 +11,18 @@ from itertools import pairwise, takewhile
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import DriverError
 from blackstart.model.values.printable import printable
-from blackstart.observe.hoststate.behaviour.blame import FailureChain, blame, is_known, question_of
+from blackstart.observe.hoststate.behaviour.blame import (
+    ServiceFailureChain,
+    blame,
+    is_known,
+    question_of,
+)
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
-from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import HostState
 from blackstart.runtime.echoes import LEFT_OUT, without_excerpts
 from blackstart.runtime.redaction import mask_log_line
@@ -70,7 +75,7 @@ _NO_UPSTREAM = re.compile(
 )
 """Matches the notices, which are not errors, with which a DNS forwarder drops an upstream."""
 _STOPPED = ("units", "user_units", "containers", "podman", "mounts", "ports")
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 def log_script(owner: str, before: HostState) -> str:
@@ -214,7 +219,7 @@ def explain(
 ) -> str:
     """Return a problem's text with the service, log line and edited files that give its reason."""
     owner, text = owner_of(problem), problem.text
-    cause = blame(problem, before, after) if after is not None else FailureChain()
+    cause = blame(problem, before, after) if after is not None else ServiceFailureChain()
     line = clean(_without_client(cause.line))
     if cause.chain:
         owner, nearest = cause.chain[-1], display_name(cause.chain[0])
@@ -232,7 +237,7 @@ def explain(
     files = _edited_files(owner, before) if problem.part != "killed" else []
     if (problem.part, problem.kind) == ("behaviour", "groups"):
         files = [path for path in before.edited.value or () if path == "/etc/group"] or files
-    rebooted = after is not None and StateChangesBuilder(before, after).rebooted
+    rebooted = after is not None and HostStateChangesBuilder(before, after).rebooted
     files = [path for path in files if not _was_loaded(path, owner, before, rebooted=rebooted)]
     if rebooted:
         files += (path for path in _edited_boot_settings(problem, before) if path not in files)

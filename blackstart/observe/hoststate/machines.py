@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping
 
 from blackstart.model.hypervisors.guest_ids import find_declared_guest
 from blackstart.model.network.address_map import (
-    AddressEntry,
-    AddressEvidence,
-    AddressMap,
+    AddressEvidenceKind,
+    MachineAddressEntry,
+    MachineAddressIndex,
     address_map,
     interface_entries,
 )
@@ -23,9 +23,9 @@ from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.observe.hoststate.model import HostState
 
 
-def site_map(inventory: Inventory, states: Mapping[str, HostState]) -> AddressMap:
+def site_map(inventory: Inventory, states: Mapping[str, HostState]) -> MachineAddressIndex:
     """Return the address map with the addresses of these hosts and their guests."""
-    entries: list[AddressEntry] = []
+    entries: list[MachineAddressEntry] = []
     nodes = {}
     for host, state in states.items():
         entries += _own_entries(host, state)
@@ -36,7 +36,8 @@ def site_map(inventory: Inventory, states: Mapping[str, HostState]) -> AddressMa
             nodes[name] = guest.node or host
             addresses = guest.activity.addresses or ()
             entries += (
-                AddressEntry(address, name, AddressEvidence.NEIGHBOUR) for address in addresses
+                MachineAddressEntry(address, name, AddressEvidenceKind.NEIGHBOUR)
+                for address in addresses
             )
             if key in state.guest_states:
                 entries += _own_entries(name, state.guest_states[key])
@@ -56,7 +57,7 @@ def completed_network(inventory: Inventory, states: Mapping[str, HostState]) -> 
 
 
 def site_peers(inventory: Inventory, states: Mapping[str, HostState]) -> dict[str, str]:
-    """Return ``ComparisonOptions.peers``: the site's machines and services by address."""
+    """Return ``StateComparisonOptions.peers``: the site's machines and services by address."""
     return site_map(inventory, states).machines_by_address() | observed_peers(states)
 
 
@@ -70,6 +71,6 @@ def guest_name(inventory: Inventory, host: str, guest: GuestState) -> str:
     return declared or next(undeclared, to_label(guest.name or guest.id))
 
 
-def _own_entries(machine: str, state: HostState) -> Iterator[AddressEntry]:
+def _own_entries(machine: str, state: HostState) -> Iterator[MachineAddressEntry]:
     addresses = state.addresses.value or {}
     return interface_entries(machine, {address: nic.name for address, nic in addresses.items()})

@@ -10,8 +10,8 @@ from pydantic import ConfigDict, Field
 
 from blackstart.model.snapshots.cluster import HostClusters, MachineClusterReport
 from blackstart.model.values.observed import Observed, Record
-from blackstart.observe.hoststate.behaviour.model import HostBehaviour
-from blackstart.observe.hoststate.clients.model import NetworkClients
+from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour
+from blackstart.observe.hoststate.clients.model import HostConnectivityState
 from blackstart.observe.hoststate.guests.model import HypervisorState
 from blackstart.observe.hoststate.kubernetes.model import KubernetesState
 
@@ -26,10 +26,10 @@ RANDOM_PORTS = 32768
 DIGEST_DIGITS = 12
 UNAVAILABLE = "not available: "
 NOT_READ = f"{UNAVAILABLE}not read"
-"""These two tags store the ``ErrorKind`` of a part. They belong to the file format."""
+"""These two tags store the ``StateReadErrorKind`` of a part. They belong to the file format."""
 
 
-class ErrorKind(Enum):
+class StateReadErrorKind(Enum):
     """Why a part has no value. A host cannot provide an ``UNAVAILABLE`` part in any read."""
 
     FAILED = auto()
@@ -37,13 +37,17 @@ class ErrorKind(Enum):
     NOT_READ = auto()
 
 
-def error_kind(part: Observed[Any]) -> ErrorKind | None:
+def error_kind(part: Observed[Any]) -> StateReadErrorKind | None:
     """Return the kind of a part's error, or ``None`` if it has none."""
     if not part.error:
         return None
     if part.error == NOT_READ:
-        return ErrorKind.NOT_READ
-    return ErrorKind.UNAVAILABLE if part.error.startswith(UNAVAILABLE) else ErrorKind.FAILED
+        return StateReadErrorKind.NOT_READ
+    return (
+        StateReadErrorKind.UNAVAILABLE
+        if part.error.startswith(UNAVAILABLE)
+        else StateReadErrorKind.FAILED
+    )
 
 
 def error_reason(part: Observed[Any]) -> str:
@@ -66,7 +70,7 @@ class OsVersion(Record):
     wants_reboot: bool = False
 
 
-class Packages(Record):
+class InstalledPackageState(Record):
     """Installed package versions by name; ``unfinished`` ones are unpacked or half configured."""
 
     versions: dict[str, str]
@@ -184,7 +188,7 @@ class SystemdState(Record):
         return self.state in ("initializing", "starting")
 
 
-class Listener(Record):
+class ListeningPort(Record):
     """A listening port. ``loopback`` means loopback only; an unknown ``program`` or ``unit`` is
     empty.
     """
@@ -198,7 +202,7 @@ class Listener(Record):
 class ListeningPorts(Record):
     """The listeners by port (``53/udp``), and the start of the kernel's ephemeral port range."""
 
-    listeners: dict[str, Listener]
+    listeners: dict[str, ListeningPort]
     random_from: int = RANDOM_PORTS
 
 
@@ -224,7 +228,7 @@ class ContainerState(Record):
     has_start_error: bool | None = None
 
 
-class EngineContainer(Record):
+class RunningContainer(Record):
     """A running container.
 
     Attributes:
@@ -254,7 +258,7 @@ class EngineContainer(Record):
     id: str = ""
 
 
-class AddressInterface(Record):
+class AddressInterfaceInfo(Record):
     """The interface of an address. ``kind`` is empty for a NIC; a ``dynamic`` address is leased."""
 
     name: str
@@ -307,14 +311,14 @@ class MountedFilesystemState(Record):
     unchecked: str = ""
 
 
-class NetworkMount(Record):
+class NetworkMountState(Record):
     """The ``error`` of a request to a network mount, and the number of files beneath it."""
 
     error: str = ""
     hidden_files: int | None = None
 
 
-class Firewall(Record):
+class FirewallState(Record):
     """The packet filter, without ban lists, counters and comments.
 
     Attributes:
@@ -332,7 +336,7 @@ class Firewall(Record):
     ipsets: dict[str, tuple[str, ...]] = {}
 
 
-class ServiceRequest(Record):
+class ServiceProbeRequest(Record):
     """A read-only request to an identified listener.
 
     Attributes:
@@ -352,7 +356,7 @@ class ServiceRequest(Record):
         outside: Whether the harness sends it, rather than the host.
         network: The LAN on which a container has its own address, which the host cannot reach.
         is_entry_point: Whether ``endpoint`` names a way into a Kubernetes cluster, and no listener.
-            ``is_published`` and ``via`` are those of its ``EntryPoint``.
+            ``is_published`` and ``via`` are those of its ``PodNetworkEndpoint``.
         exposed_on: The host's LAN, if it has the entry point's address.
     """
 
@@ -397,8 +401,8 @@ class ServerCertificate(Record):
     self_signed: bool
 
 
-class ServiceReply(Record):
-    """The reply to a ``ServiceRequest``, or its ``error``, or why it was ``skipped``.
+class ServiceProbeReply(Record):
+    """The reply to a ``ServiceProbeRequest``, or its ``error``, or why it was ``skipped``.
 
     Attributes:
         status: The first HTTP status; ``final`` is that after redirects within the site.
@@ -425,11 +429,11 @@ class ServiceReply(Record):
     refused: bool = False
 
 
-class RequestAndReply(Record):
+class ServiceProbeExchange(Record):
     """A question with its answer."""
 
-    question: ServiceRequest
-    answer: ServiceReply
+    question: ServiceProbeRequest
+    answer: ServiceProbeReply
 
 
 class DatabaseContents(Record):
@@ -459,7 +463,7 @@ class DatabaseServer(Record):
     failed: str = ""
 
 
-class ServiceDirectory(Record):
+class ServiceDirectoryState(Record):
     """What a service or container sees at a path that it uses.
 
     Attributes:
@@ -558,7 +562,7 @@ class HostState(Record):
     model_config = ConfigDict(defer_build=False)
 
     system: Observed[OsVersion] = _NOT_READ
-    packages: Observed[Packages] = _NOT_READ
+    packages: Observed[InstalledPackageState] = _NOT_READ
     modules: Observed[KernelModules] = _NOT_READ
     units: Observed[SystemdState] = _NOT_READ
     ports: Observed[ListeningPorts] = _NOT_READ
@@ -566,32 +570,32 @@ class HostState(Record):
     files: Observed[dict[str, str]] = _NOT_READ
     user_units: Observed[dict[str, SystemdState]] = _NOT_READ
     podman: Observed[dict[str, str]] = _NOT_READ
-    engines: Observed[dict[str, EngineContainer]] = _NOT_READ
+    engines: Observed[dict[str, RunningContainer]] = _NOT_READ
     workloads: Observed[dict[str, tuple[int, int]]] = _NOT_READ
     kubernetes: Observed[KubernetesState] = _NOT_READ
     guests: Observed[tuple[str, ...]] = _NOT_READ
     hypervisor: Observed[HypervisorState] = _NOT_READ
     guest_states: dict[str, HostState] = {}
     mounts: Observed[dict[str, MountedFilesystemState]] = _NOT_READ
-    network_mounts: Observed[dict[str, NetworkMount]] = _NOT_READ
-    addresses: Observed[dict[str, AddressInterface]] = _NOT_READ
+    network_mounts: Observed[dict[str, NetworkMountState]] = _NOT_READ
+    addresses: Observed[dict[str, AddressInterfaceInfo]] = _NOT_READ
     routes: Observed[dict[str, str]] = _NOT_READ
-    answers: Observed[dict[str, RequestAndReply]] = _NOT_READ
+    answers: Observed[dict[str, ServiceProbeExchange]] = _NOT_READ
     shares: Observed[dict[str, str]] = _NOT_READ
     daemons: Observed[dict[str, DaemonResource]] = _NOT_READ
     programs: Observed[dict[str, str]] = _NOT_READ
     jobs: Observed[dict[str, ScheduledJobFiles]] = _NOT_READ
     sockets: Observed[dict[str, UnixSocket]] = _NOT_READ
     admins: Observed[dict[str, str]] = _NOT_READ
-    behaviour: Observed[HostBehaviour] = _NOT_READ
+    behaviour: Observed[HostServiceBehaviour] = _NOT_READ
     databases: Observed[dict[str, DatabaseServer]] = _NOT_READ
-    directories: Observed[dict[str, ServiceDirectory]] = _NOT_READ
+    directories: Observed[dict[str, ServiceDirectoryState]] = _NOT_READ
     killed: Observed[dict[str, int] | tuple[str, ...]] = _NOT_READ
-    firewall: Observed[Firewall] = _NOT_READ
+    firewall: Observed[FirewallState] = _NOT_READ
     jails: Observed[tuple[str, ...]] = _NOT_READ
     sysctls: Observed[dict[str, str]] = _NOT_READ
     wireguard: Observed[dict[str, str]] = _NOT_READ
-    clients: Observed[NetworkClients] = _NOT_READ
+    clients: Observed[HostConnectivityState] = _NOT_READ
     name_servers: Observed[tuple[str, ...]] = _NOT_READ
     edited: Observed[tuple[str, ...]] = _NOT_READ
     edit_times: Observed[dict[str, float]] = _NOT_READ
@@ -625,7 +629,7 @@ class HostState(Record):
         return {
             name: error_reason(part)
             for name, part in self
-            if isinstance(part, Observed) and error_kind(part) is ErrorKind.FAILED
+            if isinstance(part, Observed) and error_kind(part) is StateReadErrorKind.FAILED
         }
 
     @property

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from blackstart.observe.hoststate.assessment import RecoveryAssessment, RootCauseProblems
+from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.behaviour.errors import new_errors
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression
@@ -21,7 +21,9 @@ def with_onsets(result: RecoveryAssessment, fault: FaultWindow | None) -> Recove
     return replace(result, losses=tuple(losses))
 
 
-def _describe_onset(loss: RootCauseProblems, result: RecoveryAssessment, fault: FaultWindow) -> str:
+def _describe_onset(
+    loss: CauseWithRegressions, result: RecoveryAssessment, fault: FaultWindow
+) -> str:
     events = (
         (event, time)
         for problem in (loss.problem, *loss.consequences)

@@ -16,14 +16,14 @@ from blackstart.observe.hoststate.clients.site import compared_lookups, site_res
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import StateTopicGroup
+from blackstart.observe.hoststate.subject import HostStateTopicGroup
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
 _BY_CATEGORY = {
-    StateTopicGroup.GUESTS: VerdictCategory.GUESTS,
-    StateTopicGroup.CONTAINERS: VerdictCategory.CONTAINERS,
-    StateTopicGroup.MOUNTS: VerdictCategory.MOUNTS,
+    HostStateTopicGroup.GUESTS: VerdictCategory.GUESTS,
+    HostStateTopicGroup.CONTAINERS: VerdictCategory.CONTAINERS,
+    HostStateTopicGroup.MOUNTS: VerdictCategory.MOUNTS,
 }
 
 

@@ -25,11 +25,11 @@ from blackstart.observe.hoststate.kubernetes.reader import KubernetesReader, Kub
 from blackstart.observe.hoststate.model import (
     UNAVAILABLE,
     HostState,
-    RequestAndReply,
-    ServiceRequest,
+    ServiceProbeExchange,
+    ServiceProbeRequest,
 )
-from blackstart.observe.hoststate.outside import ExternalAccess
-from blackstart.observe.hoststate.subject import HostScriptOutput, StateTopic, Unknown
+from blackstart.observe.hoststate.outside import ExternalHostConnector
+from blackstart.observe.hoststate.subject import HostScriptOutput, HostStateTopic, Unknown
 from blackstart.observe.hoststate.subjects import SOFTWARE, SUBJECTS
 from blackstart.observe.hoststate.subjects.answers import is_comparable
 from blackstart.observe.hoststate.subjects.clusters import known_kinds
@@ -90,11 +90,11 @@ def _split(wanted: Sequence[ScriptSection], text: str) -> HostScriptOutput:
     return HostScriptOutput(sections.split_output(wanted, TOKEN, text, ""))
 
 
-def _parse(subjects: Sequence[StateTopic], output: HostScriptOutput) -> dict[str, Any]:
+def _parse(subjects: Sequence[HostStateTopic], output: HostScriptOutput) -> dict[str, Any]:
     return {subject.name: _parse_subject(subject, output) for subject in subjects}
 
 
-def _parse_subject(subject: StateTopic, output: HostScriptOutput) -> Observed[Any]:
+def _parse_subject(subject: HostStateTopic, output: HostScriptOutput) -> Observed[Any]:
     source = subject.sections[0].source if subject.sections else "python3"
     try:
         return Observed(source=source, value=subject.parse(output))
@@ -113,7 +113,7 @@ def load_custom_scripts(options: Comparing) -> dict[str, str]:
 
 
 @dataclass
-class StateReader:
+class HostStateReader:
     """Reads one host's state, as often as needed, without repeating a refused request.
 
     Attributes:
@@ -130,13 +130,13 @@ class StateReader:
     host: str
     options: Comparing = field(default_factory=Comparing)
     parts: Collection[str] = RUNNING
-    outside: ExternalAccess | None = None
+    outside: ExternalHostConnector | None = None
     slowness: float = 1.0
     has_python: bool = True
     is_brief: bool = False
     site_names: Sequence[str] = ()
     _refused_names: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    _refused: dict[str, RequestAndReply] = field(default_factory=dict)
+    _refused: dict[str, ServiceProbeExchange] = field(default_factory=dict)
     _locked: set[str] = field(default_factory=set)
     _agent: remote.RemoteAgentRunner = field(default_factory=remote.RemoteAgentRunner)
     _node: KubernetesReader = field(default_factory=KubernetesReader)
@@ -187,7 +187,7 @@ class StateReader:
         self,
         baseline: HostState | None,
         earlier: HostState | None,
-        held: Mapping[str, RequestAndReply],
+        held: Mapping[str, ServiceProbeExchange],
     ) -> HostState:
         state, is_node = self._run_script(baseline, earlier)
         node = KubernetesReadResult()
@@ -265,7 +265,7 @@ class StateReader:
         state: HostState,
         baseline: HostState | None,
         earlier: HostState | None,
-        held: Mapping[str, RequestAndReply],
+        held: Mapping[str, ServiceProbeExchange],
     ) -> dict[str, Any]:
         units = state.units.value.units if state.units.value else {}
         sockets = [it.listens for it in units.values() if it.is_up and it.listens]
@@ -313,11 +313,11 @@ class StateReader:
     def _ask_from_outside(
         self,
         state: HostState,
-        inside: Mapping[str, RequestAndReply],
+        inside: Mapping[str, ServiceProbeExchange],
         baseline: HostState | None,
         earlier: HostState | None,
         held: Collection[str],
-    ) -> dict[str, RequestAndReply]:
+    ) -> dict[str, ServiceProbeExchange]:
         """Repeat questions from this computer, except those that are known not to arrive."""
         if self.outside is None or not self._reaches_directly(baseline or state):
             return {}
@@ -343,11 +343,11 @@ def _refused_names(state: HostState | None) -> dict[str, tuple[str, ...]]:
     return dict(state.clients.value.refused) if state and state.clients.value else {}
 
 
-def _exchanges(state: HostState | None) -> Mapping[str, RequestAndReply]:
+def _exchanges(state: HostState | None) -> Mapping[str, ServiceProbeExchange]:
     return (state.answers.value or {}) if state else {}
 
 
-def _questions_to_repeat(baseline: HostState | None) -> list[ServiceRequest] | None:
+def _questions_to_repeat(baseline: HostState | None) -> list[ServiceProbeRequest] | None:
     """Return what the host itself sent and had answered; ``None`` if there is no such record."""
     if baseline is None or baseline.answers.value is None:
         return None
@@ -355,7 +355,7 @@ def _questions_to_repeat(baseline: HostState | None) -> list[ServiceRequest] | N
     return [exchange.question for exchange in answered if not exchange.question.outside]
 
 
-def _timed_out(exchange: RequestAndReply) -> bool:
+def _timed_out(exchange: ServiceProbeExchange) -> bool:
     return exchange.answer.error == TIMED_OUT
 
 

@@ -11,17 +11,17 @@ from blackstart.model.outages.subjects import behind_jump_hosts, hosts_with_logi
 from blackstart.model.site.census import is_undeclared
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_fact
-from blackstart.observe.hoststate.agent.protocols import DirectTransport
+from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
 from blackstart.observe.hoststate.cluster_states import with_present_clusters
 from blackstart.observe.hoststate.guests.reader import HypervisorReader, identify
-from blackstart.observe.hoststate.guests.scope import GuestScope
+from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
 from blackstart.observe.hoststate.model import UNAVAILABLE, HostState
-from blackstart.observe.hoststate.outside import ExternalAccess
-from blackstart.observe.hoststate.read import RUNNING, StateReader, load_custom_scripts
+from blackstart.observe.hoststate.outside import ExternalHostConnector
+from blackstart.observe.hoststate.read import RUNNING, HostStateReader, load_custom_scripts
 
 
 @dataclass
-class HostReader(StateReader):
+class HostAndGuestStateReader(HostStateReader):
     """Reads a host with its ``guests``, and keeps the latest baseline for a rehearsal to reuse."""
 
     latest_baseline: HostState | None = None
@@ -56,7 +56,7 @@ class HostReader(StateReader):
 
 
 @dataclass
-class GuestReader(HostReader):
+class GuestStateReader(HostAndGuestStateReader):
     """Reads a guest without a login, which may be an appliance that lacks the usual programs.
 
     Whatever cannot be read for the baseline is listed as not compared, and affects no verdict.
@@ -83,11 +83,11 @@ class GuestReader(HostReader):
 
 def reader_for(
     inventory: Inventory, runner: CommandRunner, host: str, parts: Collection[str] = RUNNING
-) -> HostReader:
+) -> HostAndGuestStateReader:
     """Return a host's reader. Raises ``UsageError`` if a script of ``compare:`` is missing."""
     load_custom_scripts(inventory.compare)
     names = [*inventory.dns.names] if inventory.dns else []
-    return HostReader(
+    return HostAndGuestStateReader(
         runner, host, inventory.compare, parts, _outside(inventory, host), site_names=names
     )
 
@@ -100,7 +100,7 @@ def host_readers(  # noqa: PLR0913
     enters_declared: bool = False,
     is_brief: bool = False,
     cluster_views: ClusterReportSource | None = None,
-) -> dict[str, HostReader]:
+) -> dict[str, HostAndGuestStateReader]:
     """Return a reader for each host with a login, which also reads that host's guests.
 
     A caller that does not use ``guest_readers`` sets ``enters_declared``.
@@ -109,7 +109,7 @@ def host_readers(  # noqa: PLR0913
     for host in hosts_with_login(inventory):
         readers[host] = reader = reader_for(inventory, runner, host, parts)
         reader.is_brief, reader.cluster_views = is_brief, cluster_views
-        scope = GuestScope(inventory, host, enters_declared)
+        scope = GuestInspectionScope(inventory, host, enters_declared)
         reader.guests = HypervisorReader(runner, scope, is_brief)
     return readers
 
@@ -121,11 +121,11 @@ def guest_readers(
     *,
     is_brief: bool = False,
     cluster_views: ClusterReportSource | None = None,
-) -> dict[str, GuestReader]:
+) -> dict[str, GuestStateReader]:
     """Return a reader for each declared guest that should be running and has no ssh login."""
     inside, logins = GuestRunnerViaHypervisor(inventory, runner), hosts_with_login(inventory)
     return {
-        name: GuestReader(
+        name: GuestStateReader(
             inside,
             name,
             inventory.compare,
@@ -139,10 +139,10 @@ def guest_readers(
     }
 
 
-def _outside(inventory: Inventory, host: str) -> ExternalAccess | None:
+def _outside(inventory: Inventory, host: str) -> ExternalHostConnector | None:
     address = str((inventory.nodes.get(host) or inventory.guests[host]).address)
     return (
         None
         if address in behind_jump_hosts(inventory)
-        else ExternalAccess(DirectTransport(), address)
+        else ExternalHostConnector(DirectSocketTransport(), address)
     )

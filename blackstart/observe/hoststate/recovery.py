@@ -23,7 +23,7 @@ AGE_ERROR_S = 2.0
 _TIMER_ERROR_S = 0.01
 
 
-class PendingReason(Enum):
+class RecoveryPendingReason(Enum):
     """Why an item is not back, which determines how long it is awaited."""
 
     STARTING = auto()
@@ -39,11 +39,11 @@ class PendingReason(Enum):
 
     def verdict(self, still_starting: Verdict) -> Verdict:
         """Return the verdict for an item that has this status when the wait ends."""
-        if self is PendingReason.STARTING:
+        if self is RecoveryPendingReason.STARTING:
             return still_starting
         return (
             Verdict.UNPROVEN
-            if self in (PendingReason.UNREAD, PendingReason.RECOVERING)
+            if self in (RecoveryPendingReason.UNREAD, RecoveryPendingReason.RECOVERING)
             else Verdict.FAIL
         )
 
@@ -90,7 +90,7 @@ class RecoverySample:
 
     began: float
     at: float
-    problems: Mapping[str, PendingReason] = field(default_factory=dict)
+    problems: Mapping[str, RecoveryPendingReason] = field(default_factory=dict)
     ages: Mapping[str, float] = field(default_factory=dict)
     due_s: Mapping[str, float] = field(default_factory=dict)
     has_retried: bool = False
@@ -99,7 +99,7 @@ class RecoverySample:
 
 
 @dataclass(frozen=True, slots=True)
-class PollAgain:
+class PollAgainDecision:
     """Read again ``at`` this time. If nothing changes, the wait lasts ``until`` that one.
 
     A refused request can earn a ban, so only one read of a wait ``retries`` those.
@@ -111,7 +111,7 @@ class PollAgain:
 
 
 @dataclass(frozen=True, slots=True)
-class WaitFinished:
+class StopPollingDecision:
     """The latest read is the result. The ``restarting`` services ran in it, but are lost too."""
 
     restarting: tuple[str, ...] = ()
@@ -119,7 +119,7 @@ class WaitFinished:
 
 def next_step(
     samples: Sequence[RecoverySample], policy: RecoveryWaitPolicy
-) -> PollAgain | WaitFinished:
+) -> PollAgainDecision | StopPollingDecision:
     """Return when to read again, or that the wait is over. ``samples`` must not be empty."""
     last = samples[-1]
     now, deadline = last.began + _TIMER_ERROR_S, max(policy.deadline, samples[0].at)
@@ -130,21 +130,21 @@ def next_step(
     held_at = max([first_hold, *holds.values()])
     if not last.problems:
         if now >= held_at or (restarting and now >= deadline):
-            return WaitFinished(restarting)
+            return StopPollingDecision(restarting)
         if now >= limit:
-            return WaitFinished(tuple(key for key, end in holds.items() if end > now))
-        return PollAgain(max(min(held_at, limit), last.at), held_at)
+            return StopPollingDecision(tuple(key for key, end in holds.items() if end > now))
+        return PollAgainDecision(max(min(held_at, limit), last.at), held_at)
     # The other services complete their hold, so that one result names every loss.
     ends = (_end_of_wait(key, samples, policy, deadline) for key in last.problems)
     until = min(max(min(held_at, deadline), *ends), limit)
     has_retried = any(sample.has_retried for sample in samples)
     if now >= until and has_retried:
-        return WaitFinished(restarting)
+        return StopPollingDecision(restarting)
     pause_s = min(max((last.at - samples[0].began) / 10, POLL_S), LONGEST_POLL_S)
     at = max(min(last.at + pause_s, until), last.at)
     if at < until < at + last.at - last.began:  # that read would only delay the deciding one
         at = until
-    return PollAgain(at, until, retries=at >= until and not has_retried)
+    return PollAgainDecision(at, until, retries=at >= until and not has_retried)
 
 
 def certain_losses(samples: Sequence[RecoverySample], policy: RecoveryWaitPolicy) -> set[str]:
@@ -152,7 +152,7 @@ def certain_losses(samples: Sequence[RecoverySample], policy: RecoveryWaitPolicy
     return {
         key
         for key, status in samples[-1].problems.items()
-        if status is PendingReason.FINAL
+        if status is RecoveryPendingReason.FINAL
         or sum(own.began + own.idle_s.get(key, -inf) > policy.deadline for own in samples[-2:]) == 2
     }
 
@@ -171,11 +171,11 @@ def _end_of_wait(
     outage = [*takewhile(lambda sample: key in sample.problems, reversed(samples))]
     is_relapse = any(key in sample.problems for sample in samples[: -len(outage)])
     settled_at = outage[-1].at + policy.settle_s
-    if is_relapse and status is not PendingReason.UNREAD:
+    if is_relapse and status is not RecoveryPendingReason.UNREAD:
         settled_at = min(settled_at, deadline)
-    if status is PendingReason.FINAL:
+    if status is RecoveryPendingReason.FINAL:
         return settled_at
-    if status not in (PendingReason.STARTING, PendingReason.RECOVERING):
+    if status not in (RecoveryPendingReason.STARTING, RecoveryPendingReason.RECOVERING):
         deadline = min(deadline, samples[0].began + policy.warm_up_s)
     in_time = (sample for sample in outage if sample.began <= deadline)
     due = (sample.at + sample.due_s[key] for sample in in_time if key in sample.due_s)
@@ -197,7 +197,7 @@ def _ends_of_holds(
         key: later.began
         for earlier, later in pairwise(samples)
         for key, status in earlier.problems.items()
-        if status is not PendingReason.UNREAD and key not in earlier.unconfirmed
+        if status is not RecoveryPendingReason.UNREAD and key not in earlier.unconfirmed
     }
     starts |= {key: _start_of(key, samples) for key in last.ages}
     return {key: at + policy.hold_s for key, at in starts.items() if key not in last.problems}

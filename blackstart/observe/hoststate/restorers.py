@@ -14,9 +14,9 @@ from blackstart.observe.hoststate.behaviour.model import ServiceBehaviour
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.clients.site import is_set_once
 from blackstart.observe.hoststate.model import (
-    Firewall,
+    FirewallState,
     HostState,
-    Listener,
+    ListeningPort,
     SystemdState,
     SystemdUnit,
 )
@@ -89,7 +89,7 @@ def _has_container_manager(state: HostState) -> bool:
     )
 
 
-def _has_chains_of_programs(old: Firewall | None, new: Firewall | None) -> bool:
+def _has_chains_of_programs(old: FirewallState | None, new: FirewallState | None) -> bool:
     """Return whether each program that had added chains or NAT rules has done so again.
 
     Docker is not awaited: it adds its rules before it reports that it has started.
@@ -126,7 +126,7 @@ def _is_abandoned_port(key: str, before: HostState, after: HostState) -> bool:
     )
 
 
-def _ports_of(state: HostState, like: Listener) -> dict[str, Listener]:
+def _ports_of(state: HostState, like: ListeningPort) -> dict[str, ListeningPort]:
     return {
         key: listener
         for key, listener in lasting_listeners(state).items()

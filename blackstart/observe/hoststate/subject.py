@@ -10,8 +10,8 @@ from datetime import UTC, datetime
 from enum import Enum, Flag, auto
 from typing import Any
 
-from blackstart.drivers.sections import ScriptSection, SectionOutput
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.drivers.sections import ScriptSection, ScriptSectionOutput
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE
 
 Lines = tuple[str, ...]
@@ -26,7 +26,7 @@ class Unknown(Exception):
 class HostScriptOutput:
     """What a host printed: the script's sections, and the agent's ``report`` or its error."""
 
-    sections: Mapping[str, SectionOutput]
+    sections: Mapping[str, ScriptSectionOutput]
     report: Mapping[str, Any] | str = NOT_READ
 
     def lines(self, section: str) -> Lines:
@@ -52,7 +52,7 @@ class HostScriptOutput:
         return part
 
 
-class StateTopicGroup(Enum):
+class HostStateTopicGroup(Enum):
     """A group of subjects that twins and upgrades report under one check."""
 
     SYSTEM = auto()
@@ -73,7 +73,7 @@ class StateTopicGroup(Enum):
     OTHER = auto()
 
 
-class StateTopicFlag(Flag):
+class HostStateTopicFlag(Flag):
     """How the methods treat a subject.
 
     Attributes:
@@ -89,7 +89,7 @@ class StateTopicFlag(Flag):
 
 
 @dataclass(frozen=True, slots=True)
-class StateTopic:
+class HostStateTopic:
     """One part of a host's state.
 
     Attributes:
@@ -103,12 +103,12 @@ class StateTopic:
 
     name: str
     title: str
-    compare: Callable[[StateChangesBuilder, Any, Any], None]
+    compare: Callable[[HostStateChangesBuilder, Any, Any], None]
     parse: Callable[[HostScriptOutput], Any]
     sections: tuple[ScriptSection, ...] = ()
     counts: tuple[str, Callable[[Any], int]] | None = None
-    category: StateTopicGroup = StateTopicGroup.OTHER
-    traits: StateTopicFlag = StateTopicFlag.NONE
+    category: HostStateTopicGroup = HostStateTopicGroup.OTHER
+    traits: HostStateTopicFlag = HostStateTopicFlag.NONE
 
 
 def lines_with_tag(lines: Lines, tag: str) -> list[str]:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import SystemdUnit
 from blackstart.observe.hoststate.subject import status_command
 
 
-def add_failed_job(comparison: StateChangesBuilder, name: str, unit: SystemdUnit) -> None:
+def add_failed_job(comparison: HostStateChangesBuilder, name: str, unit: SystemdUnit) -> None:
     """Record a job that had not failed in the earlier state.
 
     It is a loss only if it is one of the owner's own, and its run began when a drill's fault was

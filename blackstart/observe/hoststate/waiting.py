@@ -17,13 +17,13 @@ from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.diagnosis import read_causes, with_diagnoses
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.outages import TimedHostRead
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.observe.hoststate.recovery import (
-    PendingReason,
-    PollAgain,
+    PollAgainDecision,
+    RecoveryPendingReason,
     RecoverySample,
     RecoveryWaitPolicy,
-    WaitFinished,
+    StopPollingDecision,
     certain_losses,
     next_step,
 )
@@ -49,7 +49,7 @@ class LoginLost(DriverError):
     """A host could be read at first, and then not again before the end of the wait."""
 
 
-class TimedState(NamedTuple):
+class TimestampedHostState(NamedTuple):
     """A state, with the start and the end of its read."""
 
     began: float
@@ -70,14 +70,14 @@ class HostRecoveryWaiter:
         announced: The keys of the losses that it has received.
     """
 
-    reader: StateReader
+    reader: HostStateReader
     before: HostState
     assess: Callable[[HostState], RecoveryAssessment]
     policy: RecoveryWaitPolicy
     now: Callable[[], float]
     samples: list[RecoverySample] = field(default_factory=list)
     readings: list[TimedHostRead] = field(default_factory=list)
-    step: PollAgain | WaitFinished = field(default=PollAgain(-inf, -inf))
+    step: PollAgainDecision | StopPollingDecision = field(default=PollAgainDecision(-inf, -inf))
     outcome: RecoveryAssessment | DriverError = field(
         default_factory=lambda: DriverError("not read yet")
     )
@@ -90,7 +90,7 @@ class HostRecoveryWaiter:
         """Wait for the result. Raises ``DriverError`` if the first read fails, or ``LoginLost``."""
         self.add(self.read())
         reported = ""
-        while isinstance(self.step, PollAgain):
+        while isinstance(self.step, PollAgainDecision):
             if (text := self.describe(with_time_left=False)) != reported:
                 report(f"waiting for {text}")
                 reported = text
@@ -103,17 +103,19 @@ class HostRecoveryWaiter:
             raise LoginLost(str(self.outcome)) from self.outcome
         return self.outcome
 
-    def read(self) -> TimedState:
+    def read(self) -> TimestampedHostState:
         """Make the next read, for ``add``. Raises ``DriverError``."""
-        return TimedState(self.now(), self.reader.read(self.before, last=self._retries), self.now())
+        return TimestampedHostState(
+            self.now(), self.reader.read(self.before, last=self._retries), self.now()
+        )
 
-    def add(self, read: TimedState | DriverError) -> None:
+    def add(self, read: TimestampedHostState | DriverError) -> None:
         """Record the result of a read, and plan the next one."""
         if isinstance(read, DriverError):
             self.reader.runner.forget(self.reader.host)
             self.outcome, now = read, self.now()
             sample = RecoverySample(
-                now, now, {LOGIN: PendingReason.MISSING}, has_retried=self._retries
+                now, now, {LOGIN: RecoveryPendingReason.MISSING}, has_retried=self._retries
             )
         else:
             self.outcome = self.assess(read.state)
@@ -121,14 +123,14 @@ class HostRecoveryWaiter:
         self.samples.append(sample)
         self.step = next_step(self.samples, self.policy)
         if (
-            isinstance(self.step, WaitFinished)
+            isinstance(self.step, StopPollingDecision)
             and self.step.restarting
-            and isinstance(read, TimedState)
+            and isinstance(read, TimestampedHostState)
         ):
             self.outcome = self.assess(read.state.with_restarting(self.step.restarting))
         if isinstance(self.outcome, RecoveryAssessment):
             self.readings.append(TimedHostRead(sample.began, sample.at, self.outcome))
-            if isinstance(self.step, PollAgain):
+            if isinstance(self.step, PollAgainDecision):
                 self.announce_losses(self.outcome, certain_losses(self.samples, self.policy))
 
     def announce_losses(self, result: RecoveryAssessment, keys: set[str]) -> None:
@@ -146,11 +148,11 @@ class HostRecoveryWaiter:
 
     @property
     def _retries(self) -> bool:
-        return isinstance(self.step, PollAgain) and self.step.retries
+        return isinstance(self.step, PollAgainDecision) and self.step.retries
 
     def describe(self, *, with_time_left: bool = True) -> str:
         """Return what is awaited, to follow the words "waiting for"; nothing once it is decided."""
-        if isinstance(self.step, WaitFinished):
+        if isinstance(self.step, StopPollingDecision):
             return ""
         host = self.reader.host
         left = f" ({format_time_left(self.step.until - self.now())})" if with_time_left else ""

@@ -11,7 +11,11 @@ from datetime import UTC, datetime
 from urllib.parse import quote
 
 from blackstart.observe.monitors.labels import clean, metric_total, parse_metric
-from blackstart.observe.monitors.model import MonitorClientProtocol, MonitorSnapshot, RoutedAlert
+from blackstart.observe.monitors.model import (
+    AlertmanagerAlert,
+    MonitorClientProtocol,
+    MonitorSnapshot,
+)
 from blackstart.observe.monitors.promql import seconds
 
 _COUNTERS = {
@@ -46,7 +50,7 @@ def read(
         started_at=metric_total(bodies["metrics"], "process_start_time_seconds"),
         counters=dict(counters),
         routings=[
-            RoutedAlert(
+            AlertmanagerAlert(
                 clean(alert["labels"].get("alertname", "")),
                 alert["labels"].get("instance", ""),
                 tuple(clean(receiver["name"]) for receiver in alert["receivers"]),

@@ -23,7 +23,7 @@ STEADY_SAMPLES = 4
 _WATCHERS = re.compile("prometheus|blackbox|kuma")
 
 
-class HealthyBaselineCheck(Record):
+class HealthyMonitorTarget(Record):
     """A probe or target that was green. ``owner`` is the unit or container behind its port."""
 
     name: str
@@ -33,7 +33,7 @@ class HealthyBaselineCheck(Record):
     is_steady: bool = True
 
 
-class ServerBaseline(Record):
+class MonitoringServerBaseline(Record):
     """One server before an outage.
 
     Attributes:
@@ -44,7 +44,7 @@ class ServerBaseline(Record):
     """
 
     server: MonitoringServer
-    expected: dict[str, HealthyBaselineCheck] = {}  # noqa: RUF012 - pydantic copies defaults
+    expected: dict[str, HealthyMonitorTarget] = {}  # noqa: RUF012 - pydantic copies defaults
     others: tuple[str, ...] = ()
     alerts: dict[str, str] = {}  # noqa: RUF012
     failing: tuple[str, ...] = ()
@@ -58,7 +58,7 @@ class MonitoringBaseline(Record):
     at: float
     affected: tuple[str, ...]
     dependents: tuple[str, ...] = ()
-    servers: tuple[ServerBaseline, ...] = ()
+    servers: tuple[MonitoringServerBaseline, ...] = ()
 
 
 def take_baseline(
@@ -80,7 +80,7 @@ def take_baseline(
                 if _is_steady(check):
                     others.append(key)
             elif check.green_times or not check.samples:
-                expected[key] = HealthyBaselineCheck(
+                expected[key] = HealthyMonitorTarget(
                     name=check.name,
                     machine=check.machine,
                     port=check.port,
@@ -90,7 +90,7 @@ def take_baseline(
             else:
                 failing.append(path_of(check.machine, check.name))
         servers.append(
-            ServerBaseline(
+            MonitoringServerBaseline(
                 server=snapshot.server,
                 expected=expected,
                 others=tuple(others),

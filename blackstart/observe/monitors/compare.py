@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
-from blackstart.model.results.monitor_results import MonitorResults, UnhealthyMonitorItem
+from blackstart.model.results.monitor_results import MonitoringComparison, UnhealthyMonitorItem
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.differences import is_tolerated
@@ -15,9 +15,9 @@ from blackstart.model.values.durations import format_duration_compact as duratio
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.tolerances import find_tolerance
 from blackstart.observe.monitors.baseline import (
-    HealthyBaselineCheck,
+    HealthyMonitorTarget,
     MonitoringBaseline,
-    ServerBaseline,
+    MonitoringServerBaseline,
     describe_alert,
 )
 from blackstart.observe.monitors.model import (
@@ -46,7 +46,7 @@ class HostRegression:
     path: str
     keys: Collection[str] = ()
 
-    def explains(self, expected: HealthyBaselineCheck) -> bool:
+    def explains(self, expected: HealthyMonitorTarget) -> bool:
         """Return whether it is the loss of a check's service, port or guest."""
         own = {expected.owner, f"{expected.port}/tcp"} - {""}
         if self.machine == expected.machine and not own.isdisjoint(self.keys):
@@ -73,15 +73,18 @@ class OutageTimes:
 
 def compare(
     before: MonitoringBaseline, after: Iterable[MonitorSnapshot], outage: OutageTimes
-) -> tuple[MonitorResults, list[str]]:
+) -> tuple[MonitoringComparison, list[str]]:
     """Return the results so far, and what a later read within the budget could still decide."""
-    totals, snapshots = _Totals(), {str(snapshot.server): snapshot for snapshot in after}
+    totals, snapshots = (
+        _MonitorComparisonTotals(),
+        {str(snapshot.server): snapshot for snapshot in after},
+    )
     for baseline in before.servers:
         snapshot = snapshots.get(str(baseline.server)) or MonitorSnapshot(
             server=baseline.server, at=0.0
         )
-        _ServerComparison(before, baseline, snapshot, outage, totals).run()
-    results = MonitorResults(
+        _MonitorSnapshotComparer(before, baseline, snapshot, outage, totals).run()
+    results = MonitoringComparison(
         machines=tuple(sorted(totals.machines)),
         green=totals.green,
         last=max(totals.returns, key=lambda entry: entry[1], default=None),
@@ -94,7 +97,7 @@ def compare(
 
 
 @dataclass
-class _Totals:
+class _MonitorComparisonTotals:
     green: int = 0
     machines: set[str] = field(default_factory=set)
     returns: list[tuple[str, float]] = field(default_factory=list)
@@ -106,12 +109,12 @@ class _Totals:
 
 
 @dataclass
-class _ServerComparison:
+class _MonitorSnapshotComparer:
     site: MonitoringBaseline
-    before: ServerBaseline
+    before: MonitoringServerBaseline
     after: MonitorSnapshot
     outage: OutageTimes
-    totals: _Totals
+    totals: _MonitorComparisonTotals
     _not_green: set[str] = field(default_factory=set)
 
     def run(self) -> None:
@@ -140,7 +143,7 @@ class _ServerComparison:
         if max(self.after.at, due_at) < (deadline or self.outage.deadline):
             self.totals.awaited.append(what)
 
-    def _report(self, expected: HealthyBaselineCheck, verdict: Verdict, text: str) -> bool:
+    def _report(self, expected: HealthyMonitorTarget, verdict: Verdict, text: str) -> bool:
         """Add an item, and return whether it is neither tolerated nor explained by a loss."""
         machine, tolerate = expected.machine, self.outage.tolerate
         path, today = (
@@ -174,7 +177,7 @@ class _ServerComparison:
             self.totals.gaps.append(text)
             return
         self._report(
-            HealthyBaselineCheck(name=str(server), machine=self.site.affected[0]),
+            HealthyMonitorTarget(name=str(server), machine=self.site.affected[0]),
             Verdict.UNPROVEN,
             text,
         )
@@ -183,7 +186,7 @@ class _ServerComparison:
         if (went_down or is_recent) and not (self.before.problem or self.after.fix):
             self._await(f"{server} to answer")
 
-    def _successor(self, expected: HealthyBaselineCheck) -> MonitorCheck | None:
+    def _successor(self, expected: HealthyMonitorTarget) -> MonitorCheck | None:
         """Return a new target of the same job and port; a container's address may change."""
         known, job = {*self.before.expected, *self.before.others}, expected.name.partition(" ")[0]
         successors = [
@@ -195,7 +198,7 @@ class _ServerComparison:
         ]
         return min(successors, key=lambda check: bool(check.green_times), default=None)
 
-    def _compare_check(self, expected: HealthyBaselineCheck, check: MonitorCheck | None) -> None:
+    def _compare_check(self, expected: HealthyMonitorTarget, check: MonitorCheck | None) -> None:
         outage, name, server = self.outage, expected.name, self.before.server
         sampled_at, is_green = check.samples[-1] if check and check.samples else (0.0, None)
         if check and is_green and sampled_at >= outage.recovered_at:
@@ -222,7 +225,7 @@ class _ServerComparison:
             self._report_red(expected, check)
 
     def _report_stale(
-        self, expected: HealthyBaselineCheck, check: MonitorCheck, sampled_at: float
+        self, expected: HealthyMonitorTarget, check: MonitorCheck, sampled_at: float
     ) -> None:
         name, text = expected.name, f"{self.before.server} has no sample since the recovery"
         if check.samples and not check.green_times:
@@ -241,7 +244,7 @@ class _ServerComparison:
             )
         self._await(f"a new sample of {name}", latest + check.interval_s)
 
-    def _report_red(self, expected: HealthyBaselineCheck, check: MonitorCheck) -> None:
+    def _report_red(self, expected: HealthyMonitorTarget, check: MonitorCheck) -> None:
         sampled_at, result = check.samples[-1]
         state = "has no result" if result is None else "is still red"
         elapsed = duration(round(sampled_at - self.outage.recovered_at))
@@ -345,7 +348,7 @@ class _ServerComparison:
             self._await(f"the alert {alert.name} to end")
         else:
             text += f", {duration(round(self.after.at - outage.recovered_at))} after the recovery"
-            subject = HealthyBaselineCheck(name=alert.name, machine=machine, owner=alert.unit)
+            subject = HealthyMonitorTarget(name=alert.name, machine=machine, owner=alert.unit)
             if self._report(subject, Verdict.FAIL, text):
                 self._await(f"the alert {alert.name} to end")
 

@@ -125,7 +125,7 @@ class AlertRule:
 
 
 @dataclass(frozen=True)
-class RoutedAlert:
+class AlertmanagerAlert:
     """An alert that has reached Alertmanager."""
 
     name: str
@@ -159,7 +159,7 @@ class MonitorSnapshot:
     fired: list[Alert] = field(default_factory=list)
     rules: list[AlertRule] = field(default_factory=list)
     counters: dict[tuple[str, str], int] = field(default_factory=dict)
-    routings: list[RoutedAlert] = field(default_factory=list)
+    routings: list[AlertmanagerAlert] = field(default_factory=list)
     integrations: dict[str, tuple[str, ...]] = field(default_factory=dict)
     group_wait_s: float = 30.0
     group_interval_s: float = 300.0
@@ -194,7 +194,7 @@ class MonitorClientProtocol(Protocol):
         """Send a request that changes something."""
 
 
-class VendorReader(Protocol):
+class MonitorBackendProtocol(Protocol):
     """Reads one kind of server."""
 
     def __call__(

@@ -62,7 +62,9 @@ def read(
     metrics, now = bodies.pop("metrics"), time.time()
     data = {key: json.loads(body)["data"] for key, body in bodies.items()}
     server_time = float(data["time"]["result"][0])
-    parser = _Parser(data, offset_s=min(max(server_time, sent_at), now) - server_time)
+    parser = _PrometheusReplyParser(
+        data, offset_s=min(max(server_time, sent_at), now) - server_time
+    )
     return MonitorSnapshot(
         server=client.server,
         at=now,
@@ -86,7 +88,7 @@ def _job_and_instance(labels: Labels) -> tuple[str, str]:
     return labels.get("job", ""), labels.get("instance", "")
 
 
-class _Parser:
+class _PrometheusReplyParser:
     """Converts the replies of one read. ``offset_s`` corrects the server's clock."""
 
     def __init__(self, data: Json, offset_s: float) -> None:

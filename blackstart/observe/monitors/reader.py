@@ -24,13 +24,13 @@ from blackstart.observe.monitors.client import TIMEOUT_S, MonitorClient, Refused
 from blackstart.observe.monitors.labels import LOOPBACK, split_endpoint
 from blackstart.observe.monitors.model import (
     MetricOrigin,
+    MonitorBackendProtocol,
     MonitoringServer,
     MonitorSnapshot,
-    VendorReader,
 )
 from blackstart.observe.monitors.probe.main import LOCAL, PROGRAMS
 
-VENDORS: dict[str, VendorReader] = {
+VENDORS: dict[str, MonitorBackendProtocol] = {
     "prometheus": prometheus.read,
     "alertmanager": alertmanager.read,
     "uptime-kuma": uptime_kuma.read,

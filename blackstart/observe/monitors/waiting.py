@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from blackstart.drivers.base import Clock
-from blackstart.model.results.monitor_results import MonitorResults
+from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.values.durations import format_time_left
 from blackstart.observe.monitors.baseline import MonitoringBaseline
 from blackstart.observe.monitors.compare import UNTIMED_WAIT_S, OutageTimes, compare
@@ -25,7 +25,7 @@ def wait_for_monitors(  # noqa: PLR0913
     clock: Clock,
     report: Callable[[str], None],
     previous: Iterable[MonitorSnapshot] = (),
-) -> tuple[MonitorResults, list[MonitorSnapshot]]:
+) -> tuple[MonitoringComparison, list[MonitorSnapshot]]:
     """Return the final comparison, and the snapshots from which it was made."""
     if outage.losses:  # the verdict is known, so wait only for the next samples
         limit = max(outage.recovered_at + UNTIMED_WAIT_S, clock.wall())

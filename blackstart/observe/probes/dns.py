@@ -152,7 +152,7 @@ class DnsProbe:
 
 
 @dataclass(slots=True)
-class ResolverProbe:
+class DnsResolverProbe:
     """A probe for an undeclared resolver, which may return any address for the name ``query``.
 
     NXDOMAIN counts as a response unless the name has resolved before.

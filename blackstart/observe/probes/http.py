@@ -34,7 +34,7 @@ def create_tls_context(ca: Path | None) -> ssl.SSLContext:
         raise UsageError(f"cannot use {ca} as a CA: {error}; give a PEM file") from error
 
 
-class TunnelTransport(httpx.AsyncBaseTransport):
+class TunnelHttpTransport(httpx.AsyncBaseTransport):
     """Sends each request over a connection from ``tunnel``, and never opens one itself."""
 
     def __init__(self, tunnel: Tunnel, tls: ssl.SSLContext, timeout_s: float) -> None:
@@ -100,7 +100,7 @@ class HttpProbe:
     def _get_client(self) -> httpx.AsyncClient:
         if self._client is None:
             self._client = httpx.AsyncClient(
-                transport=TunnelTransport(self.tunnel, self.tls, self.timeout_s)
+                transport=TunnelHttpTransport(self.tunnel, self.tls, self.timeout_s)
                 if self.tunnel
                 else None,
                 verify=self.tls,

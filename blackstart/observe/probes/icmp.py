@@ -88,7 +88,7 @@ class IcmpMessage(NamedTuple):
 
 
 @dataclass(slots=True)
-class EchoCodec:
+class IcmpEchoCodec:
     """Encodes and decodes the ICMP echo packets of one socket.
 
     ``headed`` is true if the socket's received packets begin with the IP header.
@@ -155,20 +155,20 @@ _SOL_RAW, _ICMP_FILTER = 255, 1
 
 
 @dataclass(frozen=True, slots=True)
-class _OpenSocket:
+class _OpenIcmpSocket:
     """An open ICMP socket of one IP version, with its codec."""
 
     opened: ICMPv4Socket | ICMPv6Socket
     sock: socket.socket
-    echo: EchoCodec
+    echo: IcmpEchoCodec
 
 
-class EchoSocket:
+class IcmpEchoSocket:
     """The shared ICMP sockets of a drill, which match replies to requests by sequence number."""
 
     def __init__(self) -> None:
-        self._sockets: dict[int, _OpenSocket] = {}
-        self._destinations: dict[str, tuple[_OpenSocket, Any]] = {}
+        self._sockets: dict[int, _OpenIcmpSocket] = {}
+        self._destinations: dict[str, tuple[_OpenIcmpSocket, Any]] = {}
         self._waiting: dict[int, tuple[OnAnswer, float, set[int]]] = {}
         self._timeouts = TimeoutWheel(self._on_timeout)
         self._sequence = count(1)
@@ -201,14 +201,14 @@ class EchoSocket:
             bound.discard(number)
             on_result(outcome)
 
-    def _resolve_destination(self, address: str) -> tuple[_OpenSocket, Any]:
+    def _resolve_destination(self, address: str) -> tuple[_OpenIcmpSocket, Any]:
         """Look up and cache the socket and the socket address for a target."""
         line = self._socket_for(family(address) or 4)
         found = socket.getaddrinfo(address, None, line.sock.family, line.sock.type)
         self._destinations[address] = line, found[0][4]
         return self._destinations[address]
 
-    def _socket_for(self, version: int) -> _OpenSocket:
+    def _socket_for(self, version: int) -> _OpenIcmpSocket:
         if version not in self._sockets:
             opened = _open_icmp_socket(version)
             opened.blocking = False
@@ -218,12 +218,12 @@ class EchoSocket:
                 wanted = sum(1 << kind for kind in (REPLIES[4], *FAILURES[4]))
                 mask = (~wanted & 0xFFFFFFFF).to_bytes(4, sys.byteorder)
                 opened.sock.setsockopt(_SOL_RAW, _ICMP_FILTER, mask)
-            echo = EchoCodec(version, ident=secrets.randbelow(1 << 16), headed=headed)
-            line = self._sockets[version] = _OpenSocket(opened, opened.sock, echo)
+            echo = IcmpEchoCodec(version, ident=secrets.randbelow(1 << 16), headed=headed)
+            line = self._sockets[version] = _OpenIcmpSocket(opened, opened.sock, echo)
             asyncio.get_running_loop().add_reader(line.sock, self._read_replies, line)
         return self._sockets[version]
 
-    def _read_replies(self, line: _OpenSocket) -> None:
+    def _read_replies(self, line: _OpenIcmpSocket) -> None:
         raw, ident = line.opened.is_privileged, line.echo.ident
         try:
             for _ in range(AT_ONCE):
@@ -311,7 +311,7 @@ class IcmpProbe:
     subject: str
     address: str
     timeout_s: float
-    sockets: EchoSocket
+    sockets: IcmpEchoSocket
     kind: str = "icmp"
     max_rate_hz: float | None = None
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
 from blackstart.errors import DriverError
-from blackstart.model.network.maas_facts import RackController
+from blackstart.model.network.maas_facts import MaasRackController
 from blackstart.model.network.maas_health import describe_lost_services, running_services
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.pace import paced
@@ -20,13 +20,13 @@ TIMEOUT_S = paced(10.0)
 
 
 @dataclass(slots=True)
-class MaasRequest:
+class MaasHealthRequest:
     """The request of the MAAS probe. Services that ran at its first answer must keep running.
 
     ``is_tolerated`` says whether the inventory tolerates a change at a path.
     """
 
-    read_controllers: Callable[[], Iterable[RackController]]
+    read_controllers: Callable[[], Iterable[MaasRackController]]
     is_tolerated: Callable[[str], bool]
     _expected: tuple[str, ...] | None = field(default=None, init=False)
 

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 from blackstart.drivers.base import CommandRunner, Tunnel
 from blackstart.drivers.dhcp.client import DhcpEndpoints
-from blackstart.model.network.maas_facts import RackController
+from blackstart.model.network.maas_facts import MaasRackController
 from blackstart.model.outages.subjects import MAAS_API, mounts_to_probe, subject
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.snapshots.differences import tolerates
@@ -22,7 +22,7 @@ from blackstart.observe.probes import icmp, jump, maas
 from blackstart.observe.probes.base import Probe, ProbeResult
 from blackstart.observe.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe
 from blackstart.observe.probes.dns import MAX_QUERIES_HZ, DnsProbe
-from blackstart.observe.probes.icmp import EchoSocket, IcmpProbe
+from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe
 from blackstart.observe.probes.jump import BlockingProbe
 from blackstart.observe.probes.mount import MAX_QUESTIONS_HZ, RACK_QUESTIONS_HZ, MountProbe
 from blackstart.observe.probes.tcp import TcpProbe
@@ -36,7 +36,7 @@ def probes_for(
     resolve_path: ResolvePath,
     runner: CommandRunner,
     tunnels: Mapping[str, Tunnel] = MappingProxyType({}),
-    maas_controllers: Callable[[], Iterable[RackController]] | None = None,
+    maas_controllers: Callable[[], Iterable[MaasRackController]] | None = None,
 ) -> list[Probe]:
     """Build the probes for all declared nodes, guests, servers, services and mounts.
 
@@ -57,7 +57,7 @@ def probes_for(
 def _host_probes(
     inventory: Inventory, runner: CommandRunner, tunnels: Mapping[str, Tunnel]
 ) -> Iterator[Probe]:
-    sockets, may_ping = EchoSocket(), icmp.may_ping()
+    sockets, may_ping = IcmpEchoSocket(), icmp.may_ping()
     timeout_s = inventory.probing.timeout
     hosts = [(subject("node", name), name, it.address) for name, it in inventory.nodes.items()]
     guests = inventory.guests
@@ -121,8 +121,8 @@ def _dhcp_probes(inventory: Inventory) -> Iterator[Probe]:
         )
 
 
-def _maas_probe(inventory: Inventory, read: Callable[[], Iterable[RackController]]) -> Probe:
-    request = maas.MaasRequest(read, partial(tolerates, inventory, time.time()))
+def _maas_probe(inventory: Inventory, read: Callable[[], Iterable[MaasRackController]]) -> Probe:
+    request = maas.MaasHealthRequest(read, partial(tolerates, inventory, time.time()))
     timeout_s = max(maas.TIMEOUT_S, inventory.probing.timeout)
     return BlockingProbe("maas api", MAAS_API, "maas", request, timeout_s, maas.MAX_REQUESTS_HZ)
 

@@ -28,7 +28,7 @@ from blackstart.observe.services.processes import ServiceProcess, login_relays, 
 from blackstart.pace import paced
 
 READ_S = paced(180.0)
-_SHELL = sections.ShellFile(__file__)
+_SHELL = sections.ShellScriptFile(__file__)
 _DEPENDENTS = ("RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo")
 _ACTIONS = ("FailureAction", "SuccessAction", "StartLimitAction")
 _PROPERTIES = (

@@ -1,6 +1,7 @@
 """Run an existing pytest-testinfra suite over blackstart's connections, and compare two runs.
 
-    before = run_suite(site.runner, Suite(paths), Hosts.from_inventory(inventory, ["nas"]))
+    hosts = PytestSuiteHosts.from_inventory(inventory, ["nas"])
+    before = run_suite(site.runner, PytestSuite(paths), hosts)
     ...
     judgements = judge_recovery(before, run_suite(...))
 

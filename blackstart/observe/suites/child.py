@@ -46,7 +46,7 @@ class CommandNotRun(Exception):
 
 
 @dataclass
-class ParentProcess:
+class ParentProcessChannel:
     """The process that started the suite, with the settings that it passed."""
 
     fd: int
@@ -86,11 +86,11 @@ class ParentProcess:
         self._socket.close()
 
 
-class SshRelay(BaseBackend):  # type: ignore[misc]  # testinfra ships no type hints
+class SshRelayBackend(BaseBackend):  # type: ignore[misc]  # testinfra ships no type hints
     """A testinfra backend whose commands the parent process runs."""
 
     NAME = "ssh"
-    parent: ClassVar[ParentProcess]
+    parent: ClassVar[ParentProcessChannel]
 
     def __init__(self, hostspec: str, **kwargs: Any) -> None:
         spec, aliases = self.parse_hostspec(hostspec), self.parent.aliases
@@ -117,19 +117,19 @@ class SshRelay(BaseBackend):  # type: ignore[misc]  # testinfra ships no type hi
         return self.result(reply["exit_code"], self.encode(line), reply["stdout"], reply["stderr"])
 
 
-class SafeSshRelay(SshRelay):
+class SafeSshRelayBackend(SshRelayBackend):
     """The replacement for ``safe-ssh://``."""
 
     NAME = "safe-ssh"
 
 
-class ParamikoRelay(SshRelay):
+class ParamikoRelayBackend(SshRelayBackend):
     """The replacement for ``paramiko://``, and for hosts without a scheme."""
 
     NAME = "paramiko"
 
 
-class AnsibleRelay(SshRelay):
+class AnsibleRelayBackend(SshRelayBackend):
     """The replacement for ``ansible://``. Ansible only expands groups, and never connects."""
 
     NAME = "ansible"
@@ -158,7 +158,7 @@ class UnsupportedBackend(BaseBackend):  # type: ignore[misc]
 class ResultRelayPlugin:
     """A pytest plugin that supplies the default hosts, and sends each result to the parent."""
 
-    parent: ParentProcess
+    parent: ParentProcessChannel
     _ids: dict[str, str] = field(default_factory=dict)
     _outcomes: dict[str, tuple[str, str]] = field(default_factory=dict)
 
@@ -222,9 +222,12 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     """Replace testinfra's backends before any of the suite's code can connect."""
     end_with_parent()
     file = Path(early_config.known_args_namespace.blackstart_suite)
-    parent = SshRelay.parent = ParentProcess(**json.loads(file.read_bytes()))
+    parent = SshRelayBackend.parent = ParentProcessChannel(**json.loads(file.read_bytes()))
     early_config.add_cleanup(parent.close)
-    relays = {it.NAME: it for it in (SshRelay, SafeSshRelay, ParamikoRelay, AnsibleRelay)}
+    relays = {
+        it.NAME: it
+        for it in (SshRelayBackend, SafeSshRelayBackend, ParamikoRelayBackend, AnsibleRelayBackend)
+    }
     for scheme in BACKENDS.keys() - {"local"}:
         BACKENDS[scheme] = f"{__name__}.{relays.get(scheme, UnsupportedBackend).__name__}"
     early_config.pluginmanager.register(ResultRelayPlugin(parent), "blackstart-suite-reporter")

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from blackstart.model.results.verdict import Judgement, Verdict
-from blackstart.observe.suites.model import SuiteRun, SuiteTestOutcome, SuiteTestResult
+from blackstart.observe.suites.model import PytestSuiteResult, SuiteTestOutcome, SuiteTestResult
 
 NAME = "testinfra"
 
 
-def steady_state_problems(run: SuiteRun) -> list[str]:
+def steady_state_problems(run: PytestSuiteResult) -> list[str]:
     """Return why a run cannot serve as a baseline; an empty list if it can."""
     problems = [
         f"{it.test} does not pass: {it.message}"
@@ -26,7 +26,7 @@ def steady_state_problems(run: SuiteRun) -> list[str]:
 
 
 def judge_recovery(
-    before: SuiteRun, after: SuiteRun, selected_by: tuple[str, ...] = ()
+    before: PytestSuiteResult, after: PytestSuiteResult, selected_by: tuple[str, ...] = ()
 ) -> tuple[Judgement, ...]:
     """Return a judgement for each test, with its ID as the target.
 
@@ -45,7 +45,9 @@ def judge_recovery(
     )
 
 
-def _compare(before: SuiteRun, after: SuiteRun) -> Iterator[tuple[str, Verdict, str]]:
+def _compare(
+    before: PytestSuiteResult, after: PytestSuiteResult
+) -> Iterator[tuple[str, Verdict, str]]:
     if after.error:
         yield after.suite, Verdict.UNPROVEN, after.error
     passed = {it.test for it in before.results if it.outcome is SuiteTestOutcome.PASSED}

@@ -13,7 +13,7 @@ from blackstart.model.site.inventory import Inventory
 
 
 @dataclass(frozen=True, slots=True)
-class Suite:
+class PytestSuite:
     """The files and directories of one pytest session.
 
     ``options`` are further arguments for that pytest. ``selected_by`` are the arguments with which
@@ -31,7 +31,7 @@ class Suite:
 
 
 @dataclass(frozen=True, slots=True)
-class SuiteHosts:
+class PytestSuiteHosts:
     """The hosts that a suite may reach.
 
     ``aliases`` maps each ``NAME``, ``ADDRESS`` or ``ADDRESS:PORT`` that a suite may use to the
@@ -42,7 +42,7 @@ class SuiteHosts:
     defaults: tuple[str, ...]
 
     @classmethod
-    def from_inventory(cls, inventory: Inventory, targets: Iterable[str]) -> SuiteHosts:
+    def from_inventory(cls, inventory: Inventory, targets: Iterable[str]) -> PytestSuiteHosts:
         """Return the hosts with an ssh login. Those among ``targets`` are the defaults."""
         logins = hosts_with_login(inventory)
         pairs = []
@@ -80,7 +80,7 @@ class SuiteTestResult:
 
 
 @dataclass(frozen=True, slots=True)
-class SuiteRun:
+class PytestSuiteResult:
     """One run of a suite. ``error`` says why it is incomplete, such as a collection error."""
 
     suite: str

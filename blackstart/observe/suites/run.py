@@ -26,9 +26,9 @@ from blackstart.errors import DriverError, TimedOut
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.printable import printable
 from blackstart.observe.suites.model import (
-    Suite,
-    SuiteHosts,
-    SuiteRun,
+    PytestSuite,
+    PytestSuiteHosts,
+    PytestSuiteResult,
     SuiteTestOutcome,
     SuiteTestResult,
 )
@@ -46,18 +46,18 @@ COMPLETE = (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO
 
 def run_suite(
     runner: CommandRunner,
-    suite: Suite,
-    hosts: SuiteHosts,
+    suite: PytestSuite,
+    hosts: PytestSuiteHosts,
     *,
     timeout_s: float = SUITE_TIMEOUT_S,
     poll: Callable[[], None] = lambda: None,
-) -> SuiteRun:
+) -> PytestSuiteResult:
     """Run a suite once, and return the result of each collected test.
 
     ``poll`` is called between commands, and twice a second while none runs; an exception from it
     ends the suite and propagates. A problem of the suite or of a host raises nothing.
     """
-    session = _ChildSession(runner)
+    session = _PytestSubprocessSession(runner)
     ours, theirs = socket.socketpair()
     with ours, theirs, TemporaryDirectory(prefix="blackstart-suite-") as scratch:
         output = Path(scratch, "output")
@@ -78,11 +78,13 @@ def run_suite(
         if not session.errors and (session.exit_status not in COMPLETE):
             reason = _last_error(output.read_text("utf-8", "replace"))
             session.errors.append(f"pytest ended with status {process.returncode}: {reason}")
-    return SuiteRun(suite.name, tuple(session.results.values()), "; ".join(session.errors[:3]))
+    return PytestSuiteResult(
+        suite.name, tuple(session.results.values()), "; ".join(session.errors[:3])
+    )
 
 
 def _start_pytest(
-    suite: Suite, hosts: SuiteHosts, channel: socket.socket, output: Path
+    suite: PytestSuite, hosts: PytestSuiteHosts, channel: socket.socket, output: Path
 ) -> subprocess.Popen[bytes]:
     paths = [path.absolute() for path in suite.paths]
     base = os.path.commonpath([os.path.normpath(path / "..") for path in paths])
@@ -139,7 +141,7 @@ def _receive(
 
 
 @dataclass
-class _ChildSession:
+class _PytestSubprocessSession:
     """Answers the child's messages, and collects its results."""
 
     runner: CommandRunner

@@ -14,7 +14,7 @@ import click
 from blackstart.practice.rack import client, enter, host, lifecycle, record, ssh, status
 from blackstart.practice.rack.demo.drills import DEFECTS
 from blackstart.practice.rack.errors import HostError, RackError
-from blackstart.practice.rack.phases import PhaseProgress
+from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.topology import MAIN, TOPOLOGIES
 from blackstart.runtime.invocation import blackstart_command, program_command
 
@@ -55,7 +55,7 @@ def rack() -> None:
 def up(take_over: bool, fresh: bool, topology: str) -> None:
     """Start the rack from its saved state, or else build what is missing and boot it."""
     host.require_root()
-    phases = PhaseProgress()
+    phases = PhaseProgressDisplay()
     done = lifecycle.up(TOPOLOGIES[topology], phases, take_over=take_over, fresh=fresh)
     click.echo(f"{done} ({phases.format_durations()})")
 
@@ -66,7 +66,7 @@ def up(take_over: bool, fresh: bool, topology: str) -> None:
 def build(topology: str) -> None:
     """Download and build what the rack needs, so that 'rack up' works offline."""
     host.require_root()
-    phases = PhaseProgress()
+    phases = PhaseProgressDisplay()
     lifecycle.prepare(phases)
     lifecycle.build(TOPOLOGIES[topology], phases)
     click.echo(f"the rack is built and can be started ({phases.format_durations()})")
@@ -104,7 +104,7 @@ def twin() -> None:
     """
     from blackstart.practice.rack.twin_demo import tour  # noqa: PLC0415 - loads the ssh stack
 
-    tour.run(PhaseProgress())
+    tour.run(PhaseProgressDisplay())
 
 
 @rack.command()
@@ -186,6 +186,6 @@ def reset() -> None:
     running = record.read()
     if running is None:
         raise HostError("no rack is up", blackstart_command("rack up"))
-    phases = PhaseProgress()
+    phases = PhaseProgressDisplay()
     lifecycle.reset(TOPOLOGIES[running.topology], phases)
     click.echo(f"the rack was restored to its saved state ({phases.format_durations()})")

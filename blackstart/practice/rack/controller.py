@@ -23,7 +23,7 @@ from blackstart.practice.rack.directories import CONTROLLER_SOCKET, RackDirector
 from blackstart.practice.rack.disks import seed_hash
 from blackstart.practice.rack.errors import MachineError
 from blackstart.practice.rack.image import RackImage
-from blackstart.practice.rack.power import MachinePower
+from blackstart.practice.rack.power import RackMachinePowerControl
 from blackstart.practice.rack.qemu_command import QemuBootFiles
 from blackstart.practice.rack.reachability import find_listening
 from blackstart.practice.rack.topology import TOPOLOGIES, RackTopology
@@ -33,7 +33,7 @@ log = logging.getLogger("blackstart.practice.rack.controller")
 
 
 @dataclass(frozen=True, slots=True)
-class ControllerSettings:
+class RackSupervisorSettings:
     """The controller's settings, which it reads as JSON from its standard input."""
 
     topology: str
@@ -46,7 +46,9 @@ class ControllerSettings:
 class RackSupervisor:
     """Controls all machines of a topology. ``build`` identifies the image behind their disks."""
 
-    def __init__(self, machines: Mapping[str, MachinePower], build: str, *, kvm: bool) -> None:
+    def __init__(
+        self, machines: Mapping[str, RackMachinePowerControl], build: str, *, kvm: bool
+    ) -> None:
         self.machines = machines
         self.build = build
         self.kvm = kvm
@@ -141,13 +143,13 @@ async def _plug_in_ups(
     return ups_ports.routes(controller.ups)
 
 
-async def serve(settings: ControllerSettings) -> None:
+async def serve(settings: RackSupervisorSettings) -> None:
     """Switch the machines on and serve until SIGTERM."""
     topology = TOPOLOGIES[settings.topology]
     home = RackDirectory(Path(settings.home))
     image = RackImage(Path(settings.image))
     machines = {
-        machine.name: MachinePower(
+        machine.name: RackMachinePowerControl(
             machine,
             QemuBootFiles(
                 image, home, seed_hash(home.machine_files(machine.name).seed_archive), settings.kvm
@@ -188,7 +190,7 @@ def main() -> None:
     """Run the controller. This is the entry point of its process."""
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(name)s %(message)s")
     logging.getLogger("qemu").setLevel(logging.CRITICAL)
-    settings = ControllerSettings(**json.loads(sys.stdin.read()))
+    settings = RackSupervisorSettings(**json.loads(sys.stdin.read()))
     try:
         asyncio.run(serve(settings))
     except MachineError as error:

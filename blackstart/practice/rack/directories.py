@@ -18,7 +18,7 @@ def cache() -> Path:
 
 
 @dataclass(frozen=True, slots=True)
-class MachineFiles:
+class RackMachineFiles:
     """The files of one machine below a rack's home."""
 
     directory: Path
@@ -75,6 +75,6 @@ class RackDirectory:
         """Output of the controller process."""
         return self.directory / "controller.log"
 
-    def machine_files(self, name: str) -> MachineFiles:
+    def machine_files(self, name: str) -> RackMachineFiles:
         """Return the file paths of the machine with this name."""
-        return MachineFiles(self.directory / name)
+        return RackMachineFiles(self.directory / name)

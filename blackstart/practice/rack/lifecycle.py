@@ -28,10 +28,10 @@ from blackstart.practice.rack import (
     status,
 )
 from blackstart.practice.rack.command import SYSTEM_PATH
-from blackstart.practice.rack.controller import ControllerSettings
+from blackstart.practice.rack.controller import RackSupervisorSettings
 from blackstart.practice.rack.directories import CLONE, RUNTIME, RackDirectory, cache
 from blackstart.practice.rack.errors import HostError, MachineError, RackError
-from blackstart.practice.rack.phases import PhaseProgress
+from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.record import ProcessIdentity, RunningRackRecord
 from blackstart.practice.rack.topology import TOPOLOGIES, RackTopology
 from blackstart.runtime.invocation import blackstart_command
@@ -43,7 +43,7 @@ CONTROLLER_START_S = 150.0
 
 
 def start_controller(
-    settings: ControllerSettings, home: RackDirectory, slowness: float
+    settings: RackSupervisorSettings, home: RackDirectory, slowness: float
 ) -> ProcessIdentity:
     """Start the controller process inside the rack's network, with timeouts scaled by
     ``slowness``.
@@ -132,21 +132,23 @@ def lifecycle_lock() -> Iterator[None]:
         yield
 
 
-def prepare(phases: PhaseProgress) -> None:
+def prepare(phases: PhaseProgressDisplay) -> None:
     """Install what this computer lacks for a rack."""
     os.umask(0o022)
     with phases.phase("host", "Getting this computer ready") as say:
         host.ensure_packages(say)
 
 
-def build(topology: RackTopology, phases: PhaseProgress) -> image.RackImage:
+def build(topology: RackTopology, phases: PhaseProgressDisplay) -> image.RackImage:
     """Return the disk image for the machines, building it if it is not cached."""
     host.make_directory_for_caller(cache())
     with phases.phase("image", "Building the machines' image, once") as say:
         return image.ensure(cache(), say, topology.packages)
 
 
-def up(topology: RackTopology, phases: PhaseProgress, *, take_over: bool, fresh: bool) -> str:
+def up(
+    topology: RackTopology, phases: PhaseProgressDisplay, *, take_over: bool, fresh: bool
+) -> str:
     """Start the rack, from its saved state if there is one, and return a message about it.
 
     ``fresh`` deletes the disks and the saved state, and boots from scratch. ``take_over`` stops a
@@ -176,7 +178,7 @@ def up(topology: RackTopology, phases: PhaseProgress, *, take_over: bool, fresh:
 
 
 def _start_machines(
-    home: RackDirectory, topology: RackTopology, phases: PhaseProgress, *, fresh: bool
+    home: RackDirectory, topology: RackTopology, phases: PhaseProgressDisplay, *, fresh: bool
 ) -> str:
     """Boot the machines or load their saved state, and return a message that says which."""
     base = build(topology, phases)
@@ -205,7 +207,7 @@ def _start_machines(
     entry.write()
     with phases.phase("machines start", "Switching the machines on"):
         network.create(topology)
-        settings = ControllerSettings(
+        settings = RackSupervisorSettings(
             topology.name, str(home.directory), str(base.directory), kvm=accelerated, load=load
         )
         entry = replace(entry, controller=start_controller(settings, home, slowness))
@@ -273,7 +275,11 @@ def _delete_stale_caches(home: RackDirectory, topology: RackTopology) -> None:
 
 
 def _wait_until_ready(
-    entry: RunningRackRecord, topology: RackTopology, phases: PhaseProgress, *, loaded: bool = False
+    entry: RunningRackRecord,
+    topology: RackTopology,
+    phases: PhaseProgressDisplay,
+    *,
+    loaded: bool = False,
 ) -> None:
     """Wait for the rack to boot and save its state; if it was ``loaded``, only set its clocks."""
     home = entry.home_directory()
@@ -294,7 +300,7 @@ def _wait_until_ready(
     replace(entry, phase="ready").write()
 
 
-def reset(topology: RackTopology, phases: PhaseProgress) -> None:
+def reset(topology: RackTopology, phases: PhaseProgressDisplay) -> None:
     """Restore the saved state of every machine, including those that are switched off.
 
     Raises ``HostError`` if no rack of this clone is up, or if it has no saved state.

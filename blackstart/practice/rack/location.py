@@ -19,7 +19,7 @@ from blackstart.runtime.signals import (
 STAY_ROOT_S = 120.0
 
 
-class RackLocation(SiteAccessLocation):
+class RackAccessLocation(SiteAccessLocation):
     """The location of a site that is the built-in rack with a given topology."""
 
     def __init__(self, topology: str) -> None:
@@ -93,7 +93,7 @@ class RackLocation(SiteAccessLocation):
         set. A rack that was already running stays up.
         """
         from blackstart.practice.rack import lifecycle
-        from blackstart.practice.rack.phases import PhaseProgress
+        from blackstart.practice.rack.phases import PhaseProgressDisplay
         from blackstart.practice.rack.topology import TOPOLOGIES
 
         host.require_root()
@@ -102,7 +102,7 @@ class RackLocation(SiteAccessLocation):
         with signals_as_interrupts():
             try:
                 topology = TOPOLOGIES[self._topology]
-                done = lifecycle.up(topology, PhaseProgress(), take_over=False, fresh=False)
+                done = lifecycle.up(topology, PhaseProgressDisplay(), take_over=False, fresh=False)
                 yield
             finally:
                 if not (was_up or keep or done == lifecycle.ALREADY):

@@ -9,7 +9,7 @@ from contextlib import contextmanager, nullcontext
 from rich.text import Text
 
 from blackstart.ui.console import EscapingConsole
-from blackstart.ui.heartbeat import SILENCE_S, Heartbeat
+from blackstart.ui.heartbeat import SILENCE_S, ProgressHeartbeat
 
 Say = Callable[[str], None]
 SHOWN_S = 2.0
@@ -19,7 +19,7 @@ DETAIL_S = SILENCE_S
 """The seconds between progress lines when the output is not a terminal."""
 
 
-class PhaseProgress:
+class PhaseProgressDisplay:
     """Shows each phase while it runs and remembers its duration in seconds.
 
     On a terminal one line shows the latest detail; elsewhere a few plain lines show the progress.
@@ -52,9 +52,13 @@ class PhaseProgress:
                 status.update(Text(format_progress()))
 
             if self.console.is_interactive:
-                heartbeat = Heartbeat(lambda: status.update(Text(format_progress())), REDRAW_S)
+                heartbeat = ProgressHeartbeat(
+                    lambda: status.update(Text(format_progress())), REDRAW_S
+                )
             else:
-                heartbeat = Heartbeat(lambda: self.print_message(format_progress()), DETAIL_S)
+                heartbeat = ProgressHeartbeat(
+                    lambda: self.print_message(format_progress()), DETAIL_S
+                )
             with heartbeat.running() if doing else nullcontext():
                 yield show_detail if doing else _ignore_detail
         took = time.monotonic() - started

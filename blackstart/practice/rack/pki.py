@@ -36,7 +36,7 @@ COROSYNC_KEY_BYTES = 128  # corosync-keygen(8): at least 128 bytes
 
 
 @dataclass(frozen=True, slots=True)
-class _Issuer:
+class _CertificateIssuer:
     certificate: x509.Certificate
     key: ec.EllipticCurvePrivateKey
 
@@ -94,7 +94,7 @@ def _create_ssh_key(path: Path, comment: str) -> str:
     return public
 
 
-def _create_authority(directory: Path, topology: RackTopology) -> _Issuer:
+def _create_authority(directory: Path, topology: RackTopology) -> _CertificateIssuer:
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"blackstart {topology.site} CA")])
     usage = x509.KeyUsage(
@@ -115,11 +115,11 @@ def _create_authority(directory: Path, topology: RackTopology) -> _Issuer:
         .sign(key, hashes.SHA256())
     )
     _write_key_pair(directory, "ca", certificate, key)
-    return _Issuer(certificate, key)
+    return _CertificateIssuer(certificate, key)
 
 
 def _issue_certificate(
-    directory: Path, issuer: _Issuer, name: str, domain: str, address: str
+    directory: Path, issuer: _CertificateIssuer, name: str, domain: str, address: str
 ) -> None:
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"{name}.{domain}")])

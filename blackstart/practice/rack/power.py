@@ -20,7 +20,7 @@ RESTARTS = 3
 log = logging.getLogger(__name__)
 
 
-class MachinePower:
+class RackMachinePowerControl:
     """The power control of one rack machine; it runs in the rack's controller process.
 
     Calls are serialised. A machine is on while its QEMU process runs, so one that shuts

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.practice.rack.directories import RUNTIME, MachineFiles, RackDirectory
+from blackstart.practice.rack.directories import RUNTIME, RackDirectory, RackMachineFiles
 from blackstart.practice.rack.image import RackImage
 from blackstart.practice.rack.network import tap_name
 from blackstart.practice.rack.topology import RackMachine
@@ -121,7 +121,7 @@ def _accelerator_arguments(machine: RackMachine, boot: QemuBootFiles) -> list[st
     return [word.replace("multi", f"multi,tb-size={size}") for word in EMULATED]
 
 
-def _disk_arguments(files: MachineFiles, image: RackImage) -> list[str]:
+def _disk_arguments(files: RackMachineFiles, image: RackImage) -> list[str]:
     words: list[str] = []
     disks: list[tuple[str, str, Path, bool]] = [
         ("root", "qcow2", files.root_disk, False),

@@ -201,7 +201,7 @@ def wait_until_ready(
     - a kernel panics, or a unit fails and a restart does not fix it. These end the wait at once.
     """
     watch, failed = (
-        _StartProgress(home, topology, slowness),
+        _RackStartupTracker(home, topology, slowness),
         FailedUnitRestarter(home, topology, say),
     )
     waiting = list(readiness_ports(topology))
@@ -264,7 +264,7 @@ def _readiness_problem(home: RackDirectory, machine: RackMachine, bound_s: float
     return "; ".join((done.stdout or done.stderr).split("\n")).strip("; ") or "no answer"
 
 
-def _wait_until_idle(watch: _StartProgress) -> None:
+def _wait_until_idle(watch: _RackStartupTracker) -> None:
     """Wait until the machines' load falls, because a machine that has just booted answers late."""
     deadline = time.monotonic() + watch.slowness * REST_S
     while watch.peak_cpu_demand() > AT_REST and time.monotonic() < deadline:
@@ -272,7 +272,7 @@ def _wait_until_idle(watch: _StartProgress) -> None:
 
 
 @dataclass
-class _StartProgress:
+class _RackStartupTracker:
     """Tracks the progress of the rack's start, to tell a slow start from a stalled one."""
 
     home: RackDirectory

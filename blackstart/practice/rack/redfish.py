@@ -28,7 +28,7 @@ Resource = dict[str, Any]
 
 
 class BmcPowerOperations(Protocol):
-    """The operations of a BMC on its machine. `MachinePower` implements them."""
+    """The operations of a BMC on its machine. `RackMachinePowerControl` implements them."""
 
     name: str
     restore_policy: RestorePolicy
@@ -57,7 +57,7 @@ class BmcPowerOperations(Protocol):
         """Cut the power, and restore it after ``seconds`` without a further command."""
 
 
-class RedfishResources:
+class RedfishResourceBuilder:
     """Builds the readable Redfish resources of one machine's BMC from its current state."""
 
     def __init__(self, machine: BmcPowerOperations, resets: Sequence[str]) -> None:
@@ -227,12 +227,12 @@ RESETS: dict[str, tuple[PowerState, Callable[[BmcPowerOperations], Awaitable[Non
 }
 
 
-class ManagementController:
+class RedfishBmcEmulator:
     """Handles the Redfish requests to one machine's BMC."""
 
     def __init__(self, machine: BmcPowerOperations) -> None:
         self.machine = machine
-        self.shown = RedfishResources(machine, tuple(RESETS))
+        self.shown = RedfishResourceBuilder(machine, tuple(RESETS))
 
     async def handle_get(self, request: web.Request) -> web.Response:
         """Handle a GET of any resource."""
@@ -321,7 +321,7 @@ def make_bmc_app(
     machine: BmcPowerOperations, password: str, more: Sequence[web.RouteDef] = ()
 ) -> web.Application:
     """Build the web application of one machine's BMC, with the extra routes in ``more``."""
-    controller = ManagementController(machine)
+    controller = RedfishBmcEmulator(machine)
     expected = f"{USER}:{password}".encode()
 
     @web.middleware

@@ -58,7 +58,7 @@ class _UpsConsoleReader:
         return []
 
 
-class EmulatedOutage:
+class EmulatedPowerOutage:
     """A simulated outage in progress; ``now`` is always the seconds since it began."""
 
     def __init__(
@@ -203,7 +203,7 @@ class EmulatedUps:
         self._consoles = consoles
         self._rearm = rearm
         self._course = PowerSequenceProgress()
-        self._outage: EmulatedOutage | None = None
+        self._outage: EmulatedPowerOutage | None = None
         self._asked = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
 
@@ -240,7 +240,7 @@ class EmulatedUps:
         """
         if self._course.phase != "idle":
             raise MachineError(f"the UPS is still {self._course.phase}")
-        self._outage = EmulatedOutage(order, self._machines, self._consoles)
+        self._outage = EmulatedPowerOutage(order, self._machines, self._consoles)
         self._course, self._asked = PowerSequenceProgress(phase="playing"), asyncio.Event()
         self._task = asyncio.create_task(self._run(self._outage))
 
@@ -257,7 +257,7 @@ class EmulatedUps:
             await asyncio.wait([self._task])
         self._course, self._task = PowerSequenceProgress(), None
 
-    async def _run(self, outage: EmulatedOutage) -> None:
+    async def _run(self, outage: EmulatedPowerOutage) -> None:
         time = asyncio.get_running_loop().time
         began, trouble = time(), ""
         try:
@@ -287,7 +287,7 @@ class EmulatedUps:
         finally:
             self._update_progress(phase="idle")
 
-    async def _restore_site(self, outage: EmulatedOutage, now: Callable[[], float]) -> None:
+    async def _restore_site(self, outage: EmulatedPowerOutage, now: Callable[[], float]) -> None:
         """Restore the site as a person would: cancel a pending shutdown, and switch machines on."""
         outage.update_machine_states(now())
         untouched = [name for name in self._machines if name not in outage.restarted]
@@ -306,7 +306,7 @@ class EmulatedUps:
             await asyncio.sleep(TICK_S)
             outage.update_machine_states(now())
 
-    async def _power_cycle_if_down(self, outage: EmulatedOutage, name: str) -> None:
+    async def _power_cycle_if_down(self, outage: EmulatedPowerOutage, name: str) -> None:
         """Power-cycle a machine that is off or hangs."""
         machine = self._machines[name]
         hangs = outage.states[name] != "running" and outage.seconds_since_change(name) > STOP_S

@@ -11,7 +11,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
 from blackstart.practice.replay.known_names import CLUSTER
-from blackstart.practice.replay.loading import ReplayCase
+from blackstart.practice.replay.loading import IncidentReplayCase
 from blackstart.practice.replay.model import ConfigDrift, ExpectedCheckFinding, Key
 from blackstart.practice.replay.records import ReplayDrillResult, ReplayRecord, ReplayVerifyResult
 
@@ -130,7 +130,7 @@ class FindingsComparison(Record):
     unread: tuple[str, ...] = ()
 
 
-class ReplayOutcome(Record):
+class IncidentReplayOutcome(Record):
     """The result of one drift. ``reasons`` are unexpected results, ``gaps`` unknown ones."""
 
     incident: str
@@ -145,10 +145,13 @@ class ReplayOutcome(Record):
 
 
 def evaluate_replay(
-    case: ReplayCase, record: ReplayRecord, healthy: ReplayVerifyResult | None, inventory: Inventory
-) -> ReplayOutcome:
+    case: IncidentReplayCase,
+    record: ReplayRecord,
+    healthy: ReplayVerifyResult | None,
+    inventory: Inventory,
+) -> IncidentReplayOutcome:
     """Evaluate a recorded replay against the drift's current expectations, without any I/O."""
-    judging = _MismatchCollector(case.drift, healthy, inventory)
+    judging = _ReplayMismatchCollector(case.drift, healthy, inventory)
     judging.check_record(record)
     before, drill = record.before, record.drill
     told = None
@@ -157,7 +160,7 @@ def evaluate_replay(
     verdict = Verdict.FAIL if judging.reasons else Verdict.PASS
     if judging.gaps and verdict is Verdict.PASS:
         verdict = Verdict.UNPROVEN
-    return ReplayOutcome(
+    return IncidentReplayOutcome(
         incident=case.incident,
         drift=case.name,
         verdict=verdict,
@@ -170,7 +173,7 @@ def evaluate_replay(
     )
 
 
-class _MismatchCollector:
+class _ReplayMismatchCollector:
     """Collects unexpected and unknown results."""
 
     def __init__(

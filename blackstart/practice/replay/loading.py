@@ -24,7 +24,7 @@ FORMAT = "docs/how-to/incidents.md describes the format"
 
 
 @dataclass(frozen=True)
-class ReplayCase:
+class IncidentReplayCase:
     """One replayable misconfiguration (``drift``), with its name and that of its incident."""
 
     incident: str
@@ -81,18 +81,18 @@ def load_all(root: Path, known: ValidIncidentNames) -> Mapping[str, Incident]:
     return found
 
 
-def cases(incidents: Mapping[str, Incident]) -> tuple[ReplayCase, ...]:
+def cases(incidents: Mapping[str, Incident]) -> tuple[IncidentReplayCase, ...]:
     """Return every drift of every incident, in order."""
     return tuple(
-        ReplayCase(incident, name, drift)
+        IncidentReplayCase(incident, name, drift)
         for incident, whole in incidents.items()
         for name, drift in whole.drifts.items()
     )
 
 
 def select_cases(
-    found: tuple[ReplayCase, ...], incident: str, drift: str | None
-) -> tuple[ReplayCase, ...]:
+    found: tuple[IncidentReplayCase, ...], incident: str, drift: str | None
+) -> tuple[IncidentReplayCase, ...]:
     """Select all drifts of one incident, or a single one. Raises ``UsageError``."""
     of_it = tuple(case for case in found if case.incident == incident)
     if not of_it:

@@ -15,7 +15,7 @@ from blackstart.model.results.finding import Finding
 from blackstart.model.results.questions import repeats_comparison
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.observed import Record
-from blackstart.practice.replay.loading import ReplayCase
+from blackstart.practice.replay.loading import IncidentReplayCase
 from blackstart.practice.replay.model import Key
 
 R = TypeVar("R", bound=Record)
@@ -69,7 +69,7 @@ class _BaselineFindings(Record):
     seen: ReplayVerifyResult
 
 
-class _AppliedDrift(Record):
+class _AppliedConfigDrift(Record):
     """The drift that is being replayed, ``INCIDENT@DRIFT``."""
 
     case: str
@@ -104,7 +104,7 @@ def digest(*paths: Path) -> str:
     return whole.hexdigest()
 
 
-def replay_digest(code: str, case: ReplayCase) -> str:
+def replay_digest(code: str, case: IncidentReplayCase) -> str:
     """Hash a replay's code and commands, leaving out its expectations."""
     text = case.drift.model_dump_json(exclude=EXPECTED | {"drill"})
     drill = case.drift.drill
@@ -128,7 +128,7 @@ class ReplayRecordStore:
         """Save the record of a replay atomically."""
         self.write(self.path(f"{record.incident}@{record.drift}"), record.model_dump_json(indent=1))
 
-    def load_current_record(self, case: ReplayCase) -> ReplayRecord | None:
+    def load_current_record(self, case: IncidentReplayCase) -> ReplayRecord | None:
         """Load a drift's record if the current code and commands produced it, else return ``None``.
 
         Raises ``UsageError`` for an invalid file.
@@ -153,12 +153,14 @@ class ReplayRecordStore:
 
         Raises ``UsageError`` for an invalid file.
         """
-        kept = self._read(self.directory / self._applied, _AppliedDrift)
+        kept = self._read(self.directory / self._applied, _AppliedConfigDrift)
         return kept.case if kept is not None else None
 
-    def mark_drift_applied(self, case: ReplayCase) -> None:
+    def mark_drift_applied(self, case: IncidentReplayCase) -> None:
         """Record the drift on disk, before anything is changed."""
-        self.write(self.directory / self._applied, _AppliedDrift(case=case.id).model_dump_json())
+        self.write(
+            self.directory / self._applied, _AppliedConfigDrift(case=case.id).model_dump_json()
+        )
 
     def clear_applied_drift(self) -> None:
         """Record that no drift is applied any more, after a reset of the rack."""

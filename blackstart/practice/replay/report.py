@@ -14,8 +14,8 @@ from rich.text import Text
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
-from blackstart.practice.replay.judging import PredictionAccuracy, ReplayOutcome
-from blackstart.practice.replay.loading import ReplayCase
+from blackstart.practice.replay.judging import IncidentReplayOutcome, PredictionAccuracy
+from blackstart.practice.replay.loading import IncidentReplayCase
 from blackstart.practice.replay.scoring import ReplayScore
 
 _STYLES = {Verdict.PASS: "green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
@@ -24,7 +24,7 @@ COLUMNS = ("", "incident", "drift", "decision", "found", "wrong", "unproven", "p
 LABEL_WIDTH = 14
 
 
-def cases_as_json(cases: Iterable[ReplayCase]) -> list[Mapping[str, Any]]:
+def cases_as_json(cases: Iterable[IncidentReplayCase]) -> list[Mapping[str, Any]]:
     """Return each drift as JSON data."""
     return [
         {
@@ -41,7 +41,7 @@ def cases_as_json(cases: Iterable[ReplayCase]) -> list[Mapping[str, Any]]:
     ]
 
 
-def show_list(console: Console, cases: Iterable[ReplayCase]) -> None:
+def show_list(console: Console, cases: Iterable[IncidentReplayCase]) -> None:
     """Print each drift in two lines: what it changes, and the drill that demonstrates it."""
     for item in cases_as_json(cases):
         console.print(
@@ -63,7 +63,7 @@ def print_score(console: Console, score: ReplayScore) -> None:
         )
 
 
-def results_table(outcomes: Iterable[ReplayOutcome]) -> Table:
+def results_table(outcomes: Iterable[IncidentReplayOutcome]) -> Table:
     """Build the table of results, with one row for each drift."""
     found = Table(box=None, pad_edge=False)
     for name in COLUMNS:

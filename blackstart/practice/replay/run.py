@@ -16,7 +16,7 @@ from typing import Protocol
 from blackstart.errors import BlackstartError, Refusal, Unproven
 from blackstart.model.results.verdict import Verdict
 from blackstart.practice.replay.judging import GO, label
-from blackstart.practice.replay.loading import ReplayCase
+from blackstart.practice.replay.loading import IncidentReplayCase
 from blackstart.practice.replay.model import Changes, IncidentDrill, ScriptStep
 from blackstart.practice.replay.records import (
     ReplayDrillResult,
@@ -33,7 +33,7 @@ TOLD = 10
 """The maximum number of an unhealthy rack's findings that an error lists."""
 
 
-class ReplayEnvironment(Protocol):
+class ReplayEnvironmentProtocol(Protocol):
     """The operations on the rack that a replay needs. Each has a timeout and raises
     ``BlackstartError``.
     """
@@ -63,7 +63,7 @@ class ReplayEnvironment(Protocol):
 
 
 @dataclass
-class _PartialResult:
+class _PartialReplayResult:
     """The results of a replay so far."""
 
     before: ReplayVerifyResult | None = None
@@ -73,10 +73,10 @@ class _PartialResult:
 
 
 @dataclass(frozen=True)
-class ReplayRunner:
+class IncidentReplayRunner:
     """Replays drifts on a rack, one after the other; ``say`` reports progress."""
 
-    bench: ReplayEnvironment
+    bench: ReplayEnvironmentProtocol
     records: ReplayRecordStore
     say: Callable[[str], None]
 
@@ -98,7 +98,7 @@ class ReplayRunner:
             _require_clean_baseline(seen)
             self.records.save_baseline(seen)
 
-    def replay_case(self, case: ReplayCase) -> ReplayRecord:
+    def replay_case(self, case: IncidentReplayCase) -> ReplayRecord:
         """Replay one misconfiguration, save the record, and reset the rack.
 
         Raises ``Refusal`` if an earlier misconfiguration may still be applied. Raises
@@ -106,7 +106,7 @@ class ReplayRunner:
         """
         self._refuse_if_drift_applied()
         began = time.monotonic()
-        taken = _PartialResult()
+        taken = _PartialReplayResult()
         self.records.mark_drift_applied(case)
         try:
             self._run_with_fix(case, taken)
@@ -120,7 +120,9 @@ class ReplayRunner:
                 self.records.clear_applied_drift()
         return record
 
-    def _save_record(self, case: ReplayCase, taken: _PartialResult, took_s: float) -> ReplayRecord:
+    def _save_record(
+        self, case: IncidentReplayCase, taken: _PartialReplayResult, took_s: float
+    ) -> ReplayRecord:
         record = ReplayRecord(
             incident=case.incident,
             drift=case.name,
@@ -134,7 +136,7 @@ class ReplayRunner:
         self.records.keep(record)
         return record
 
-    def _run_with_fix(self, case: ReplayCase, taken: _PartialResult) -> None:
+    def _run_with_fix(self, case: IncidentReplayCase, taken: _PartialReplayResult) -> None:
         drift = case.drift
         try:
             self._apply_and_drill(case, taken)
@@ -166,7 +168,7 @@ class ReplayRunner:
             seen = self.bench.verify(act, declares)
         return seen
 
-    def _apply_and_drill(self, case: ReplayCase, taken: _PartialResult) -> None:
+    def _apply_and_drill(self, case: IncidentReplayCase, taken: _PartialReplayResult) -> None:
         """Apply the drift, run ``verify``, and run the drill. Raises ``BlackstartError``."""
         drift = case.drift
         self.say(f"{case.id}: {drift.changes}")
@@ -187,7 +189,7 @@ class ReplayRunner:
             directory = self.records.directory / "drills" / case.id
             taken.drill = self.bench.drill(drift.drill, drift.declares, directory)
 
-    def _apply_fix(self, case: ReplayCase, taken: _PartialResult) -> None:
+    def _apply_fix(self, case: IncidentReplayCase, taken: _PartialReplayResult) -> None:
         """Run every step of the fix; a failure does not stop the next one."""
         for step in case.drift.fix:
             try:
@@ -195,7 +197,7 @@ class ReplayRunner:
             except BlackstartError as error:
                 taken.trouble.append(f"fix: {error}")
 
-    def _record_health(self, taken: _PartialResult, when: str) -> None:
+    def _record_health(self, taken: _PartialReplayResult, when: str) -> None:
         ill = self.bench.wait_until_healthy(WELL_S)
         if ill:
             taken.trouble.append(f"the site is unhealthy {when}: {ill}")

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.values.observed import Record
-from blackstart.practice.replay.judging import ReplayOutcome
+from blackstart.practice.replay.judging import IncidentReplayOutcome
 
 
 class Ratio(Record):
@@ -34,7 +34,7 @@ class ReplayScore(Record):
     """
 
     verdict: Verdict
-    outcomes: tuple[ReplayOutcome, ...]
+    outcomes: tuple[IncidentReplayOutcome, ...]
     missing: tuple[str, ...]
     checks_precision: Ratio
     checks_recall: Ratio
@@ -44,7 +44,7 @@ class ReplayScore(Record):
     unjudged: int
 
 
-def score(outcomes: Iterable[ReplayOutcome], missing: Iterable[str] = ()) -> ReplayScore:
+def score(outcomes: Iterable[IncidentReplayOutcome], missing: Iterable[str] = ()) -> ReplayScore:
     """Add up the outcomes.
 
     ``missing`` are drifts without a record, which make the total unproven.

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 
 
-def assumptions(world: World) -> Iterator[str]:
+def assumptions(world: SimulatedSiteState) -> Iterator[str]:
     """Yield each assumption that decides a guard or verdict, with the key that overrides it."""
     inventory, lies = world.inventory, world.lies
     if inventory.rack is not None:  # the rack is built as the simulation assumes

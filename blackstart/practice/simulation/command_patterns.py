@@ -16,17 +16,28 @@ from functools import cache
 from pydantic import ValidationError
 
 from blackstart.copies.rehearsal.file_restore import (
-    FileRestore,
+    FileRestoreFault,
     restore_files,
     verification_commands,
 )
 from blackstart.drills.faults.steps import example_steps, simulated_answers
 from blackstart.drills.faults.units import unit_state_command as units_question
-from blackstart.model.faults.changes import RestartUnit, RunCustomCommand, StopGuest, StopUnit
+from blackstart.model.faults.changes import (
+    RestartUnitStep,
+    RunCustomCommandStep,
+    StopGuestStep,
+    StopUnitStep,
+)
 from blackstart.model.faults.deadman import RUN, DeadManTimer
-from blackstart.model.faults.steps import ANY, FaultStep, HostStep, SimulatedHostProtocol, UndoStep
+from blackstart.model.faults.steps import (
+    ANY,
+    FaultStep,
+    HostCommandStep,
+    SimulatedHostProtocol,
+    UndoStep,
+)
 from blackstart.model.faults.table import faults
-from blackstart.model.faults.undo import StartGuest, StartUnit
+from blackstart.model.faults.undo import StartGuestStep, StartUnitStep
 from blackstart.model.hosts.mount_probe import mount_probe_command
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.hypervisors.guest_tools import TOOLS, GuestId, Tool
@@ -58,7 +69,7 @@ def command_pattern(line: str, samples: Samples = SAMPLES) -> re.Pattern[str]:
     return re.compile(text)
 
 
-def patterns_of(steps: Iterable[HostStep], samples: Samples = SAMPLES) -> Patterns:
+def patterns_of(steps: Iterable[HostCommandStep], samples: Samples = SAMPLES) -> Patterns:
     """Return a labelled regex for every command that these steps can send."""
     found: list[tuple[str, re.Pattern[str]]] = []
     for step in steps:
@@ -71,7 +82,7 @@ def patterns_of(steps: Iterable[HostStep], samples: Samples = SAMPLES) -> Patter
 @cache
 def builtin_command_patterns() -> Patterns:
     """Return regexes for the commands that start, stop or restart a unit, or test a mount."""
-    steps = (StartUnit(unit=UNIT), StopUnit(unit=UNIT), RestartUnit(unit=UNIT))
+    steps = (StartUnitStep(unit=UNIT), StopUnitStep(unit=UNIT), RestartUnitStep(unit=UNIT))
     return (*patterns_of(steps), ("mount", command_pattern(mount_probe_command(PATH, VMID))))
 
 
@@ -103,8 +114,8 @@ def recognise_guest_command(line: str, inventory: Inventory) -> Meaning | None:
 
 @cache
 def _guest_commands(tool: Tool, guest: GuestId, mac: str | None) -> Mapping[str, str]:
-    stop = StopGuest(vmid=guest, tool=tool, mac=mac)
-    start = StartGuest(vmid=guest, tool=tool, mac=mac)
+    stop = StopGuestStep(vmid=guest, tool=tool, mac=mac)
+    start = StartGuestStep(vmid=guest, tool=tool, mac=mac)
     return {
         TOOLS[tool].status.format(id=guest): "guest-status",
         stop.possible(): "stop-guest possible",
@@ -131,7 +142,7 @@ def _custom_fault_commands(_: tuple[str, ...]) -> Mapping[str, Meaning]:
     for name, row in faults().items():
         if not row.runs:
             continue
-        step = RunCustomCommand.model_validate_json(row.runs)
+        step = RunCustomCommandStep.model_validate_json(row.runs)
         lines = {step.command(): "run-own command", step.active(): "run-own active"}
         for action in step.undo():
             lines |= {action.command(): "undo-own command", action.proof(): "undo-own proof"}
@@ -152,7 +163,7 @@ def recognise_restore_command(line: str, inventory: Inventory) -> Meaning | None
     return None
 
 
-def _restore_commands(restore: FileRestore) -> Mapping[str, str]:
+def _restore_commands(restore: FileRestoreFault) -> Mapping[str, str]:
     step = restore.step
     (back,) = step.undo()
     return {
@@ -212,7 +223,7 @@ def example_patterns() -> tuple[tuple[FaultStep | UndoStep, str, re.Pattern[str]
     )
 
 
-def _pattern_with_field_groups(line: str, step: HostStep) -> re.Pattern[str]:
+def _pattern_with_field_groups(line: str, step: HostCommandStep) -> re.Pattern[str]:
     """Compile a step's command into a regex with a group per field; other numbers match freely."""
     fields = step.model_dump(exclude={"kind"})
     names = {str(value): name for name, value in fields.items() if value not in ("", 0)}

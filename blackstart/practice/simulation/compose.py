@@ -16,9 +16,9 @@ from blackstart.drills.faults.redeploying import (
     parse_container,
 )
 from blackstart.drivers.base import CommandResult
-from blackstart.model.faults.undo import RedeployComposeProject
+from blackstart.model.faults.undo import RedeployComposeProjectStep
 from blackstart.model.site.inventory import ComposeProject
-from blackstart.practice.simulation.world import SERVING, World
+from blackstart.practice.simulation.world import SERVING, SimulatedSiteState
 
 CREATED = "2026-11-01T10:00:00.123456789Z"
 IMAGE, IMAGE_ID = "simulated:1", "sha256:1"
@@ -26,7 +26,7 @@ OK = CommandResult(0, "", "")
 MISSING = CommandResult(127, "", "docker: not found")
 
 
-def run_docker_command(world: World, host: str, line: str) -> CommandResult | None:
+def run_docker_command(world: SimulatedSiteState, host: str, line: str) -> CommandResult | None:
     """Run a Docker command on a simulated host; return ``None`` if it concerns no known project."""
     if line == image_ids_command([IMAGE]):
         return CommandResult(0, f"{IMAGE} {IMAGE_ID}\n", "")
@@ -39,7 +39,9 @@ def run_docker_command(world: World, host: str, line: str) -> CommandResult | No
     return None
 
 
-def _run_project_command(world: World, host: str, name: str, asked: str) -> CommandResult:
+def _run_project_command(
+    world: SimulatedSiteState, host: str, name: str, asked: str
+) -> CommandResult:
     project, machine = world.inventory.compose[name], world.hosts[host]
     if asked == "wipe":
         machine.wiped.add(project.directory)
@@ -75,8 +77,8 @@ def project_commands(name: str, project: ComposeProject) -> Mapping[str, str]:
     }
 
 
-def _redeploy_action(name: str, project: ComposeProject) -> RedeployComposeProject:
-    return RedeployComposeProject(
+def _redeploy_action(name: str, project: ComposeProject) -> RedeployComposeProjectStep:
+    return RedeployComposeProjectStep(
         guest=project.guest,
         directory=project.directory,
         services=tuple(sorted(project.services)),
@@ -91,7 +93,7 @@ def _inspect_lines(name: str, project: ComposeProject) -> tuple[str, ...]:
     return tuple(_inspect_line(again, service) for service in again.services)
 
 
-def _inspect_line(again: RedeployComposeProject, service: str) -> str:
+def _inspect_line(again: RedeployComposeProjectStep, service: str) -> str:
     labels = {
         "project": again.project,
         "service": service,

@@ -12,13 +12,13 @@ from functools import partial
 from pathlib import Path
 
 from blackstart.drivers.base import BackOn, CommandResult, PowerState, SiteDrivers
-from blackstart.drivers.null_drivers import WHY, NoClusterView
+from blackstart.drivers.null_drivers import WHY, NullClusterReader
 from blackstart.drivers.power import PowerDriverSelector
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.faults.undo import UndoStep
 from blackstart.model.hypervisors.guest_ids import has_queryable_hypervisor, proxmox_cluster_members
-from blackstart.model.hypervisors.proxmox_facts import Volume
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxVolume
 from blackstart.model.outages.samples import (
     ProbeSample,
     ProbeSeries,
@@ -32,7 +32,7 @@ from blackstart.practice.simulation.imports import IDLE_MIB
 from blackstart.practice.simulation.shell import SimulatedShell, answer_libvirt_hooks_script
 from blackstart.practice.simulation.snapshot import (
     DAY_S,
-    IdleClusterView,
+    IdleClusterReader,
     SimulatedGuardFacts,
     host_boot_facts,
     readiness,
@@ -40,18 +40,23 @@ from blackstart.practice.simulation.snapshot import (
     snapshot,
     unavailable,
 )
-from blackstart.practice.simulation.switches import SimulatedSwitch
+from blackstart.practice.simulation.switches import SimulatedOutletDriver
 from blackstart.practice.simulation.ups import SimulatedUps
-from blackstart.practice.simulation.world import TICK_S, ArmedDeadManTimer, SimulatedClock, World
+from blackstart.practice.simulation.world import (
+    TICK_S,
+    ArmedDeadManTimer,
+    SimulatedClock,
+    SimulatedSiteState,
+)
 
 NOT_SIMULATED = "cannot be simulated"
 
 
 @dataclass
-class SimulatedRunner:
+class SimulatedCommandRunner:
     """A ``CommandRunner`` that runs commands on simulated hosts instead of over ssh."""
 
-    world: World
+    world: SimulatedSiteState
 
     def run(
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
@@ -69,15 +74,15 @@ class SimulatedRunner:
 
 
 @dataclass
-class SimulatedPower:
+class SimulatedPowerDriver:
     """Simulated out-of-band power control, which misbehaves if the world file says so."""
 
-    world: World
+    world: SimulatedSiteState
 
     def supports(self, host: str) -> bool:
         return bool(self.world.inventory.nodes[host].controllers)
 
-    def by_protocol(self, host: str) -> dict[str, SimulatedPower]:
+    def by_protocol(self, host: str) -> dict[str, SimulatedPowerDriver]:
         return {"redfish": self} if self.supports(host) else {}
 
     def state(self, host: str) -> PowerState:
@@ -120,10 +125,10 @@ class SimulatedPower:
 
 
 @dataclass
-class SimulatedGuests:
+class SimulatedGuestDriver:
     """The simulated hypervisor API for inspecting and rebooting guests."""
 
-    world: World
+    world: SimulatedSiteState
 
     def observe(self) -> Mapping[str, GuestFacts]:
         return snapshot(self.world).guests
@@ -165,10 +170,10 @@ class SimulatedGuests:
 
 
 @dataclass
-class SimulatedCluster(IdleClusterView):
+class SimulatedClusterReader(IdleClusterReader):
     """Reports the quorum and the online nodes of the simulated cluster."""
 
-    world: World
+    world: SimulatedSiteState
 
     def quorate(self) -> Observed[bool]:
         return Observed(value=self.world.lies.quorate, source="simulation")
@@ -182,10 +187,10 @@ class SimulatedCluster(IdleClusterView):
 
 
 @dataclass
-class SimulatedProbes:
+class SimulatedProbeRunner:
     """Probes that sample the simulated site at every tick of its clock."""
 
-    world: World
+    world: SimulatedSiteState
     blind: frozenset[str] = frozenset()
     _samples: dict[str, list[ProbeSample]] = field(default_factory=dict)
     _held_since: dict[str, float | None] = field(default_factory=dict)
@@ -238,10 +243,10 @@ class SimulatedProbes:
 
 
 @dataclass
-class SimulatedImages:
+class SimulatedImageImporter:
     """The ``ImageImportControl`` driver of a simulated MAAS."""
 
-    world: World
+    world: SimulatedSiteState
 
     def start_import(self) -> None:
         self._require_api_up()
@@ -276,7 +281,7 @@ class SimulatedImages:
             raise Unreachable("MAAS: Connection refused")
 
 
-class NullNameLookup:
+class NullDnsResolver:
     """A DNS driver that supports no queries; simulated DNS facts come from the snapshot."""
 
     def ask(self, server: str, name: str, kind: str = "A") -> Observed[tuple[str, ...]]:
@@ -297,7 +302,7 @@ class NullCertificateReader:
 class SimulatedDeadManTimers:
     """Manages dead-man timers on simulated hosts. A lock protects the clock from threads."""
 
-    world: World
+    world: SimulatedSiteState
     looking: threading.Lock = field(default_factory=threading.Lock)
 
     def arm(self, deadman: DeadManTimer, actions: Sequence[UndoStep]) -> None:
@@ -364,11 +369,11 @@ def repeat_on_simulated_clock(
         clock.on_tick.remove(tick)
 
 
-def simulated_backups(world: World) -> dict[str, Observed[tuple[Volume, ...]]]:
+def simulated_backups(world: SimulatedSiteState) -> dict[str, Observed[tuple[ProxmoxVolume, ...]]]:
     """Return a simulated storage listing with a recent backup of each guest, and an ISO image."""
     now, inventory = world.clock.wall(), world.inventory
     found = (
-        Volume(
+        ProxmoxVolume(
             volid=f"nas:backup/{guest.vmid}",
             content="backup",
             vmid=guest.vmid,
@@ -377,32 +382,38 @@ def simulated_backups(world: World) -> dict[str, Observed[tuple[Volume, ...]]]:
         for name, guest in inventory.guests.items()
         if guest.vmid is not None
     )
-    other = Volume(volid="nas:iso/debian.iso", content="iso")
+    other = ProxmoxVolume(volid="nas:iso/debian.iso", content="iso")
     return {"simulation/nas": Observed(source="simulation", value=(other, *found))}
 
 
-def simulated_site(world: World, *, blind: frozenset[str] = frozenset()) -> SiteDrivers:
+def simulated_site(
+    world: SimulatedSiteState, *, blind: frozenset[str] = frozenset()
+) -> SiteDrivers:
     """Build a ``SiteDrivers`` with simulated drivers; the subjects in ``blind`` get no probe."""
     inventory = world.inventory
     world.run = SimulatedShell(world).run
-    switches = [SimulatedSwitch(world, n) for n, it in inventory.nodes.items() if it.power_switch]
-    bmcs = SimulatedPower(world)
+    switches = [
+        SimulatedOutletDriver(world, n) for n, it in inventory.nodes.items() if it.power_switch
+    ]
+    bmcs = SimulatedPowerDriver(world)
     return SiteDrivers(
         inventory=inventory,
         clock=world.clock,
-        runner=SimulatedRunner(world),
+        runner=SimulatedCommandRunner(world),
         power=PowerDriverSelector([bmcs], switches) if switches else bmcs,
-        guests=SimulatedGuests(world),
-        cluster=SimulatedCluster(world) if proxmox_cluster_members(inventory) else NoClusterView(),
-        names=NullNameLookup(),
+        guests=SimulatedGuestDriver(world),
+        cluster=SimulatedClusterReader(world)
+        if proxmox_cluster_members(inventory)
+        else NullClusterReader(),
+        names=NullDnsResolver(),
         certificates=NullCertificateReader(),
         facts=lambda: snapshot(world),
-        probes=lambda: SimulatedProbes(world, blind),
+        probes=lambda: SimulatedProbeRunner(world, blind),
         leases=lambda: simulated_lease_trials(world),
         deadmen=SimulatedDeadManTimers(world),
         circumstances=SimulatedGuardFacts.for_healthy_site(inventory),
         every=partial(repeat_on_simulated_clock, world.clock),
-        images=SimulatedImages(world) if inventory.maas else None,
+        images=SimulatedImageImporter(world) if inventory.maas else None,
         host_boots=lambda: host_boot_facts(world),
         readiness=lambda: readiness(world),
         backups=partial(simulated_backups, world) if inventory.proxmox else None,

@@ -56,19 +56,19 @@ EXAMPLE = "scenarios/worlds/a-guest-stays-off.yaml"
 
 
 @dataclass(frozen=True, slots=True)
-class NameFieldMarker:
+class InventoryNameAnnotation:
     """Marks a field whose values must be names in the inventory, or names of journal steps."""
 
     kind: Literal["node", "guest", "host", "subject", "DHCP server", "change", "undo"]
 
 
-Node = Annotated[str, NameFieldMarker("node")]
-Guest = Annotated[str, NameFieldMarker("guest")]
-Host = Annotated[str, NameFieldMarker("host")]
-Subject = Annotated[str, NameFieldMarker("subject")]
-DhcpServer = Annotated[str, NameFieldMarker("DHCP server")]
-ChangeKind = Annotated[str, NameFieldMarker("change")]
-UndoKind = Annotated[str, NameFieldMarker("undo")]
+Node = Annotated[str, InventoryNameAnnotation("node")]
+Guest = Annotated[str, InventoryNameAnnotation("guest")]
+Host = Annotated[str, InventoryNameAnnotation("host")]
+Subject = Annotated[str, InventoryNameAnnotation("subject")]
+DhcpServer = Annotated[str, InventoryNameAnnotation("DHCP server")]
+ChangeKind = Annotated[str, InventoryNameAnnotation("change")]
+UndoKind = Annotated[str, InventoryNameAnnotation("undo")]
 
 
 class SimulatedFailures(BaseModel):
@@ -250,4 +250,6 @@ def _valid_names_by_kind(inventory: Inventory) -> Mapping[str, tuple[str, ...]]:
 def _name_kind_of_field(annotation: Any) -> str | None:
     """Return the kind of name that a set holds, or that a mapping uses as keys."""
     first = next(iter(get_args(annotation)), None)
-    return next((it.kind for it in get_args(first) if isinstance(it, NameFieldMarker)), None)
+    return next(
+        (it.kind for it in get_args(first) if isinstance(it, InventoryNameAnnotation)), None
+    )

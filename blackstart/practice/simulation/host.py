@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from blackstart.drills.faults.memory_fill import CHUNK_MIB, FillMemory
-from blackstart.drills.faults.unit_hold import AllowUnitStart
+from blackstart.drills.faults.memory_fill import CHUNK_MIB, FillMemoryStep
+from blackstart.drills.faults.unit_hold import AllowUnitStartStep
 from blackstart.model.faults.steps import C, Export, FaultStep, UndoStep
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.clock import SimulatedClock
@@ -16,7 +16,7 @@ RETURNS_S = 2.0
 
 
 @dataclass
-class SimulatedUnit:
+class SimulatedSystemdUnit:
     """A simulated systemd unit; ``invocation`` counts its starts.
 
     It stops and restarts together with the unit that it is ``part_of``.
@@ -43,7 +43,7 @@ class SimulatedHost:
     on_out_of_memory: Callable[[], None] = field(repr=False, compare=False)
     name: str
     memory_mib: int
-    units: dict[str, SimulatedUnit] = field(default_factory=dict)
+    units: dict[str, SimulatedSystemdUnit] = field(default_factory=dict)
     exported: set[Export] = field(default_factory=set)
     declared_exports: frozenset[Export] = frozenset()
     pending: dict[UndoStep, FaultStep] = field(default_factory=dict)
@@ -92,7 +92,7 @@ class SimulatedHost:
     def ensure_unit_exists(self, name: str) -> None:
         """Create an active unit with this name if there is none, so that scenarios can use any."""
         if name not in self.units:
-            self.units[name] = SimulatedUnit(named=True)
+            self.units[name] = SimulatedSystemdUnit(named=True)
 
     @property
     def named_units_run(self) -> bool:
@@ -131,7 +131,7 @@ class SimulatedHost:
             unit = self.units[name]
             if unit.returns_at is None:
                 self.returning.discard(name)
-            elif now >= unit.returns_at and AllowUnitStart(unit=name) not in self.pending:
+            elif now >= unit.returns_at and AllowUnitStartStep(unit=name) not in self.pending:
                 self.start(name)
 
     def restart(self, name: str) -> None:
@@ -145,7 +145,7 @@ class SimulatedHost:
     @property
     def available_mib(self) -> int:
         """The available memory: three quarters of the total, minus what faults have filled."""
-        held_mib = sum(fill.mib + CHUNK_MIB for fill in self.in_effect(FillMemory))
+        held_mib = sum(fill.mib + CHUNK_MIB for fill in self.in_effect(FillMemoryStep))
         return max(self.memory_mib * 3 // 4 - held_mib, 64)
 
     @property

@@ -13,7 +13,7 @@ CLIENT, SERVER = "systemd-networkd.service", "isc-dhcp-server.service"
 
 
 @dataclass
-class SimulatedLeases:
+class SimulatedDhcpLeases:
     """The expiry time of each DHCP client's lease. DNS, DHCP and MAAS guests are static."""
 
     ends: dict[str, float]
@@ -21,7 +21,7 @@ class SimulatedLeases:
     asking: set[str] = field(default_factory=set)
 
     @classmethod
-    def from_inventory(cls, inventory: Inventory, now: float) -> SimulatedLeases:
+    def from_inventory(cls, inventory: Inventory, now: float) -> SimulatedDhcpLeases:
         named = {it.guest for it in inventory.dns.servers.values()} if inventory.dns else set()
         serving = {it.guest for it in inventory.dhcp.values() if it.guest is not None}
         static = named | serving | ({inventory.maas.guest} if inventory.maas else set())

@@ -7,12 +7,12 @@ import shlex
 from blackstart.drills.faults.oom_advice import SHOW_UNIT
 from blackstart.drills.faults.oom_kill import (
     KILL_RECORDS,
-    ResetOomScore,
+    ResetOomScoreStep,
     kill_script,
     obstacles_script,
 )
 from blackstart.drills.faults.oom_restart import restart_script
-from blackstart.drills.faults.oom_victims import RUNNING, StartKilledServices
+from blackstart.drills.faults.oom_victims import RUNNING, StartKilledServicesStep
 from blackstart.drills.faults.service_processes import with_process_list
 from blackstart.drivers.base import CommandResult
 from blackstart.practice.simulation.host import SimulatedHost
@@ -53,7 +53,7 @@ def _answer_query(host: SimulatedHost, line: str) -> str | None:
 
 def _run_process_command(host: SimulatedHost, line: str) -> CommandResult | None:
     if not line.startswith("sh -c "):
-        resets = (ResetOomScore(cgroup=unit, score=0) for unit in host.units)
+        resets = (ResetOomScoreStep(cgroup=unit, score=0) for unit in host.units)
         return _OK if any(line in (step.command(), step.proof()) for step in resets) else None
     script, *arguments = shlex.split(line)[2:]
     if script == restart_script():
@@ -89,7 +89,7 @@ def _run_start_killed(host: SimulatedHost, line: str) -> CommandResult | None:
     if not units:
         return None
     undo, failed = (
-        StartKilledServices(units=tuple(units)),
+        StartKilledServicesStep(units=tuple(units)),
         [unit for unit in units if not host.active(unit)],
     )
     if line == undo.command():

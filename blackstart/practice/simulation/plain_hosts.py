@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from blackstart.drills.faults.address_restore import ROUTE_AND_BOOT, RestoreAddress
+from blackstart.drills.faults.address_restore import ROUTE_AND_BOOT, RestoreAddressStep
 from blackstart.drills.faults.containers_lost import BOOT_JOBS
 from blackstart.drivers.base import CommandResult
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 
 
-def run_plain_host_command(world: World, name: str, line: str) -> CommandResult | None:
+def run_plain_host_command(world: SimulatedSiteState, name: str, line: str) -> CommandResult | None:
     """Run a command of the lost-container or lease fault on a node; ``None`` for others."""
     if name not in world.nodes:
         return None
@@ -18,6 +18,6 @@ def run_plain_host_command(world: World, name: str, line: str) -> CommandResult 
         return CommandResult(0, outputs[line], "")
     if "ip -4 -o address show" in line and name in world.leases.ends:
         address = f"{world.declared_address(name)}/32"
-        undo = RestoreAddress(device="eth0", address=address, gateway="", boot_id=node.boot_id)
+        undo = RestoreAddressStep(device="eth0", address=address, gateway="", boot_id=node.boot_id)
         return CommandResult(0, "", "") if line in (undo.command(), undo.proof()) else None
     return None

@@ -63,7 +63,7 @@ from blackstart.practice.simulation.host import SimulatedHost
 from blackstart.practice.simulation.leases import CLIENT, MANAGED, RENEW
 from blackstart.practice.simulation.oom import run_oom_command
 from blackstart.practice.simulation.plain_hosts import run_plain_host_command
-from blackstart.practice.simulation.world import SERVING, WATCHED_S, World
+from blackstart.practice.simulation.world import SERVING, WATCHED_S, SimulatedSiteState
 
 RESTORED_AFTER_S = 20.0
 OK = CommandResult(0, "", "")
@@ -130,7 +130,7 @@ def _exit_status(held: bool) -> CommandResult:
 class SimulatedShell:
     """Executes commands on the hosts of one world, for blackstart and for dead-man timers."""
 
-    world: World
+    world: SimulatedSiteState
 
     def run(self, host: str, line: str) -> CommandResult:
         """Execute a command on a host that is up. Raises ``NotSimulated`` if it is unknown."""

@@ -12,8 +12,13 @@ from blackstart.drivers.base import Clock
 from blackstart.drivers.null_drivers import WHY
 from blackstart.model.hosts.boot import FstabLine, HostBootFacts
 from blackstart.model.hosts.mount_probe import MountState
-from blackstart.model.hosts.open_writes import HostWrites, ServerQuery
-from blackstart.model.hosts.power import HostPowerConfig, ShutdownHook, UpsSoftware, WatchedUps
+from blackstart.model.hosts.open_writes import FileServerQuery, HostShareWrites
+from blackstart.model.hosts.power import (
+    HostPowerConfig,
+    ShutdownHook,
+    UpsSoftwareConfig,
+    WatchedUps,
+)
 from blackstart.model.hypervisors.guest_ids import (
     guest_id_and_tool,
     has_queryable_hypervisor,
@@ -28,7 +33,7 @@ from blackstart.model.hypervisors.proxmox_facts import (
     unknown_proxmox_facts,
 )
 from blackstart.model.network.address_rows import non_maas_dhcp_servers
-from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpHostEntry, LeaseTestResult
+from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpHostEntry, DhcpLeaseTestResult
 from blackstart.model.network.maas_facts import MaasFacts, MaasVersion
 from blackstart.model.outages.subjects import hosts_with_ssh_login, mounts_to_probe
 from blackstart.model.site.inventory import Inventory, NfsMount
@@ -48,20 +53,20 @@ from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.model.snapshots.precondition_facts import (
     ClusterMemory,
     HaManagerState,
-    LocalMachine,
+    LocalMachineFacts,
     LocalMount,
     LocalRoute,
     MemoryCapacity,
     NewestFile,
     NodeStorage,
-    RunningJob,
-    RunningTask,
+    RunningHostJob,
+    RunningProxmoxTask,
     StorageHealth,
 )
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.ip_addresses import bracket_ipv6
 from blackstart.practice.simulation.leases import LEASE_S, SERVER
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 
 # --- What guards query. The site is idle and healthy unless a test says otherwise.
 
@@ -69,7 +74,7 @@ T = TypeVar("T")
 GIB = 1 << 30
 DAY_S = 86_400.0
 EVERYWHERE = (IPv4Network("0.0.0.0/0"), IPv6Network("::/0"))
-HERE = LocalMachine(
+HERE = LocalMachineFacts(
     boot_id="the harness",
     addresses=(),
     routes=tuple(LocalRoute(network=network, gateway=None, metric=0) for network in EVERYWHERE),
@@ -89,15 +94,15 @@ def unavailable(error: str = "no response") -> Observed[T]:
     return Observed[T](source="simulation", error=error)
 
 
-class IdleClusterView:
-    """The ``ClusterView`` methods that guards use, for an idle and healthy cluster."""
+class IdleClusterReader:
+    """The ``ClusterReaderProtocol`` methods that guards use, for an idle and healthy cluster."""
 
-    world: World
+    world: SimulatedSiteState
 
-    def running_tasks(self) -> Observed[tuple[RunningTask, ...]]:
+    def running_tasks(self) -> Observed[tuple[RunningProxmoxTask, ...]]:
         return observed(())
 
-    def tasks_of_online_nodes(self) -> Observed[tuple[RunningTask, ...]]:
+    def tasks_of_online_nodes(self) -> Observed[tuple[RunningProxmoxTask, ...]]:
         return self.running_tasks()
 
     def stores(self) -> Observed[tuple[NodeStorage, ...]]:
@@ -124,15 +129,15 @@ class IdleClusterView:
 class SimulatedGuardFacts:
     """A ``GuardFactsSource`` driver with fixed answers; hosts without an entry are healthy."""
 
-    at_work: Mapping[str, Observed[tuple[RunningJob, ...]]] = field(default_factory=dict)
+    at_work: Mapping[str, Observed[tuple[RunningHostJob, ...]]] = field(default_factory=dict)
     arrays: Mapping[str, Observed[StorageHealth]] = field(default_factory=dict)
     mounted: Mapping[str, Observed[tuple[Mount, ...]]] = field(default_factory=dict)
-    writes: Mapping[str, Observed[HostWrites]] = field(default_factory=dict)
+    writes: Mapping[str, Observed[HostShareWrites]] = field(default_factory=dict)
     backup: Observed[NewestFile] = field(
         default_factory=lambda: observed(NewestFile(path="./etc-pve.tar", age_s=DAY_S))
     )
     supply: Observed[str] = field(default_factory=lambda: observed("OL CHRG"))
-    machine: Observed[LocalMachine] = field(default_factory=lambda: observed(HERE))
+    machine: Observed[LocalMachineFacts] = field(default_factory=lambda: observed(HERE))
     notes: Mapping[str, Observed[str]] = field(default_factory=dict)
     sources: Mapping[str, Observed[str]] = field(default_factory=dict)
     carrying: Mapping[str, Observed[tuple[str, ...]]] = field(default_factory=dict)
@@ -150,7 +155,7 @@ class SimulatedGuardFacts:
             backup=observed(NewestFile(path="./etc-pve.tar", age_s=age_s)),
         )
 
-    def describe_local_machine(self) -> Observed[LocalMachine]:
+    def describe_local_machine(self) -> Observed[LocalMachineFacts]:
         return self.machine
 
     def login_sources(self, hosts: Iterable[str]) -> Mapping[str, Observed[str]]:
@@ -165,10 +170,10 @@ class SimulatedGuardFacts:
 
     def running_maintenance(
         self, hosts: Iterable[str]
-    ) -> Mapping[str, Observed[tuple[RunningJob, ...]]]:
+    ) -> Mapping[str, Observed[tuple[RunningHostJob, ...]]]:
         return {host: self.at_work.get(host, observed(())) for host in hosts}
 
-    def lasting_work(self, host: str, clock: Clock) -> Observed[tuple[RunningJob, ...]]:
+    def lasting_work(self, host: str, clock: Clock) -> Observed[tuple[RunningHostJob, ...]]:
         return self.running_maintenance([host])[host]
 
     def storage_health(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
@@ -178,9 +183,9 @@ class SimulatedGuardFacts:
         return {host: self.mounted.get(host, observed(())) for host in hosts}
 
     def open_writes(
-        self, hosts: Iterable[str], server: ServerQuery | None
-    ) -> Mapping[str, Observed[HostWrites]]:
-        return {host: self.writes.get(host, observed(HostWrites())) for host in hosts}
+        self, hosts: Iterable[str], server: FileServerQuery | None
+    ) -> Mapping[str, Observed[HostShareWrites]]:
+        return {host: self.writes.get(host, observed(HostShareWrites())) for host in hosts}
 
     def newest_file(self, host: str, directory: str) -> Observed[NewestFile]:
         return self.backup
@@ -207,7 +212,7 @@ def _unavailable() -> Observed[T]:
     return ANYTHING(source="simulation", error="no response")
 
 
-def snapshot(world: World) -> SiteFacts:
+def snapshot(world: SimulatedSiteState) -> SiteFacts:
     """Return the current facts of the whole simulated site."""
     inventory = world.inventory
     return SiteFacts(
@@ -228,7 +233,7 @@ def snapshot(world: World) -> SiteFacts:
     )
 
 
-def _host_facts(world: World, name: str) -> HostFacts:
+def _host_facts(world: SimulatedSiteState, name: str) -> HostFacts:
     node = world.nodes[name]
     if not world.reachable(name):
         closed = world.inventory.ssh_of(name) is None
@@ -248,7 +253,7 @@ def _host_facts(world: World, name: str) -> HostFacts:
     )
 
 
-def _guest_facts(world: World, name: str) -> GuestFacts:
+def _guest_facts(world: SimulatedSiteState, name: str) -> GuestFacts:
     guest = world.guests[name]
     if not has_queryable_hypervisor(world.inventory, name):
         return unknown_record(GuestFacts, "simulation", WHY)
@@ -279,7 +284,7 @@ def _format_nic_config(mac: str) -> str:
     return f"virtio={mac.upper()},bridge=vmbr0"
 
 
-def _dns_answers(world: World) -> dict[str, Observed[tuple[str, ...]]]:
+def _dns_answers(world: SimulatedSiteState) -> dict[str, Observed[tuple[str, ...]]]:
     dns = world.inventory.dns
     found: dict[str, Observed[tuple[str, ...]]] = {}
     for server in dns.servers if dns is not None else ():
@@ -290,7 +295,7 @@ def _dns_answers(world: World) -> dict[str, Observed[tuple[str, ...]]]:
     return found
 
 
-def _compose_facts(world: World, name: str) -> ComposeFacts:
+def _compose_facts(world: SimulatedSiteState, name: str) -> ComposeFacts:
     project = world.inventory.compose[name]
     if not world.reachable(project.guest):
         return unknown_record(ComposeFacts, "simulation", "no response")
@@ -307,7 +312,7 @@ def _compose_facts(world: World, name: str) -> ComposeFacts:
     )
 
 
-def _certificate_facts(world: World, name: str) -> CertificateFacts:
+def _certificate_facts(world: SimulatedSiteState, name: str) -> CertificateFacts:
     host = world.inventory.certificates[name].guest
     if not world.host_up(host):
         return unknown_record(CertificateFacts, "simulation", "no response")
@@ -319,7 +324,7 @@ def _certificate_facts(world: World, name: str) -> CertificateFacts:
     )
 
 
-def _mount_facts(world: World, mount: NfsMount) -> Observed[tuple[Mount, ...]]:
+def _mount_facts(world: SimulatedSiteState, mount: NfsMount) -> Observed[tuple[Mount, ...]]:
     if not world.reachable(mount.host):
         return _unavailable()
     answers = world.mount_state(mount) is MountState.ANSWERS
@@ -334,7 +339,7 @@ def _mount_source(server: str, mount: NfsMount) -> str:
     return f"{server}:{mount.export}" if mount.protocol == "nfs" else f"//{server}{mount.export}"
 
 
-def _cluster_facts(world: World) -> ProxmoxClusterFacts | None:
+def _cluster_facts(world: SimulatedSiteState) -> ProxmoxClusterFacts | None:
     members = world.votes_by_node()
     if not members:
         return None
@@ -364,7 +369,7 @@ QUIET_MAAS = MaasFacts(
 """The facts of a MAAS with no reservations or nodes; only leases and imports are simulated."""
 
 
-def _maas_facts(world: World) -> MaasFacts | None:
+def _maas_facts(world: SimulatedSiteState) -> MaasFacts | None:
     if world.inventory.maas is None:
         return None
     for reason, (begins, ends) in world.lies.maas_refuses.items():
@@ -373,7 +378,7 @@ def _maas_facts(world: World) -> MaasFacts | None:
     return QUIET_MAAS
 
 
-def _dhcp_facts_by_host(world: World) -> dict[str, DhcpFacts]:
+def _dhcp_facts_by_host(world: SimulatedSiteState) -> dict[str, DhcpFacts]:
     """Return each DHCP server's facts; only the lease time and dynamic entries are simulated."""
     inventory = world.inventory
     guest = inventory.maas.guest if inventory.maas is not None else None
@@ -385,7 +390,7 @@ def _dhcp_facts_by_host(world: World) -> dict[str, DhcpFacts]:
     }
 
 
-def _dhcp_server_facts(world: World, guest: str) -> DhcpFacts:
+def _dhcp_server_facts(world: SimulatedSiteState, guest: str) -> DhcpFacts:
     if not world.reachable(guest):
         return unknown_record(DhcpFacts, "simulation", "no response")
     inventory = world.inventory
@@ -411,7 +416,7 @@ def _dhcp_server_facts(world: World, guest: str) -> DhcpFacts:
     )
 
 
-def _dhcp_offers_by_interface(world: World) -> dict[str, Observed[tuple[str, ...]]]:
+def _dhcp_offers_by_interface(world: SimulatedSiteState) -> dict[str, Observed[tuple[str, ...]]]:
     found: dict[str, list[str]] = {}
     for name, server in world.inventory.dhcp.items():
         offering = found.setdefault(server.interface, [])
@@ -421,27 +426,27 @@ def _dhcp_offers_by_interface(world: World) -> dict[str, Observed[tuple[str, ...
     return {interface: _observed(tuple(sorted(servers))) for interface, servers in found.items()}
 
 
-def simulated_lease_trials(world: World) -> dict[str, Observed[LeaseTestResult]]:
+def simulated_lease_trials(world: SimulatedSiteState) -> dict[str, Observed[DhcpLeaseTestResult]]:
     """Return the result of a test lease from each DHCP server that allows one."""
     offers = _dhcp_offers_by_interface(world)
-    found: dict[str, Observed[LeaseTestResult]] = {}
+    found: dict[str, Observed[DhcpLeaseTestResult]] = {}
     for name, server in world.inventory.dhcp.items():
         if not server.lease:
             continue
         begins = world.lies.gives_no_lease.get(name)
         if str(server.address) not in (offers[server.interface].value or ()):
-            trial = LeaseTestResult(refused="made no offer")
+            trial = DhcpLeaseTestResult(refused="made no offer")
         elif begins is not None and world.elapsed_s >= begins:
-            trial = LeaseTestResult(
+            trial = DhcpLeaseTestResult(
                 address="10.0.0.200", refused="offered an address but granted no lease"
             )
         else:
-            trial = LeaseTestResult(address="10.0.0.200", lease_s=600)
+            trial = DhcpLeaseTestResult(address="10.0.0.200", lease_s=600)
         found[name] = _observed(trial)
     return found
 
 
-def _k3s_facts(world: World) -> K3sFacts | None:
+def _k3s_facts(world: SimulatedSiteState) -> K3sFacts | None:
     """Return the k3s facts: a server whose guest is down or changed address is not ready.
 
     A server that is not a declared guest is always ready.
@@ -470,12 +475,12 @@ def _k3s_facts(world: World) -> K3sFacts | None:
     )
 
 
-def host_boot_facts(world: World) -> dict[str, HostBootFacts]:
+def host_boot_facts(world: SimulatedSiteState) -> dict[str, HostBootFacts]:
     """Return each host's boot configuration; only ``nofail`` mounts and NUT are simulated."""
     return {name: _boot_facts(world, name) for name in hosts_with_ssh_login(world.inventory)}
 
 
-def _boot_facts(world: World, name: str) -> HostBootFacts:
+def _boot_facts(world: SimulatedSiteState, name: str) -> HostBootFacts:
     mounts = [it for it in world.inventory.mounts.values() if it.host == name]
     lines = tuple(
         FstabLine(
@@ -525,7 +530,7 @@ def _power_facts(inventory: Inventory, name: str) -> HostPowerConfig:
         commands=("shutdown.return",),
     )
     hook = ShutdownHook(path="/usr/lib/systemd/system-shutdown/nutshutdown", cuts=True, waits=True)
-    nut = UpsSoftware(
+    nut = UpsSoftwareConfig(
         program="nut",
         directory="/etc/nut",
         version="2.8.1",
@@ -541,7 +546,7 @@ def _power_facts(inventory: Inventory, name: str) -> HostPowerConfig:
     return HostPowerConfig(software=(nut,))
 
 
-def readiness(world: World) -> HypervisorAndBmcFacts:
+def readiness(world: SimulatedSiteState) -> HypervisorAndBmcFacts:
     """Return the Proxmox VE guest list and configurations, without HA; the rest is unknown."""
     if world.inventory.proxmox is None:
         return HypervisorAndBmcFacts()

@@ -6,20 +6,20 @@ import math
 from typing import TYPE_CHECKING
 
 from blackstart.drivers.base import BackOn, PowerState
-from blackstart.drivers.switches.base import OutletSwitch
+from blackstart.drivers.switches.base import PowerOutletDriver
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.snapshots.readiness import PowerOnSetting
 
 if TYPE_CHECKING:
-    from blackstart.practice.simulation.world import World
+    from blackstart.practice.simulation.world import SimulatedSiteState
 
 
-class SimulatedSwitch(OutletSwitch):
+class SimulatedOutletDriver(PowerOutletDriver):
     """A node's power switch, with the failure modes that its world declares."""
 
     kind = "simulated"
 
-    def __init__(self, world: World, node: str) -> None:
+    def __init__(self, world: SimulatedSiteState, node: str) -> None:
         super().__init__(node, f"the simulated power switch of {node}")
         self._world = world
 

@@ -12,7 +12,7 @@ from blackstart.errors import Rejected
 from blackstart.model.faults.practice_ups import PowerSequenceProgress, PowerSequenceRequest
 from blackstart.model.outages.power_history import PowerStateChange
 from blackstart.practice.simulation.snapshot import host_boot_facts, observed
-from blackstart.practice.simulation.world import TICK_S, World
+from blackstart.practice.simulation.world import TICK_S, SimulatedSiteState
 from blackstart.predict.power.setup import build_power_setup
 from blackstart.predict.power.simulate import play
 from blackstart.predict.power.topology import PoweredMachine, PowerSetup
@@ -28,7 +28,7 @@ class UpsOutagePlayback:
     restores_at: float
     course: PowerSequenceProgress
 
-    def tick(self, world: World) -> None:
+    def tick(self, world: SimulatedSiteState) -> None:
         """Apply every event that is due, and restore power once the outage is over."""
         now = world.clock.now
         while self.waiting and self.began_at + self.waiting[0].at_s <= now:
@@ -47,13 +47,13 @@ class UpsOutagePlayback:
         if self.course.phase == "restoring" and all(map(world.node_up, world.nodes)):
             self._update_course(phase="idle")
 
-    def end(self, world: World) -> None:
+    def end(self, world: SimulatedSiteState) -> None:
         """Drop the remaining events and restore power now."""
         self.waiting.clear()
         self.over_at = self.restores_at = world.clock.now
         self.tick(world)
 
-    def _apply_event(self, world: World, change: PowerStateChange) -> None:
+    def _apply_event(self, world: SimulatedSiteState, change: PowerStateChange) -> None:
         self._update_course(changes=(*self.course.changes, change))
         node = world.nodes.get(change.who)
         if node is None or change.state == "running":
@@ -72,7 +72,7 @@ class UpsOutagePlayback:
 class SimulatedUps:
     """The ``EmulatedUpsControl`` driver of a simulated site."""
 
-    world: World
+    world: SimulatedSiteState
 
     def outage_progress(self) -> PowerSequenceProgress:
         self.world.clock.sleep(TICK_S)
@@ -118,6 +118,8 @@ class SimulatedUps:
         return setup.model_copy(update={"machines": machines, "supplies": supplies})
 
     def _with_simulated_timings(self, name: str, machine: PoweredMachine) -> PoweredMachine:
-        stop_s = self.world.lies.stops_in.get(name, machine.stop_s.value or World.STOP_S)
+        stop_s = self.world.lies.stops_in.get(
+            name, machine.stop_s.value or SimulatedSiteState.STOP_S
+        )
         times = {"stop_s": observed(stop_s), "boot_s": observed(self.world.boot_s(name))}
         return machine.model_copy(update=times)

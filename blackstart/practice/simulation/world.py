@@ -29,16 +29,22 @@ from blackstart.model.site.inventory import Guest, Inventory, NfsMount, Node
 from blackstart.model.values.ip_addresses import endpoint_parts
 from blackstart.practice.simulation.clock import BEGAN_AT, TICK_S, SimulatedClock
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
-from blackstart.practice.simulation.host import SimulatedHost, SimulatedUnit
+from blackstart.practice.simulation.host import SimulatedHost, SimulatedSystemdUnit
 from blackstart.practice.simulation.imports import (
     KILLED_AFTER_S,
     PEAK_MIB,
     TAKES_S,
     SimulatedImageImport,
 )
-from blackstart.practice.simulation.leases import CLIENT, SERVER, SimulatedLeases
+from blackstart.practice.simulation.leases import CLIENT, SERVER, SimulatedDhcpLeases
 
-__all__ = ["TICK_S", "ArmedDeadManTimer", "SimulatedClock", "SimulatedFailures", "World"]
+__all__ = [
+    "TICK_S",
+    "ArmedDeadManTimer",
+    "SimulatedClock",
+    "SimulatedFailures",
+    "SimulatedSiteState",
+]
 
 GUEST_UNITS = (
     *("snap.maas.pebble.service", "named.service", "isc-dhcp-server.service"),
@@ -109,19 +115,19 @@ class ArmedDeadManTimer:
     looks_at: float = 0.0
 
 
-class PowerOutage(Protocol):
+class PowerOutageProtocol(Protocol):
     """A sequence of mains power events that the simulated UPS is playing."""
 
     course: PowerSequenceProgress
 
-    def tick(self, world: World) -> None:
+    def tick(self, world: SimulatedSiteState) -> None:
         """Apply every event that is due to the world."""
 
-    def end(self, world: World) -> None:
+    def end(self, world: SimulatedSiteState) -> None:
         """Drop the remaining events and restore power now."""
 
 
-class World:
+class SimulatedSiteState:
     """The state of a simulated site: its nodes, guests, leases and dead-man timers."""
 
     BOOT_S = 30.0
@@ -158,9 +164,9 @@ class World:
             for name, guest in inventory.guests.items()
         }
         self.hosts = {name: self._create_host(name) for name in (*self.nodes, *self.guests)}
-        self.leases = SimulatedLeases.from_inventory(inventory, BEGAN_AT)
+        self.leases = SimulatedDhcpLeases.from_inventory(inventory, BEGAN_AT)
         self.image_import = SimulatedImageImport(inventory.maas.guest if inventory.maas else None)
-        self.outage: PowerOutage | None = None
+        self.outage: PowerOutageProtocol | None = None
         """The latest outage that the simulated UPS was told to play."""
         self.commands: list[tuple[str, str]] = []
         self.deadmen: dict[str, ArmedDeadManTimer] = {}
@@ -187,7 +193,7 @@ class World:
             ),
         )
         units = GUEST_UNITS if node is None else tuple(self._units_of(name, node))
-        host.units = {unit: SimulatedUnit(part_of=PART_OF.get(unit)) for unit in units}
+        host.units = {unit: SimulatedSystemdUnit(part_of=PART_OF.get(unit)) for unit in units}
         host.exported = set(host.declared_exports)
         return host
 

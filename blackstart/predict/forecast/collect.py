@@ -13,7 +13,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import call_with_timeout, gather
 from blackstart.errors import DriverError, describe_error
 from blackstart.model.hypervisors.guest_ids import find_declared_guest, proxmox_cluster_members
-from blackstart.model.outages.impact import Disruption, impact
+from blackstart.model.outages.impact import SimpleDisruptiveOperation, impact
 from blackstart.model.outages.operation import COLD_START, REBOOT, UPGRADE
 from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
 from blackstart.model.results.finding import Finding
@@ -48,7 +48,7 @@ def hosts_that_boot(
         nodes |= inventory.nodes.keys()
     elif occasion.fault == REBOOT:
         nodes.add(occasion.target)
-    guests = {*impact(Disruption((*nodes,)), inventory, facts).guests}
+    guests = {*impact(SimpleDisruptiveOperation((*nodes,)), inventory, facts).guests}
     if occasion.fault in ("guest-reboot", "guest-stop", "containers-lost"):
         guests.add(occasion.target)
     wanted = {*nodes, *guests, *occasion.copies}

@@ -155,7 +155,7 @@ def _describe_step(calculation: ForecastCalculation, name: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _CandidateChange:
+class _CandidateSpeedup:
     """A configuration change that might shorten an outage, before its gain is calculated.
 
     Its effect is given as new ``settings`` by guest, and as ``saved_s``, the seconds saved by boot
@@ -201,7 +201,7 @@ def _overlay_settings(settings: Settings, changed: Settings) -> Settings:
 
 
 def _evaluate_change(
-    calculation: ForecastCalculation, change: _CandidateChange, item: RecoveryForecast
+    calculation: ForecastCalculation, change: _CandidateSpeedup, item: RecoveryForecast
 ) -> SpeedupSuggestion | None:
     settings = _overlay_settings(calculation.sources.layout.guest_boot_settings, change.settings)
     after = calculation.compute_recovery_times("likely_s", settings, change.saved_s)
@@ -238,7 +238,7 @@ class _SpeedupAdvisor:
         self._graph, self._settings = self._layout.graph, self._layout.guest_boot_settings
         self._foreign: dict[str, frozenset[str]] = {}
 
-    def changes(self, subject: str) -> Iterator[_CandidateChange]:
+    def changes(self, subject: str) -> Iterator[_CandidateSpeedup]:
         path, walk = _wait_chain(self._calculation, subject), self._calculation.likely_times
         turns = [turn for part in path if (turn := walk[part].turn)]
         changes = [
@@ -296,7 +296,7 @@ class _SpeedupAdvisor:
     def _node_of(self, guest: str) -> str:
         return self._graph.by_id[f"start/{guest}"].host or ""
 
-    def _suggest_shorter_delay(self, guest: str) -> _CandidateChange | None:
+    def _suggest_shorter_delay(self, guest: str) -> _CandidateSpeedup | None:
         """Suggest shortening the ``up`` delay that follows a guest's start, if that is safe.
 
         The new delay still lets this guest and all earlier ones respond in a slow boot, because
@@ -334,7 +334,7 @@ class _SpeedupAdvisor:
             f"keep the delay if later guests have an undeclared dependency on {guest}",
         )
 
-    def _suggest_earlier_start(self, guest: str) -> _CandidateChange | None:
+    def _suggest_earlier_start(self, guest: str) -> _CandidateSpeedup | None:
         """Suggest moving a guest up in the start order, ahead of guests that nothing needs."""
         node = self._node_of(guest)
         order = self._layout.start_order(node, self._settings)
@@ -411,9 +411,9 @@ class _SpeedupAdvisor:
         text: str,
         caution: str,
         saved_s: Mapping[str, float] | None = None,
-    ) -> _CandidateChange:
+    ) -> _CandidateSpeedup:
         now = self._settings
-        return _CandidateChange(
+        return _CandidateSpeedup(
             kind=kind,
             host=self._node_of(next(iter(settings))),
             text=text,
@@ -430,7 +430,7 @@ class _SpeedupAdvisor:
 
     # -- the shutdown -----------------------------------------------------------------
 
-    def _suggest_shorter_timeouts(self, node: str) -> _CandidateChange | None:
+    def _suggest_shorter_timeouts(self, node: str) -> _CandidateSpeedup | None:
         """Suggest a shorter timeout for guests that were killed in the most recent shutdowns."""
         if hypervisor_of(self._inventory, node).api != "proxmox":
             return None
@@ -467,7 +467,7 @@ class _SpeedupAdvisor:
 
     # -- the boot of a node -----------------------------------------------------------
 
-    def _suggest_shorter_network_wait(self, node: str) -> _CandidateChange | None:
+    def _suggest_shorter_network_wait(self, node: str) -> _CandidateSpeedup | None:
         """Suggest that a node's wait-online unit wait for its address, not for all interfaces."""
         past = self._sources.boots.get(node)
         waits = [_wait_online_delay(boot) for boot in (past.typical_boots[-2:] if past else ())]
@@ -490,7 +490,7 @@ class _SpeedupAdvisor:
             "ExecStart=-/usr/bin/timeout 120 /bin/sh -c "
             f'"until ip -o address show up to {address} | grep -q .; do sleep 1; done"',
         )
-        return _CandidateChange(
+        return _CandidateSpeedup(
             kind="slow-unit",
             host=node,
             text=f"make {unit} on {node} wait only for {address}; the unit now delays the guests "

@@ -18,7 +18,7 @@ from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.predict.forecast.drill_times import AdjustedDrillTimes
 from blackstart.predict.forecast.intervals import (
     DurationSample,
-    LogVariance,
+    LogDurationVariance,
     ordered_interval,
     pool_spread,
     prediction_interval,
@@ -49,9 +49,9 @@ from blackstart.predict.forecast.timing import (
     BootGraphIndex,
 )
 
-RETURNS = LogVariance(variance=0.1**2, uncertainty=1.4, offset_s=5.0)
-DEPARTURES = LogVariance(variance=0.2**2, uncertainty=0.7, offset_s=5.0)
-OWN_TIMES = LogVariance(variance=0.12**2, uncertainty=0.7, offset_s=2.0)
+RETURNS = LogDurationVariance(variance=0.1**2, uncertainty=1.4, offset_s=5.0)
+DEPARTURES = LogDurationVariance(variance=0.2**2, uncertainty=0.7, offset_s=5.0)
+OWN_TIMES = LogDurationVariance(variance=0.12**2, uncertainty=0.7, offset_s=2.0)
 """The prior spreads of total recovery times, of the times of going down, and of single steps."""
 RELATED = 0.8
 """The assumed correlation between the spread of past boots and that of a node's recovery, and
@@ -114,7 +114,7 @@ class RecoveryTimeVariation(NamedTuple):
     which older drills of other operations do not reflect.
     """
 
-    spread: LogVariance
+    spread: LogDurationVariance
     newest: int
     shift: float
 
@@ -229,7 +229,7 @@ class ForecastInputs:
         priors[True] = self._prior_with_past_boots(priors[True])
         return {it: _compute_variation(series[it], priors[it]) for it in series}
 
-    def _prior_with_past_boots(self, prior: LogVariance) -> LogVariance:
+    def _prior_with_past_boots(self, prior: LogDurationVariance) -> LogDurationVariance:
         """Refine a prior spread with how much the nodes' past boot times vary.
 
         A boot is timed until the node responds. Its official end is not used, because that waits
@@ -248,7 +248,7 @@ class ForecastInputs:
         return related if related.variance <= prior.variance else pool_spread(boots, prior, MIXED)
 
     @cached_property
-    def shutdown_time_spread(self) -> LogVariance:
+    def shutdown_time_spread(self) -> LogDurationVariance:
         """Return the spread of the times at which subjects go down during a shutdown."""
         series = (
             [it.gone[subject] for it in replays if subject in it.gone]
@@ -299,7 +299,7 @@ class ForecastInputs:
         return drilled
 
     @cached_property
-    def _drilled_spread(self) -> LogVariance:
+    def _drilled_spread(self) -> LogDurationVariance:
         series = (
             [DurationSample(it.own[part].seconds, it.event) for it in replays if part in it.own]
             for replays in self.adjusted_past_drills.values()
@@ -308,7 +308,7 @@ class ForecastInputs:
         return pool_spread(series, OWN_TIMES)
 
     @cached_property
-    def _journal_spread(self) -> LogVariance:
+    def _journal_spread(self) -> LogDurationVariance:
         return pool_spread(
             (logged.samples for logged in self.journal_durations.values()), OWN_TIMES
         )
@@ -498,7 +498,7 @@ def recovery_samples(replays: Sequence[AdjustedDrillTimes], subject: str) -> lis
 
 
 def _compute_variation(
-    series: Sequence[Sequence[DurationSample]], prior: LogVariance
+    series: Sequence[Sequence[DurationSample]], prior: LogDurationVariance
 ) -> RecoveryTimeVariation:
     spread, repeated = pool_spread(series, prior), [it for it in series if len(it) > 1]
     newest = max((it[-1].event for it in repeated), default=0)

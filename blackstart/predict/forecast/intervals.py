@@ -45,7 +45,7 @@ class DurationSample(NamedTuple):
     resolution_s: float = 0.0
 
 
-class LogVariance(NamedTuple):
+class LogDurationVariance(NamedTuple):
     """How much durations scatter: the ``variance`` of their logarithms.
 
     ``uncertainty`` says how well that is known. It is the variance of the log of the standard
@@ -92,7 +92,7 @@ class RunningLogMean:
         """Return how much the uncertainty of the mean multiplies a prediction's variance."""
         return 1 + self.squared_weights / self.weights**2
 
-    def add(self, sample: DurationSample, spread: LogVariance) -> None:
+    def add(self, sample: DurationSample, spread: LogDurationVariance) -> None:
         """Update the mean with the next sample.
 
         A single outlier is held back. A second one in the same direction means that the duration
@@ -114,11 +114,11 @@ class RunningLogMean:
             self.mean += error / self.weights
 
 
-def _log_duration(seconds: float, spread: LogVariance) -> float:
+def _log_duration(seconds: float, spread: LogDurationVariance) -> float:
     return log(max(seconds, 0.0) + spread.offset_s)
 
 
-def _resolution_variance(sample: DurationSample, spread: LogVariance) -> float:
+def _resolution_variance(sample: DurationSample, spread: LogDurationVariance) -> float:
     """Return the variance that the probes' sampling interval adds to a measured log duration.
 
     The true time is taken to be uniformly distributed between two consecutive probes.
@@ -126,7 +126,7 @@ def _resolution_variance(sample: DurationSample, spread: LogVariance) -> float:
     return (sample.resolution_s / (max(sample.seconds, 0.0) + spread.offset_s)) ** 2 / 12
 
 
-def running_mean(samples: Sequence[DurationSample], spread: LogVariance) -> RunningLogMean:
+def running_mean(samples: Sequence[DurationSample], spread: LogDurationVariance) -> RunningLogMean:
     """Return the running mean of a non-empty series of samples, given oldest first."""
     level = RunningLogMean(_log_duration(samples[0].seconds, spread), samples[0])
     for sample in samples[1:]:
@@ -135,9 +135,9 @@ def running_mean(samples: Sequence[DurationSample], spread: LogVariance) -> Runn
 
 
 def pool_spread(
-    series: Iterable[Sequence[DurationSample]], prior: LogVariance, likeness: float = 1.0
-) -> LogVariance:
-    """Estimate one common ``LogVariance`` from several series of durations.
+    series: Iterable[Sequence[DurationSample]], prior: LogDurationVariance, likeness: float = 1.0
+) -> LogDurationVariance:
+    """Estimate one common ``LogDurationVariance`` from several series of durations.
 
     Durations from the same drill or boot tend to be late together, so each such event counts only
     once. The estimate starts narrow and is iterated, because an outlier could otherwise widen the
@@ -149,7 +149,7 @@ def pool_spread(
     repeated = [samples for samples in series if len(samples) > 1]
     if not repeated:
         return prior
-    spread = LogVariance(exp(2 * DEVIATIONS[0]), 0.0, prior.offset_s)
+    spread = LogDurationVariance(exp(2 * DEVIATIONS[0]), 0.0, prior.offset_s)
     for _ in range(ROUNDS):
         errors: dict[int, list[PredictionResidual]] = {}
         for samples in repeated:
@@ -158,7 +158,7 @@ def pool_spread(
         spread = _posterior_spread(
             prior, [_weighted_mean_error(errors[event], spread) for event in sorted(errors)]
         )
-    return LogVariance(
+    return LogDurationVariance(
         prior.variance * (spread.variance / prior.variance) ** likeness,
         likeness**2 * spread.uncertainty + (1 - likeness**2) * prior.uncertainty,
         prior.offset_s,
@@ -166,15 +166,17 @@ def pool_spread(
 
 
 def _weighted_mean_error(
-    errors: Sequence[PredictionResidual], spread: LogVariance
+    errors: Sequence[PredictionResidual], spread: LogDurationVariance
 ) -> PredictionResidual:
     """Average prediction errors, giving less weight to those that were measured coarsely."""
     weights = [(spread.variance + it.blur) ** -2 for it in errors]
     return PredictionResidual(*(fmean(column, weights) for column in zip(*errors, strict=True)))
 
 
-def _posterior_spread(prior: LogVariance, errors: Sequence[PredictionResidual]) -> LogVariance:
-    """Update a prior ``LogVariance`` with observed prediction errors, using Bayes' rule.
+def _posterior_spread(
+    prior: LogDurationVariance, errors: Sequence[PredictionResidual]
+) -> LogDurationVariance:
+    """Update a prior ``LogDurationVariance`` with observed prediction errors, using Bayes' rule.
 
     The errors are modelled as t-distributed, on the grid of log standard deviations ``DEVIATIONS``.
     """
@@ -190,10 +192,10 @@ def _posterior_spread(prior: LogVariance, errors: Sequence[PredictionResidual]) 
     weights = [exp(fit - best) for fit in fits]
     mean = fmean(DEVIATIONS, weights)
     uncertainty = fmean([(it - mean) ** 2 for it in DEVIATIONS], weights)
-    return LogVariance(exp(2 * mean), uncertainty, prior.offset_s)
+    return LogDurationVariance(exp(2 * mean), uncertainty, prior.offset_s)
 
 
-def _series_variance(level: RunningLogMean, spread: LogVariance) -> float:
+def _series_variance(level: RunningLogMean, spread: LogDurationVariance) -> float:
     """Return the variance for one series: a blend of the site-wide variance and its own errors."""
     total, weight = spread.variance * POOL_WEIGHT, POOL_WEIGHT
     for squared, blur in level.errors.values():
@@ -204,7 +206,7 @@ def _series_variance(level: RunningLogMean, spread: LogVariance) -> float:
 
 def prediction_interval(
     level: RunningLogMean,
-    spread: LogVariance,
+    spread: LogDurationVariance,
     *,
     doubt: float = 0.0,
     widen: float = 1.0,

@@ -212,7 +212,7 @@ class ForecastOutcome(StrEnum):
     NO_FORECAST = "no forecast"
 
 
-class ScoredRecovery(Record):
+class ScoredRecoveryForecast(Record):
     """One subject's measured recovery time, compared with its forecast.
 
     ``back_s`` is measured from the same moment as the forecast, and is ``None`` if the subject did
@@ -230,9 +230,9 @@ class ScoredRecovery(Record):
 class ForecastScore(Record):
     """The accuracy of one drill's forecast."""
 
-    returns: tuple[ScoredRecovery, ...]
+    returns: tuple[ScoredRecoveryForecast, ...]
 
-    def with_outcomes(self, *outcomes: ForecastOutcome) -> tuple[ScoredRecovery, ...]:
+    def with_outcomes(self, *outcomes: ForecastOutcome) -> tuple[ScoredRecoveryForecast, ...]:
         """Return the scored recoveries with any of these outcomes."""
         return tuple(item for item in self.returns if item.outcome in outcomes)
 
@@ -242,7 +242,7 @@ class ForecastScore(Record):
         return len(self.with_outcomes(ForecastOutcome.WITHIN))
 
     @property
-    def misses(self) -> tuple[ScoredRecovery, ...]:
+    def misses(self) -> tuple[ScoredRecoveryForecast, ...]:
         """Return the recoveries that were outside their interval."""
         return self.with_outcomes(ForecastOutcome.EARLY, ForecastOutcome.LATE)
 
@@ -277,7 +277,7 @@ class ForecastScore(Record):
         return f"{text} ({rest})" if rest else text
 
 
-class Calibration(Record):
+class ForecastCalibration(Record):
     """How accurate the forecasts were over several drills.
 
     - ``width``: the median of the interval widths, each divided by its outage.

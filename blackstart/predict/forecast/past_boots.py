@@ -122,7 +122,7 @@ class PastBoots(Record):
         )
 
 
-class GuestBoot(NamedTuple):
+class GuestBootTiming(NamedTuple):
     """A guest's boot that began ``after_s`` seconds into a boot of its host."""
 
     host: BootTimings
@@ -130,7 +130,7 @@ class GuestBoot(NamedTuple):
     after_s: float
 
 
-def boots_with_host(host: PastBoots, name: str, guest: PastBoots) -> Iterator[GuestBoot]:
+def boots_with_host(host: PastBoots, name: str, guest: PastBoots) -> Iterator[GuestBootTiming]:
     """Yield the boots of the guest ``name`` that happened as its host booted, oldest first.
 
     Boots are matched by wall-clock time, because nothing else is shared: a container has its own
@@ -148,5 +148,5 @@ def boots_with_host(host: PastBoots, name: str, guest: PastBoots) -> Iterator[Gu
         last_s = min([last_s, *(it for it in others_s if it > 0)])
         for own in guest.boots:
             if first_s <= (after_s := own.began_at - boot.began_at) <= last_s:
-                yield GuestBoot(boot, own, max(after_s, started.begun_s if started else 0.0))
+                yield GuestBootTiming(boot, own, max(after_s, started.begun_s if started else 0.0))
                 break

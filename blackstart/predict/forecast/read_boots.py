@@ -20,8 +20,8 @@ from blackstart.drivers.sections import (
     HIDDEN,
     LOGIN_S,
     NO_RIGHT,
-    SectionOutput,
-    ShellFile,
+    ScriptSectionOutput,
+    ShellScriptFile,
     max_duration_s,
     only_if_path_exists,
     run,
@@ -82,7 +82,7 @@ def _message_id_matches(*ids: str) -> str:
     return " ".join(f"MESSAGE_ID={it}" for it in ids)
 
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _BOOTS = _SH(
     "boots",
     STARTS=_message_id_matches(STARTING, STARTED),
@@ -156,7 +156,9 @@ def _read_host_boots(runner: CommandRunner, inventory: Inventory, host: str) -> 
         )
 
 
-def read_past_boots(answers: Mapping[str, SectionOutput], names: Mapping[str, str]) -> PastBoots:
+def read_past_boots(
+    answers: Mapping[str, ScriptSectionOutput], names: Mapping[str, str]
+) -> PastBoots:
     """Parse the output of ``SECTIONS``; ``names`` maps guest ids to inventory names.
 
     Raises ``ValueError`` or ``LookupError``.

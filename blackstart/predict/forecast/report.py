@@ -13,7 +13,7 @@ from blackstart.predict.forecast.model import (
     ForecastOutcome,
     ForecastScore,
     RecoveryForecast,
-    ScoredRecovery,
+    ScoredRecoveryForecast,
     SpeedupSuggestion,
 )
 
@@ -265,7 +265,7 @@ def format_score(score: ForecastScore) -> str:
     return f"{score}: {join_first(misses, FEW)}" if misses else str(score)
 
 
-def _format_miss(item: ScoredRecovery) -> str:
+def _format_miss(item: ScoredRecoveryForecast) -> str:
     if item.back_s is None:
         return f"{item.subject} did not recover (forecast: {item.expected})"
     word = "early" if item.outcome is ForecastOutcome.EARLY else "late"

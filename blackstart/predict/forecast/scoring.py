@@ -8,14 +8,14 @@ from statistics import median
 
 from blackstart.predict.forecast.model import (
     COVERAGE,
-    Calibration,
     Forecast,
+    ForecastCalibration,
     ForecastOutcome,
     ForecastScore,
     MeasuredOutage,
     MeasuredOutages,
     RecoveryForecast,
-    ScoredRecovery,
+    ScoredRecoveryForecast,
 )
 
 RECENT = 20
@@ -35,14 +35,14 @@ def score(forecast: Forecast, measured: MeasuredOutages) -> ForecastScore:
     scored = [_score_subject(item, measured) for item in forecast.returns]
     expected = {item.subject for item in forecast.returns}
     scored += [
-        ScoredRecovery(subject=name, outcome=ForecastOutcome.NO_FORECAST)
+        ScoredRecoveryForecast(subject=name, outcome=ForecastOutcome.NO_FORECAST)
         for name in measured.seen
         if name not in expected
     ]
     return ForecastScore(returns=tuple(scored))
 
 
-def _score_subject(expected: RecoveryForecast, measured: MeasuredOutages) -> ScoredRecovery:
+def _score_subject(expected: RecoveryForecast, measured: MeasuredOutages) -> ScoredRecoveryForecast:
     seen = measured.seen.get(expected.subject)
     origin_s = 0.0 if expected.counted_from == "start" else measured.held_s
     outcome = _compare_with_interval(expected, seen, origin_s)
@@ -52,7 +52,7 @@ def _score_subject(expected: RecoveryForecast, measured: MeasuredOutages) -> Sco
         away_s = seen.upper_s - max(seen.gone_s, origin_s)
         if expected.back is not None and outcome not in _UNSCORED and away_s > 0:
             width = round(expected.back.width_s / away_s, 3)
-    return ScoredRecovery(
+    return ScoredRecoveryForecast(
         subject=expected.subject,
         outcome=outcome,
         basis=expected.basis,
@@ -81,7 +81,7 @@ def _compare_with_interval(
     return ForecastOutcome.LATE if seen.recovery_midpoint_s > last_s else ForecastOutcome.WITHIN
 
 
-def summarise_accuracy(scores: Iterable[ForecastScore]) -> Calibration:
+def summarise_accuracy(scores: Iterable[ForecastScore]) -> ForecastCalibration:
     """Summarise the accuracy of forecasts over several drills, given oldest first.
 
     This includes a test of whether the last 20 drills missed their intervals too often. Misses
@@ -95,7 +95,7 @@ def summarise_accuracy(scores: Iterable[ForecastScore]) -> Calibration:
     whole, fraction = divmod(sum(shares), 1.0)
     fewer, more = (_binomial_tail(int(whole) + extra, len(shares)) for extra in (0, 1))
     chance = fewer + fraction * (more - fewer)
-    return Calibration(
+    return ForecastCalibration(
         drills=len(counted),
         hits=sum(item.hit_count for item in counted),
         counted=sum(item.scored_count for item in counted),

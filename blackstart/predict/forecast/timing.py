@@ -22,7 +22,7 @@ from blackstart.model.outages.boot_graph import (
     BootGraphPartKind,
     StartabilitySolver,
 )
-from blackstart.model.outages.impact import Disruption, impact
+from blackstart.model.outages.impact import SimpleDisruptiveOperation, impact
 from blackstart.model.outages.operation import COLD_START, REBOOT
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
@@ -191,7 +191,7 @@ class AffectedComponents:
         parts: list[BootComponent] = []
         if occasion.fault in BOOTS_NODES:
             named = layout.inventory.nodes if occasion.fault == COLD_START else (occasion.target,)
-            booting = Disruption(occasion.nodes_down or (*named,))
+            booting = SimpleDisruptiveOperation(occasion.nodes_down or (*named,))
             self.nodes = dict.fromkeys(impact(booting, layout.inventory, layout.facts).nodes)
             parts = [part for node in self.nodes for part in layout.on_host.get(node, ())]
             if occasion.fault == REBOOT:

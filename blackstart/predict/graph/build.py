@@ -9,7 +9,7 @@ from blackstart.model.outages.boot_graph import BootComponent, BootGraph, BootGr
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import Service
 from blackstart.model.values.ip_addresses import endpoint_parts
-from blackstart.predict.graph.builder import BootGraphInputs, GraphBuilder, part_id
+from blackstart.predict.graph.builder import BootGraphBuilder, BootGraphInputs, part_id
 from blackstart.predict.graph.guests import add_guests, dhcp_servers
 from blackstart.predict.graph.hosts import add_hosts, find_machine_at
 from blackstart.predict.graph.observed import ObservedServices, add_observed_services
@@ -17,7 +17,7 @@ from blackstart.predict.graph.observed import ObservedServices, add_observed_ser
 # --- Services: DNS, DHCP, Compose projects and declared services.
 
 
-def add_services(builder: GraphBuilder) -> None:
+def add_services(builder: BootGraphBuilder) -> None:
     """Add every declared DNS server, DHCP server, Compose project and service to the graph."""
     inventory = builder.given.inventory
     for name, server in (inventory.dns.servers if inventory.dns else {}).items():
@@ -62,7 +62,7 @@ class _ServicePlacement:
 
 
 def _find_placement(
-    builder: GraphBuilder, key: str, guest: str | None, address: str
+    builder: BootGraphBuilder, key: str, guest: str | None, address: str
 ) -> _ServicePlacement:
     """Return the guest or node named in an inventory entry, or else the machine at ``address``."""
     if guest in builder.given.inventory.nodes:
@@ -76,7 +76,7 @@ def _find_placement(
 
 
 def _add_service(
-    builder: GraphBuilder, kind: BootGraphPartKind, name: str, placement: _ServicePlacement
+    builder: BootGraphBuilder, kind: BootGraphPartKind, name: str, placement: _ServicePlacement
 ) -> None:
     on, _, carrier = placement.part.partition("/")
     host, guest = None, None
@@ -90,7 +90,7 @@ def _add_service(
     builder.add_dependency(part, placement.part, "runs on it", *placement.evidence)
 
 
-def _node_evidence(builder: GraphBuilder, guest: str) -> tuple[str, ...]:
+def _node_evidence(builder: BootGraphBuilder, guest: str) -> tuple[str, ...]:
     """Return the evidence for which node a guest is on."""
     facts = builder.given.facts.guests.get(guest)
     if facts is not None and facts.node.value is not None:
@@ -98,7 +98,7 @@ def _node_evidence(builder: GraphBuilder, guest: str) -> tuple[str, ...]:
     return (f"inventory: guests.{guest}.node {builder.given.inventory.guests[guest].node}",)
 
 
-def node_of(builder: GraphBuilder, guest: str) -> str:
+def node_of(builder: BootGraphBuilder, guest: str) -> str:
     """Return the guest's current node, or its declared node if that is unknown."""
     facts = builder.given.facts.guests.get(guest)
     seen = facts.node.value if facts else None
@@ -113,7 +113,7 @@ def boot_graph(given: BootGraphInputs, observed: ObservedServices | None = None)
 
     This is a pure function. Anything that could not be read is listed in ``unknown``.
     """
-    builder = GraphBuilder(given)
+    builder = BootGraphBuilder(given)
     add_hosts(builder)
     add_guests(builder)
     add_services(builder)

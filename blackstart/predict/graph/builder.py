@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from blackstart.model.hosts.boot import FstabLine, HostBootFacts
-from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, StorageDefinition
-from blackstart.model.network.address_map import AddressEvidence, address_map
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, ProxmoxStorageConfig
+from blackstart.model.network.address_map import AddressEvidenceKind, address_map
 from blackstart.model.outages.boot_graph import (
     BootComponent,
     BootDependency,
@@ -18,9 +18,9 @@ from blackstart.model.outages.boot_graph import (
     UnknownBootFact,
 )
 from blackstart.model.outages.subjects import mounts_to_probe
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import MemberHealth
+from blackstart.model.snapshots.cluster import ClusterMemberHealth
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.precondition_facts import HaManagerState
 from blackstart.model.values.ip_addresses import canonical_address
@@ -54,7 +54,7 @@ class BootGraphInputs:
     facts: SiteFacts
     fstab: Mapping[str, Observed[tuple[FstabLine, ...]]]
     names: Mapping[str, HostNameResolution]
-    stores: Observed[tuple[StorageDefinition, ...]]
+    stores: Observed[tuple[ProxmoxStorageConfig, ...]]
     high_availability: Observed[HaManagerState] | None = None
 
 
@@ -65,7 +65,7 @@ def boot_inputs(
     proxmox: ProxmoxFacts | None,
 ) -> BootGraphInputs:
     """Select the boot graph's inputs from the facts of a site."""
-    unasked: Observed[tuple[StorageDefinition, ...]] = Observed(
+    unasked: Observed[tuple[ProxmoxStorageConfig, ...]] = Observed(
         source="api GET storage", error=NOT_READ
     )
     ha = proxmox.high_availability if proxmox is not None else None
@@ -102,7 +102,7 @@ def part_id(kind: BootGraphPartKind, name: str) -> str:
 
 
 @dataclass
-class GraphBuilder:
+class BootGraphBuilder:
     """Collects the parts, links and unknowns of a boot graph, ignoring duplicates."""
 
     given: BootGraphInputs
@@ -131,7 +131,7 @@ class GraphBuilder:
         )
 
     def record_unknown(
-        self, part: str, what: str, source: str, because: Cause | None = None
+        self, part: str, what: str, source: str, because: FindingRootCause | None = None
     ) -> None:
         """Record that a fact about a part could not be read."""
         self._unknown.append(UnknownBootFact(part=part, what=what, source=source, because=because))
@@ -158,7 +158,10 @@ class GraphBuilder:
         if name not in inventory.nodes and name not in inventory.guests:
             return self.add_external_machine(address), None
         kind = BootGraphPartKind.NODE if name in inventory.nodes else BootGraphPartKind.GUEST
-        if machines.source_of(address) in (AddressEvidence.REPORTED, AddressEvidence.NEIGHBOUR):
+        if machines.source_of(address) in (
+            AddressEvidenceKind.REPORTED,
+            AddressEvidenceKind.NEIGHBOUR,
+        ):
             return part_id(kind, name), f"{name} was seen at {address}"
         return part_id(kind, name), f"inventory: {kind}s.{name}.address {address}"
 
@@ -198,7 +201,7 @@ class GraphBuilder:
             return None
         if (cluster := k3s_cluster(self.given.inventory, self.given.facts)) is None:
             return propagate_unknown(k3s.nodes)
-        if any(member.health is MemberHealth.UNKNOWN for member in cluster.members):
+        if any(member.health is ClusterMemberHealth.UNKNOWN for member in cluster.members):
             return None
         names = tuple(member.name for member in cluster.members if member.name in k3s.servers)
         return Observed(source=k3s.nodes.source, value=names)

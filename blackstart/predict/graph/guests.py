@@ -10,7 +10,7 @@ from itertools import pairwise
 from blackstart.model.hypervisors.guest_ids import GuestIdentity, guest_id_and_tool, hypervisor_of
 from blackstart.model.hypervisors.guest_volumes import volumes_opened_at_start
 from blackstart.model.hypervisors.hypervisor import StartOrderPosition
-from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig
 from blackstart.model.outages.boot_graph import (
     BootComponent,
     BootDependency,
@@ -20,14 +20,14 @@ from blackstart.model.outages.boot_graph import (
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import Guest
 from blackstart.model.snapshots.precondition_facts import HaManagedGuest
-from blackstart.predict.graph.builder import NOT_READ, GraphBuilder, part_id
+from blackstart.predict.graph.builder import NOT_READ, BootGraphBuilder, part_id
 from blackstart.predict.graph.hosts import add_mount_holding, add_server_dependency
 
 # --- Storage that guests need, and what that storage needs.
 
 
 def add_volume_dependencies(
-    builder: GraphBuilder, start: str, node: str, config: Mapping[str, str], source: str
+    builder: BootGraphBuilder, start: str, node: str, config: Mapping[str, str], source: str
 ) -> None:
     """Make a guest's start depend on the storage of its volumes and on its bind mounts."""
     for item in volumes_opened_at_start(config):
@@ -41,7 +41,7 @@ def add_volume_dependencies(
             builder.add_dependency(start, mount, f"has its volume {item.key} on it", evidence_line)
 
 
-def _add_storage(builder: GraphBuilder, node: str, name: str, evidence_line: str) -> str:
+def _add_storage(builder: BootGraphBuilder, node: str, name: str, evidence_line: str) -> str:
     store = part_id(BootGraphPartKind.STORE, f"{name} on {node}")
     if builder.has_part(store):
         return store
@@ -65,7 +65,7 @@ def _add_storage(builder: GraphBuilder, node: str, name: str, evidence_line: str
 
 
 def _add_storage_backing(
-    builder: GraphBuilder, store: str, node: str, found: StorageDefinition
+    builder: BootGraphBuilder, store: str, node: str, found: ProxmoxStorageConfig
 ) -> None:
     """Add a storage's dependency: its server if it is remote, else the mount that holds it."""
     evidence_line = f"{builder.given.stores.source}: {found.kind} {found.name}"
@@ -85,7 +85,7 @@ def _add_storage_backing(
 _ADDRESS_KEY = re.compile(r"^(ipconfig|net)\d+$")
 
 
-def add_guests(builder: GraphBuilder) -> None:
+def add_guests(builder: BootGraphBuilder) -> None:
     """Add every guest that is declared as running, on its current node."""
     turns: dict[str, dict[str, StartOrderPosition]] = {}
     for name, guest in builder.given.inventory.guests.items():
@@ -99,7 +99,7 @@ def add_guests(builder: GraphBuilder) -> None:
 
 
 def _add_guest(
-    builder: GraphBuilder, name: str, guest: Guest
+    builder: BootGraphBuilder, name: str, guest: Guest
 ) -> tuple[str, StartOrderPosition | None]:
     facts = builder.given.facts.guests.get(name)
     node = (facts.node.value if facts else None) or guest.node
@@ -158,7 +158,7 @@ def _add_guest(
 
 
 def _ha_status(
-    builder: GraphBuilder, start: str, own: GuestIdentity
+    builder: BootGraphBuilder, start: str, own: GuestIdentity
 ) -> tuple[HaManagedGuest | None, bool]:
     """Return a guest's high availability entry, and whether the start order applies to it.
 
@@ -179,7 +179,7 @@ def _ha_status(
     return found, found is None
 
 
-def _link_start_order(builder: GraphBuilder, turns: Mapping[str, StartOrderPosition]) -> None:
+def _link_start_order(builder: BootGraphBuilder, turns: Mapping[str, StartOrderPosition]) -> None:
     """Link the guests of a node in start order; each follows even if the previous one failed."""
     for one, other in pairwise(sorted(turns, key=lambda name: turns[name].place)):
         builder.add_link(
@@ -194,7 +194,7 @@ def _link_start_order(builder: GraphBuilder, turns: Mapping[str, StartOrderPosit
         )
 
 
-def _add_dhcp_leases(builder: GraphBuilder) -> None:
+def _add_dhcp_leases(builder: BootGraphBuilder) -> None:
     """Make guests that use DHCP depend on any one of the declared DHCP servers."""
     inventory = builder.given.inventory
     lease = part_id(BootGraphPartKind.LEASE, inventory.site)
@@ -219,7 +219,7 @@ def _add_dhcp_leases(builder: GraphBuilder) -> None:
             builder.add_dependency(lease, server, "comes from this DHCP server", evidence)
 
 
-def dhcp_servers(builder: GraphBuilder) -> dict[str, str]:
+def dhcp_servers(builder: BootGraphBuilder) -> dict[str, str]:
     """Return the part id of each declared DHCP server, with its inventory key."""
     inventory = builder.given.inventory
     found = {subject("dhcp", name): f"inventory: dhcp.{name}" for name in inventory.dhcp}

@@ -20,7 +20,7 @@ from blackstart.model.outages.subjects import mounts_to_probe, subject
 from blackstart.model.site.inventory import Inventory, NfsMount
 from blackstart.model.site.without_ssh import is_nas_without_login
 from blackstart.observe.clusters.kinds.proxmox import cluster_from_api
-from blackstart.predict.graph.builder import NOT_READ, GraphBuilder, part_id
+from blackstart.predict.graph.builder import NOT_READ, BootGraphBuilder, part_id
 from blackstart.predict.graph.spec import (
     format_fstab_entry,
     is_mounted_at_boot,
@@ -34,7 +34,7 @@ RESOLVERS = "/etc/resolv.conf"
 
 
 @dataclass(frozen=True, slots=True)
-class ResolverComponent:
+class DnsBootComponent:
     """A DNS server that may resolve a name: its part id and the evidence."""
 
     part: str
@@ -42,7 +42,7 @@ class ResolverComponent:
 
 
 def add_server_dependency(
-    builder: GraphBuilder, host: str, asker: str, server: str, *evidence: str
+    builder: BootGraphBuilder, host: str, asker: str, server: str, *evidence: str
 ) -> None:
     """Make the part ``asker`` depend on the machine ``server``, and on DNS if that is a name.
 
@@ -63,7 +63,7 @@ def full_name(inventory: Inventory, name: str) -> str:
     return name if "." in name else f"{name}.{inventory.domain}"
 
 
-def find_machine_at(builder: GraphBuilder, server: str) -> tuple[str, str | None]:
+def find_machine_at(builder: BootGraphBuilder, server: str) -> tuple[str, str | None]:
     """Return the part id of the node or guest at an address or name, and the evidence.
 
     A name is looked up in the inventory, then in the DNS answers. An undeclared machine becomes an
@@ -87,7 +87,7 @@ def find_machine_at(builder: GraphBuilder, server: str) -> tuple[str, str | None
     return builder.add_external_machine(server), None
 
 
-def _hosts_file_entry(builder: GraphBuilder, host: str, server: str) -> str | None:
+def _hosts_file_entry(builder: BootGraphBuilder, host: str, server: str) -> str | None:
     """Return the file and line of the host's /etc/hosts entry for a name, if it has one."""
     names = builder.given.names.get(host)
     table = (names.table.value if names else None) or {}
@@ -95,7 +95,7 @@ def _hosts_file_entry(builder: GraphBuilder, host: str, server: str) -> str | No
     return table.get(server.rstrip(".").lower()) or table.get(fqdn)
 
 
-def _add_name_lookup(builder: GraphBuilder, host: str, fqdn: str) -> str:
+def _add_name_lookup(builder: BootGraphBuilder, host: str, fqdn: str) -> str:
     """Add the part for resolving a name on one host, with its DNS servers; return its id."""
     name = part_id(BootGraphPartKind.NAME, f"{fqdn} for {host}")
     if builder.has_part(name):
@@ -109,8 +109,8 @@ def _add_name_lookup(builder: GraphBuilder, host: str, fqdn: str) -> str:
 
 
 def _resolvers_for_name(
-    builder: GraphBuilder, host: str, fqdn: str, name: str
-) -> Iterator[ResolverComponent]:
+    builder: BootGraphBuilder, host: str, fqdn: str, name: str
+) -> Iterator[DnsBootComponent]:
     """Yield the DNS servers through which a host can resolve a name.
 
     If the host's resolver configuration is unknown, the declared DNS servers are assumed.
@@ -140,10 +140,10 @@ def _resolvers_for_name(
         if not known and not _is_declared_resolver(given.inventory, resolver):
             what = f"{resolver} is not a declared DNS server, so it was not queried for {fqdn}"
             builder.record_unknown(name, what, own.source)
-            yield ResolverComponent(_undeclared_resolver(builder, host, resolver), (cited,))
+            yield DnsBootComponent(_undeclared_resolver(builder, host, resolver), (cited,))
 
 
-def _undeclared_resolver(builder: GraphBuilder, host: str, address: str) -> str:
+def _undeclared_resolver(builder: BootGraphBuilder, host: str, address: str) -> str:
     """Return the part of the machine behind a resolver. A host does not wait for itself."""
     if address_map(builder.given.inventory).machine_at(address) == host:
         return builder.add_external_machine(address)
@@ -151,8 +151,8 @@ def _undeclared_resolver(builder: GraphBuilder, host: str, address: str) -> str:
 
 
 def _declared_resolvers(
-    builder: GraphBuilder, fqdn: str, address: str | None, *evidence: str
-) -> Iterator[ResolverComponent]:
+    builder: BootGraphBuilder, fqdn: str, address: str | None, *evidence: str
+) -> Iterator[DnsBootComponent]:
     """Yield the declared DNS servers, optionally at ``address``, that may know the name."""
     dns = builder.given.inventory.dns
     for server, declared in (dns.servers if dns else {}).items():
@@ -162,7 +162,7 @@ def _declared_resolvers(
         if answer is not None and answer.known and not answer.value:
             continue  # the server was queried and does not know the name
         cited = f"{answer.source}: {', '.join(answer.value)}" if answer and answer.value else None
-        yield ResolverComponent(
+        yield DnsBootComponent(
             part_id(BootGraphPartKind.DNS, server),
             (*evidence, cited or f"inventory: dns.servers.{server}"),
         )
@@ -186,7 +186,7 @@ def _is_stub_resolver(address: str) -> bool:
 FSTAB = "/etc/fstab"
 
 
-def add_hosts(builder: GraphBuilder) -> None:
+def add_hosts(builder: BootGraphBuilder) -> None:
     """Add the power supply, every node, its boot, and its network mounts."""
     site = builder.given.inventory.site
     power = builder.add_part(
@@ -215,14 +215,14 @@ def add_hosts(builder: GraphBuilder) -> None:
     _add_quorum(builder)
 
 
-def add_mount_holding(builder: GraphBuilder, host: str, path: str) -> str | None:
+def add_mount_holding(builder: BootGraphBuilder, host: str, path: str) -> str | None:
     """Add the fstab mount that holds a path and return its id; ``None`` for the root."""
     entries = {line.path: line for line in fstab_of(builder, host)}
     top = mount_point_holding(path, list(entries))
     return None if top is None else _add_mount(builder, host, entries[top], entries)
 
 
-def fstab_of(builder: GraphBuilder, host: str) -> tuple[FstabLine, ...]:
+def fstab_of(builder: BootGraphBuilder, host: str) -> tuple[FstabLine, ...]:
     """Return the host's fstab entries that are mounted at boot; record an unknown if unreadable.
 
     A NAS without a login is assumed to need nothing from this site to boot.
@@ -243,7 +243,7 @@ def fstab_of(builder: GraphBuilder, host: str) -> tuple[FstabLine, ...]:
     return tuple(line for line in read.value if is_mounted_at_boot(line))
 
 
-def _add_network_mounts(builder: GraphBuilder, host: str) -> None:
+def _add_network_mounts(builder: BootGraphBuilder, host: str) -> None:
     """Add a host's network mounts and bind mounts of them; local mounts are added on demand."""
     entries = {line.path: line for line in fstab_of(builder, host)}
     for line in entries.values():
@@ -252,7 +252,7 @@ def _add_network_mounts(builder: GraphBuilder, host: str) -> None:
 
 
 def _add_mount(
-    builder: GraphBuilder, host: str, line: FstabLine, entries: dict[str, FstabLine]
+    builder: BootGraphBuilder, host: str, line: FstabLine, entries: dict[str, FstabLine]
 ) -> str:
     mount = mount_id(builder, host, line.path)
     if builder.has_part(mount):
@@ -278,7 +278,7 @@ def _add_mount(
 
 
 def _link_boot_to_mount(
-    builder: GraphBuilder, host: str, mount: str, line: FstabLine, cited: str
+    builder: BootGraphBuilder, host: str, mount: str, line: FstabLine, cited: str
 ) -> None:
     boot = part_id(BootGraphPartKind.BOOT, host)
     if not builder.has_part(boot):
@@ -292,7 +292,7 @@ def _link_boot_to_mount(
         )
 
 
-def mount_id(builder: GraphBuilder, host: str, path: str) -> str:
+def mount_id(builder: BootGraphBuilder, host: str, path: str) -> str:
     """Return the part id of a mount: its declared name, as for probes, or else host and path."""
     name = builder.mounts.get((host, path))
     return (
@@ -302,7 +302,7 @@ def mount_id(builder: GraphBuilder, host: str, path: str) -> str:
     )
 
 
-def _add_mounts_not_in_fstab(builder: GraphBuilder) -> None:
+def _add_mounts_not_in_fstab(builder: BootGraphBuilder) -> None:
     """Add the declared mounts that are in no known fstab, depending on their host and server."""
     for name, mount in mounts_to_probe(builder.given.inventory).items():
         declared = subject("mount", name)
@@ -331,7 +331,7 @@ def _add_mounts_not_in_fstab(builder: GraphBuilder) -> None:
             _note_if_never_mounted(builder, declared, mount)
 
 
-def _note_if_never_mounted(builder: GraphBuilder, declared: str, mount: NfsMount) -> None:
+def _note_if_never_mounted(builder: BootGraphBuilder, declared: str, mount: NfsMount) -> None:
     read = builder.given.fstab.get(mount.host)
     by_store = any(
         store.servers
@@ -344,7 +344,7 @@ def _note_if_never_mounted(builder: GraphBuilder, declared: str, mount: NfsMount
         builder.record_unknown(declared, what, read.source)
 
 
-def _add_quorum(builder: GraphBuilder) -> None:
+def _add_quorum(builder: BootGraphBuilder) -> None:
     """Make guest starts depend on cluster quorum (pvecm(1)); a standalone node always has it."""
     inventory, cluster = builder.given.inventory, builder.given.facts.proxmox_cluster
     members = proxmox_cluster_members(inventory)

@@ -9,7 +9,7 @@ from blackstart.model.hosts.races import (
     DependencyKind,
     ObservedDependency,
     StartupRace,
-    SurvivedDelays,
+    ToleratedBootDelays,
 )
 from blackstart.model.hosts.units import mount_unit
 from blackstart.model.outages.boot_graph import (
@@ -17,13 +17,13 @@ from blackstart.model.outages.boot_graph import (
     BootDependency,
     BootDependencyKind,
     BootGraphPartKind,
-    LateProviderRisk,
+    LateDependencyRisk,
 )
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.clients import MachineWithState, find_clients, machines_of
 from blackstart.observe.hoststate.startup.dependencies import dependencies_of
-from blackstart.observe.hoststate.startup.ordering import UnitOrdering
-from blackstart.predict.graph.builder import GraphBuilder, part_id
+from blackstart.observe.hoststate.startup.ordering import SystemdUnitOrdering
+from blackstart.predict.graph.builder import BootGraphBuilder, part_id
 from blackstart.predict.graph.hosts import mount_id
 
 _VERBS = {
@@ -42,22 +42,22 @@ class ObservedServices:
     """
 
     states: Mapping[str, HostState]
-    orderings: Mapping[str, UnitOrdering] = field(default_factory=dict)
-    tested: Mapping[str, SurvivedDelays] = field(default_factory=dict)
+    orderings: Mapping[str, SystemdUnitOrdering] = field(default_factory=dict)
+    tested: Mapping[str, ToleratedBootDelays] = field(default_factory=dict)
     races: Collection[tuple[str, StartupRace]] = ()
     accepted: Collection[tuple[str, StartupRace]] = ()
 
 
-def add_observed_services(builder: GraphBuilder, observed: ObservedServices) -> None:
+def add_observed_services(builder: BootGraphBuilder, observed: ObservedServices) -> None:
     """Add a link for each open race, and for each other use of a service, mount or address."""
     inventory = builder.given.inventory
-    links = _ServiceLinkBuilder(builder, machines_of(inventory, observed.states))
+    links = _ServiceEdgeBuilder(builder, machines_of(inventory, observed.states))
     for host, race in observed.races:
         if host in inventory.nodes:
             order = (
-                LateProviderRisk.ACCEPTED
+                LateDependencyRisk.ACCEPTED
                 if (host, race) in observed.accepted
-                else LateProviderRisk.RACE
+                else LateDependencyRisk.RACE
             )
             ends = links.part(host, race.consumer), links.part(host, race.provider)
             links.add(*ends, order, race.describe(), "a twin lost this race")
@@ -70,7 +70,7 @@ def add_observed_services(builder: GraphBuilder, observed: ObservedServices) -> 
         use = client.dependency
         provider = links.part(client.server, use.provider or use.detail)
         consumer, evidence = links.part(client.host, use.consumer), "it is on another machine"
-        links.add(consumer, provider, LateProviderRisk.UNORDERED, _describe(use), evidence)
+        links.add(consumer, provider, LateDependencyRisk.UNORDERED, _describe(use), evidence)
 
 
 def _describe(dependency: ObservedDependency) -> str:
@@ -79,28 +79,28 @@ def _describe(dependency: ObservedDependency) -> str:
 
 def _order_of(
     use: ObservedDependency, host: str, observed: ObservedServices
-) -> tuple[LateProviderRisk, str]:
+) -> tuple[LateDependencyRisk, str]:
     """Return how a dependency is protected, with the evidence."""
     ordering, tested = observed.orderings.get(host), observed.tested.get(host)
     if ordering and ordering.is_ordered(use.consumer, use.provider):
-        return LateProviderRisk.ORDERED, f"{host}: systemctl show -p After"
+        return LateDependencyRisk.ORDERED, f"{host}: systemctl show -p After"
     if tested and use.consumer in tested.services.get(use.provider, ()):
         return (
-            LateProviderRisk.TESTED,
+            LateDependencyRisk.TESTED,
             f"a twin recovered from a late start on {tested.at:%Y-%m-%d}",
         )
     if ordering is None:
-        return LateProviderRisk.UNKNOWN, "the order of the units could not be read"
-    return LateProviderRisk.UNORDERED, f"{host}: systemctl show -p After"
+        return LateDependencyRisk.UNKNOWN, "the order of the units could not be read"
+    return LateDependencyRisk.UNORDERED, f"{host}: systemctl show -p After"
 
 
 @dataclass(frozen=True, slots=True)
-class _ServiceLinkBuilder:
-    builder: GraphBuilder
+class _ServiceEdgeBuilder:
+    builder: BootGraphBuilder
     machines: Mapping[str, MachineWithState]
 
     def add(
-        self, consumer: str, provider: str, order: LateProviderRisk, why: str, evidence: str
+        self, consumer: str, provider: str, order: LateDependencyRisk, why: str, evidence: str
     ) -> None:
         """Add a link, unless the pair has one."""
         link = BootDependency(

@@ -9,7 +9,7 @@ from blackstart.model.outages.boot_graph import (
     BootDependency,
     BootGraph,
     BootGraphPartKind,
-    LateProviderRisk,
+    LateDependencyRisk,
 )
 from blackstart.model.outages.boot_schedule import (
     BootPredictionInputs,
@@ -18,7 +18,7 @@ from blackstart.model.outages.boot_schedule import (
     derive_start_durations,
 )
 from blackstart.model.outages.subjects import subjects_of
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.redundancy import declared_guest_clusters
@@ -88,18 +88,18 @@ class ColdStartAnalysis(Record):
         return self.prediction.graph
 
     @property
-    def unreadable_reasons(self) -> tuple[Cause, ...]:
+    def unreadable_reasons(self) -> tuple[FindingRootCause, ...]:
         """Return the reasons why parts of the graph could not be read, one for each root cause."""
-        causes: dict[str, Cause] = {}
+        causes: dict[str, FindingRootCause] = {}
         for gap in self.graph.unknown:
-            cause = gap.because or Cause(str(gap), str(gap))
+            cause = gap.because or FindingRootCause(str(gap), str(gap))
             causes.setdefault(cause.name, cause)
         return tuple(causes.values())
 
     @property
     def races(self) -> tuple[BootDependency, ...]:
         """Return the races that a twin has lost, and that the owner has not accepted."""
-        return tuple(link for link in self.graph.uses if link.order is LateProviderRisk.RACE)
+        return tuple(link for link in self.graph.uses if link.order is LateDependencyRisk.RACE)
 
     @property
     def verdict(self) -> Verdict:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from functools import partial
 
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.sections import NOT_REACHED, SectionOutput
+from blackstart.drivers.sections import NOT_REACHED, ScriptSectionOutput
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hosts.boot import HostBootFacts
@@ -61,6 +61,6 @@ def _reread_host(
     sections = [by_name[it] for it in wanted]
     answers = run_with_retry(site.runner, host, sections, timeout_s=DEADLINE_S)
     fresh = parse_boot_facts(
-        host, {**dict.fromkeys(by_name, SectionOutput(error=NOT_REACHED)), **answers}
+        host, {**dict.fromkeys(by_name, ScriptSectionOutput(error=NOT_REACHED)), **answers}
     )
     return facts.model_copy(update={name: getattr(fresh, name) for name in names})

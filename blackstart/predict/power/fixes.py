@@ -17,13 +17,13 @@ from blackstart.model.values.observed import Observed
 from blackstart.model.values.text import join_with_and
 from blackstart.predict.power.rules import (
     MachineFailureReason,
-    SimulationParameters,
-    SimulationResult,
+    PowerSimulationParameters,
+    PowerSimulationResult,
     UpsMonitorParameters,
     run,
 )
 from blackstart.predict.power.topology import PowerSetup, UpsMonitor
-from blackstart.predict.power.unknowns import PossibleSetups
+from blackstart.predict.power.unknowns import PowerVariantGenerator
 
 CAUSES: Mapping[str, str] = {
     "no-ups": "{name} is not on a UPS",
@@ -120,7 +120,7 @@ def _edited_monitor(
     return edited
 
 
-class _FixStep(NamedTuple):
+class _PowerFixStep(NamedTuple):
     """One instruction of a fix, with its edits. A later step with the same ``key`` replaces it."""
 
     key: str
@@ -134,19 +134,21 @@ def _make_step(
     name: str,
     field: str,
     value: bool | float | str,
-) -> _FixStep:
+) -> _PowerFixStep:
     edit = PowerSettingEdit(part=part, name=name, field=field, value=value)
-    return _FixStep(f"{part} {name} {field}", text, (edit,))
+    return _PowerFixStep(f"{part} {name} {field}", text, (edit,))
 
 
 def _round_up(seconds: float, unit: int = 5) -> float:
     return float(math.ceil(seconds / unit) * unit)
 
 
-class _FixAdvisor:
+class _PowerFixAdvisor:
     """Suggests fix steps for one machine in one simulation run, best first."""
 
-    def __init__(self, plan: SimulationParameters, played: SimulationResult, name: str) -> None:
+    def __init__(
+        self, plan: PowerSimulationParameters, played: PowerSimulationResult, name: str
+    ) -> None:
         self.plan, self.played, self.name = plan, played, name
         self.machine = plan.machines[name]
         watched = self.machine.monitor.supply if self.machine.monitor else None
@@ -156,7 +158,7 @@ class _FixAdvisor:
     def monitor_plan_of(self, name: str) -> UpsMonitorParameters | None:
         return self.plan.machines[name].monitor
 
-    def candidate_fixes(self, harm: MachineFailureReason) -> Iterator[_FixStep]:  # noqa: PLR0912
+    def candidate_fixes(self, harm: MachineFailureReason) -> Iterator[_PowerFixStep]:  # noqa: PLR0912
         name, host, other = self.name, self.ups.host, harm.other
         match harm.cause:
             case "no-ups" | "other-ups":
@@ -186,7 +188,7 @@ class _FixAdvisor:
             case "server-gone" | "stops-alone":
                 yield from self.fix_ups_server()
             case "server-hangs":
-                yield from _FixAdvisor(self.plan, self.played, other).candidate_fixes(
+                yield from _PowerFixAdvisor(self.plan, self.played, other).candidate_fixes(
                     self.played.lost[other]
                 )
             case "nas-goes-first":
@@ -206,12 +208,12 @@ class _FixAdvisor:
             yield from self.plug_into_ups(name)
             yield from self.enable_poweroff_wait()
 
-    def plug_into_ups(self, name: str) -> Iterator[_FixStep]:
+    def plug_into_ups(self, name: str) -> Iterator[_PowerFixStep]:
         if self.plan.machines[name].supply != self.supply:
             text = f"plug {name} into a battery outlet of UPS {self.supply}"
             yield _make_step(text, "machine", name, "supply", self.supply)
 
-    def suggest_installing_monitor(self, name: str) -> Iterator[_FixStep]:
+    def suggest_installing_monitor(self, name: str) -> Iterator[_PowerFixStep]:
         if self.monitor_plan_of(name) is None:
             host = self.ups.host
             role, server = ("primary", "localhost") if name == host else ("secondary", host)
@@ -223,7 +225,9 @@ class _FixAdvisor:
             )
             yield _make_step(text, "monitor", name, "install", self.supply)
 
-    def suggest_timer_changes(self, name: str, *, only_alone: bool = False) -> Iterator[_FixStep]:
+    def suggest_timer_changes(
+        self, name: str, *, only_alone: bool = False
+    ) -> Iterator[_PowerFixStep]:
         monitor = self.monitor_plan_of(name)
         if not monitor or not monitor.timers:
             return
@@ -239,14 +243,14 @@ class _FixAdvisor:
                 text = f"on {name} set TIMEOUT 0 in /etc/apcupsd/apcupsd.conf"
             yield _make_step(text, "monitor", name, "timers", "remove")
 
-    def fix_shutdown_command(self, name: str) -> Iterator[_FixStep]:
+    def fix_shutdown_command(self, name: str) -> Iterator[_PowerFixStep]:
         if (monitor := self.monitor_plan_of(name)) and not monitor.stops:
             text = f'on {name} set SHUTDOWNCMD "/sbin/shutdown -h +0" in /etc/nut/upsmon.conf'
             if monitor.apcupsd:
                 text = f"on {name} make /etc/apcupsd/doshutdown end with exit 0, or remove it"
             yield _make_step(text, "monitor", name, "stops", True)
 
-    def enable_shutdown_hook(self, name: str) -> Iterator[_FixStep]:
+    def enable_shutdown_hook(self, name: str) -> Iterator[_PowerFixStep]:
         if (monitor := self.monitor_plan_of(name)) and not monitor.runs_hook:
             text = (
                 f"on {name} set POWERDOWNFLAG /etc/killpower in /etc/nut/upsmon.conf, and check "
@@ -259,12 +263,12 @@ class _FixAdvisor:
                 )
             yield _make_step(text, "monitor", name, "runs_hook", True)
 
-    def clear_forced_shutdown(self) -> Iterator[_FixStep]:
+    def clear_forced_shutdown(self) -> Iterator[_PowerFixStep]:
         if self.ups.forced:
             text = f"on {self.ups.host} run systemctl restart nut-server nut-monitor"
             yield _make_step(text, "supply", self.supply, "forced", False)
 
-    def fix_ups_server(self) -> Iterator[_FixStep]:
+    def fix_ups_server(self) -> Iterator[_PowerFixStep]:
         """Yield the steps that enable the UPS's host to coordinate a shutdown."""
         host = self.ups.host
         yield from self.plug_into_ups(host)
@@ -276,7 +280,7 @@ class _FixAdvisor:
             text = f"on {host} set the role in the MONITOR line of /etc/nut/upsmon.conf to primary"
             yield _make_step(text, "monitor", host, "primary", True)
 
-    def suggest_network_on_battery(self) -> Iterator[_FixStep]:
+    def suggest_network_on_battery(self) -> Iterator[_PowerFixStep]:
         names = [name for name, supply in self.plan.network.items() if supply != self.supply]
         edits = (
             PowerSettingEdit(part="network", name=it, field="supply", value=self.supply)
@@ -284,9 +288,9 @@ class _FixAdvisor:
         )
         if names:
             text = f"plug {join_with_and(names)} into a battery outlet of UPS {self.supply}"
-            yield _FixStep("network", text, tuple(edits))
+            yield _PowerFixStep("network", text, tuple(edits))
 
-    def keep_nas_available(self, nas: str, short_s: float) -> Iterator[_FixStep]:
+    def keep_nas_available(self, nas: str, short_s: float) -> Iterator[_PowerFixStep]:
         monitor = self.monitor_plan_of(nas)
         if not monitor or monitor.supply == self.supply:
             yield from self.plug_into_ups(nas)
@@ -298,7 +302,7 @@ class _FixAdvisor:
         text = f"on {self.name} remove the shares of {nas} from /etc/fstab and from its storages"
         yield _make_step(text, "machine", self.name, "mounts_from", nas)._replace(key=text)
 
-    def extend_final_delay(self, name: str, short_s: float) -> Iterator[_FixStep]:
+    def extend_final_delay(self, name: str, short_s: float) -> Iterator[_PowerFixStep]:
         if monitor := self.monitor_plan_of(name):
             seconds = _round_up(monitor.final_delay_s + short_s + SPARE_S)
             text = f"on {name} set FINALDELAY {seconds:.0f} in /etc/nut/upsmon.conf"
@@ -306,7 +310,7 @@ class _FixAdvisor:
                 text = f"on {name} make /etc/apcupsd/doshutdown run sleep {seconds:.0f}"
             yield _make_step(text, "monitor", name, "final_delay_s", seconds)
 
-    def extend_off_delay(self, seconds: float) -> Iterator[_FixStep]:
+    def extend_off_delay(self, seconds: float) -> Iterator[_PowerFixStep]:
         seconds = _round_up(seconds, 10)
         text = (
             f"on {self.ups.host} set offdelay = {seconds:.0f} and ondelay = {seconds + 10:.0f} for "
@@ -318,7 +322,7 @@ class _FixAdvisor:
         )
         yield step._replace(edits=(*step.edits, later))
 
-    def shut_down_earlier(self, short_s: float) -> Iterator[_FixStep]:
+    def shut_down_earlier(self, short_s: float) -> Iterator[_PowerFixStep]:
         seconds, host = _round_up(self.ups.low_s + short_s + SPARE_S, 60), self.ups.host
         text = (
             f"on {host} add ignorelb and override.battery.runtime.low = {seconds:.0f} for "
@@ -338,7 +342,7 @@ class _FixAdvisor:
             step = step._replace(text=text, edits=(*step.edits, more))
         yield step
 
-    def wait_for_recharge(self) -> Iterator[_FixStep]:
+    def wait_for_recharge(self) -> Iterator[_PowerFixStep]:
         if not self.ups.waits_for_charge:
             text = (
                 f"set battery.charge.restart of UPS {self.supply} (apcupsd: RETURNCHARGE), so that "
@@ -346,7 +350,7 @@ class _FixAdvisor:
             )
             yield _make_step(text, "supply", self.supply, "waits_for_charge", True)
 
-    def extend_poweroff_wait(self) -> Iterator[_FixStep]:
+    def extend_poweroff_wait(self) -> Iterator[_PowerFixStep]:
         monitor, name = self.machine.monitor, self.name
         assert monitor
         longest_s = monitor.hook_timeout_s - SHUTDOWN_HOOK_TIMEOUT_MARGIN_S
@@ -358,7 +362,7 @@ class _FixAdvisor:
         text = f"on {name} remove POWEROFF_WAIT from /etc/nut/nut.conf"
         yield _make_step(text, "monitor", name, "reboots_after_s", "none")
 
-    def enable_poweroff_wait(self) -> Iterator[_FixStep]:
+    def enable_poweroff_wait(self) -> Iterator[_PowerFixStep]:
         """Yield the fix that sets ``POWEROFF_WAIT``, so that machines reboot if power stays on.
 
         The wait must be long enough for the outlets to go off first in a long outage, but systemd
@@ -398,7 +402,7 @@ class _FixAdvisor:
             for name, seconds in waits.items()
             for field, value in (("runs_hook", True), ("reboots_after_s", seconds))
         )
-        yield _FixStep(f"wait {self.supply}", text, tuple(edits))
+        yield _PowerFixStep(f"wait {self.supply}", text, tuple(edits))
 
 
 def _poweroff_wait_instructions(
@@ -428,27 +432,30 @@ class PowerFixFinder:
     """Finds fixes that work in all the given outage sequences, by simulating them with the fix."""
 
     def __init__(
-        self, possible: PossibleSetups, histories: Sequence[History], phase: float
+        self, possible: PowerVariantGenerator, histories: Sequence[History], phase: float
     ) -> None:
         self.possible, self.histories, self.phase = possible, histories, phase
         self._played: dict[
-            tuple[PowerSettingEdit, ...], tuple[SimulationParameters, list[SimulationResult]]
+            tuple[PowerSettingEdit, ...],
+            tuple[PowerSimulationParameters, list[PowerSimulationResult]],
         ] = {}
 
     def _simulate_with_edits(
         self, edits: tuple[PowerSettingEdit, ...]
-    ) -> tuple[SimulationParameters, list[SimulationResult]]:
+    ) -> tuple[PowerSimulationParameters, list[PowerSimulationResult]]:
         if edits not in self._played:
             possible = (
-                PossibleSetups(apply_edits(self.possible.setup, edits)) if edits else self.possible
+                PowerVariantGenerator(apply_edits(self.possible.setup, edits))
+                if edits
+                else self.possible
             )
             runs = [run(possible.usual, it, self.phase) for it in self.histories]
             self._played[edits] = possible.usual, runs
         return self._played[edits]
 
     def _remaining_harms(
-        self, runs: list[SimulationResult], name: str, lost: bool
-    ) -> Iterator[tuple[SimulationResult, str, MachineFailureReason]]:
+        self, runs: list[PowerSimulationResult], name: str, lost: bool
+    ) -> Iterator[tuple[PowerSimulationResult, str, MachineFailureReason]]:
         """Yield what still goes wrong after a fix: this machine's problem, then any new ones."""
         for played in runs:
             if harm := (played.lost if lost else played.hard_cut).get(name):
@@ -461,8 +468,8 @@ class PowerFixFinder:
         self, name: str, harm: MachineFailureReason, *, lost: bool
     ) -> PowerFailureCause:
         """Return the cause and the fix for a machine that stays off (``lost``) or loses power."""
-        steps: dict[str, _FixStep] = {}
-        enough: list[_FixStep] = []
+        steps: dict[str, _PowerFixStep] = {}
+        enough: list[_PowerFixStep] = []
         for _ in range(MOST_STEPS):
             plan, runs = self._simulate_with_edits(
                 tuple(edit for it in steps.values() for edit in it.edits)
@@ -473,7 +480,7 @@ class PowerFixFinder:
                 break
             if not enough and not any(name in (it.lost if lost else it.hard_cut) for it in runs):
                 enough = list(steps.values())
-            advice = _FixAdvisor(plan, left[0], left[1]).candidate_fixes(left[2])
+            advice = _PowerFixAdvisor(plan, left[0], left[1]).candidate_fixes(left[2])
             if (step := next((it for it in advice if steps.get(it.key) != it), None)) is None:
                 break
             steps.pop(step.key, None)

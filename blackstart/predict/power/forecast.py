@@ -18,7 +18,11 @@ from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.durations import format_duration_compact
 from blackstart.model.values.observed import Observed, Record
 from blackstart.model.values.text import join_with_and
-from blackstart.predict.power.model import DisplayedInput, PowerSimulationReport, ShutdownRace
+from blackstart.predict.power.model import (
+    FormattedSimulationInput,
+    PowerSimulationReport,
+    ShutdownRace,
+)
 from blackstart.predict.power.outlook import calculate_outlook
 from blackstart.predict.power.setup import build_power_setup
 from blackstart.predict.power.topology import PowerSetup
@@ -49,7 +53,7 @@ class PowerProblem:
 
 
 @dataclass(frozen=True, slots=True)
-class ForecastGap:
+class PowerForecastGap:
     """The reason why it is unknown whether a machine has a problem of this kind."""
 
     kind: Kind
@@ -76,11 +80,11 @@ class PowerForecast(Record):
         """Return the problems of these kinds, or all problems."""
         return tuple(it for it in _find_problems(self.outlook) if not kinds or it.kind in kinds)
 
-    def gaps(self, *kinds: Kind) -> tuple[ForecastGap, ...]:
+    def gaps(self, *kinds: Kind) -> tuple[PowerForecastGap, ...]:
         """Return the unproven items of these kinds, or all unproven items."""
         missing = [it.missing for it in self.outlook.numbers if it.missing]
         gaps = dict.fromkeys(
-            ForecastGap(gap.kind, gap.machine, why)
+            PowerForecastGap(gap.kind, gap.machine, why)
             for gap in _find_unproven(self.outlook)
             for why in _split_reasons(gap.why, missing)
         )
@@ -91,7 +95,7 @@ class PowerForecast(Record):
         """Return whether the UPS configuration of any host could not be read."""
         return any(it.field == "monitor" and it.cause for it in self.outlook.numbers)
 
-    def numbers_of(self, machines: Iterable[str]) -> tuple[DisplayedInput, ...]:
+    def numbers_of(self, machines: Iterable[str]) -> tuple[FormattedSimulationInput, ...]:
         """Return the inputs that belong to these machines or to any UPS."""
         wanted = {*machines, *(f"ups/{name}" for name in self.supplies)}
         return tuple(it for it in self.outlook.numbers if it.of in wanted)
@@ -120,12 +124,12 @@ def site_forecast(
     )
 
 
-def format_input_with_source(number: DisplayedInput) -> str:
+def format_input_with_source(number: FormattedSimulationInput) -> str:
     """Format an input with its source: ``pve1: shutdown time: 4m10s (ssh pve1: journalctl)``."""
     return f"{number.of}: {number.what}: {number.value or 'unknown'} ({number.source})"
 
 
-def describe_gaps_by_reason(gaps: Iterable[ForecastGap]) -> list[str]:
+def describe_gaps_by_reason(gaps: Iterable[PowerForecastGap]) -> list[str]:
     """Return one line for each reason, prefixed with the machines that it leaves unproven."""
     machines: dict[str, dict[str, None]] = {}
     for gap in gaps:
@@ -182,22 +186,22 @@ def _find_problems(result: PowerSimulationReport) -> Iterator[PowerProblem]:
         yield PowerProblem("history", text, tuple(lost), _group_remedies(lost))
 
 
-def _find_unproven(result: PowerSimulationReport) -> Iterator[ForecastGap]:
+def _find_unproven(result: PowerSimulationReport) -> Iterator[PowerForecastGap]:
     for window in result.windows:
-        yield from (ForecastGap("window", name, why) for name, why in window.unproven.items())
+        yield from (PowerForecastGap("window", name, why) for name, why in window.unproven.items())
         for name in () if window.has_unexpected_loss else window.close_calls:
             why = (
                 f"if mains power returns {window.describe_time_range}, the outcome depends on "
                 "polling times of the UPS monitors"
             )
-            yield ForecastGap(
+            yield PowerForecastGap(
                 "window", name, f"{why}; leave more time between the steps of the shutdown"
             )
     yield from (
-        ForecastGap("battery", it.machine, it.unproven) for it in result.needs if it.unproven
+        PowerForecastGap("battery", it.machine, it.unproven) for it in result.needs if it.unproven
     )
     yield from (
-        ForecastGap(kind, it.machine, it.unproven)
+        PowerForecastGap(kind, it.machine, it.unproven)
         for kind, it in _races_by_kind(result)
         if it.unproven
     )

@@ -116,7 +116,7 @@ class ShutdownRace(Record):
     unproven: str = ""
 
 
-class DisplayedInput(Record):
+class FormattedSimulationInput(Record):
     """One input of the power simulation, formatted for display.
 
     - ``of``: the machine, or ``ups/NAME``, that it belongs to.
@@ -161,6 +161,6 @@ class PowerSimulationReport(Record):
     needs: tuple[ShutdownTimeBudget, ...] = ()
     early_cuts: tuple[ShutdownRace, ...] = ()
     nas_first: tuple[ShutdownRace, ...] = ()
-    numbers: tuple[DisplayedInput, ...] = ()
+    numbers: tuple[FormattedSimulationInput, ...] = ()
     shortest: FailingPowerSequence | None = None
     searched: int = 0

@@ -19,27 +19,27 @@ from blackstart.model.outages.power_history import (
 from blackstart.model.values.durations import format_duration_compact
 from blackstart.predict.power.fixes import CAUSES, PowerFixFinder
 from blackstart.predict.power.model import (
-    DisplayedInput,
     FailingPowerSequence,
+    FormattedSimulationInput,
     OutageLengthBound,
     OutageLengthRange,
     PowerSimulationReport,
     ShutdownRace,
     ShutdownTimeBudget,
 )
-from blackstart.predict.power.rules import SimulationParameters, SimulationResult, run
+from blackstart.predict.power.rules import PowerSimulationParameters, PowerSimulationResult, run
 from blackstart.predict.power.simulate import USUAL_PHASE, agreed_state_changes, simulate_sequence
 from blackstart.predict.power.topology import PowerSetup
 from blackstart.predict.power.unknowns import (
-    PossibleSetups,
-    SimulationInput,
-    UnprovenMachines,
+    PowerSimulationInput,
+    PowerVariantGenerator,
+    UnknownInputsByMachine,
     find_unproven_machines,
     machines_with_other_outcome,
 )
 
 History = tuple[PowerEvent, ...]
-_Sample = tuple[float, object, SimulationResult]
+_Sample = tuple[float, object, PowerSimulationResult]
 FAIL = mains_failure_event()
 NEAR_S = 0.02
 """The offset before and after an event at which the return of mains power is simulated."""
@@ -66,13 +66,13 @@ def calculate_outlook(setup: PowerSetup) -> PowerSimulationReport:
     )
 
 
-def _format_input(fact: SimulationInput) -> DisplayedInput:
+def _format_input(fact: PowerSimulationInput) -> FormattedSimulationInput:
     value = fact.value
     if isinstance(value, bool):
         value = "yes" if value else "no"
     elif fact.is_duration and not fact.problem:
         value = format_duration_compact(value)
-    return DisplayedInput(
+    return FormattedSimulationInput(
         of=fact.of,
         what=fact.kind.what,
         value=value,
@@ -93,15 +93,15 @@ def _window_midpoint(start_s: float, end_s: float | None) -> float:
     return float(round(middle)) if middle - start_s > 1 else middle
 
 
-def _failure_causes(played: SimulationResult, name: str) -> list[str]:
+def _failure_causes(played: PowerSimulationResult, name: str) -> list[str]:
     return [it[name].cause if name in it else "" for it in (played.lost, played.hard_cut)]
 
 
-def _event_times(played: SimulationResult) -> list[float]:
+def _event_times(played: PowerSimulationResult) -> list[float]:
     return sorted({0.0, *(round(at, 3) for at, _, _ in played.log if at < LONGEST_WAIT_S - 1)})
 
 
-class _OutcomeByLength:
+class _OutageThresholdFinder:
     """Finds the outage lengths at which the outcome of one power setup changes.
 
     The outcome can change in two ways. Mains power may return just before instead of just after
@@ -110,7 +110,7 @@ class _OutcomeByLength:
     """
 
     def __init__(
-        self, plan: SimulationParameters, outage: SimulationResult, *, paths: bool
+        self, plan: PowerSimulationParameters, outage: PowerSimulationResult, *, paths: bool
     ) -> None:
         self.plan, self.paths = plan, paths
         moments = _event_times(outage)
@@ -150,13 +150,13 @@ class _OutcomeByLength:
             self._bisect_outcome_change(left, middle)
             self._bisect_outcome_change(middle, right)
 
-    def run_at(self, seconds: float) -> SimulationResult:
+    def run_at(self, seconds: float) -> PowerSimulationResult:
         return self.runs[bisect_right(self.starts, seconds) - 1]
 
 
 class _SimulationReportBuilder:
     def __init__(self, setup: PowerSetup) -> None:
-        self.possible = PossibleSetups(setup)
+        self.possible = PowerVariantGenerator(setup)
         self.names = list(setup.machines)
         self.variants = self.possible.variants()
         self.plans = [self.possible.usual, *(it.plan for it in self.variants)]
@@ -169,7 +169,7 @@ class _SimulationReportBuilder:
         paths = any(it.changes_durations for it in self.variants)
         by_paths = [paths, *(it.changes_durations for it in self.variants)]
         usual, *others = (
-            _OutcomeByLength(plan, outage, paths=wanted)
+            _OutageThresholdFinder(plan, outage, paths=wanted)
             for plan, outage, wanted in zip(self.plans, self.outages, by_paths, strict=True)
         )
         parts = []
@@ -182,7 +182,7 @@ class _SimulationReportBuilder:
         merged = [list(group) for _, group in groupby(parts, key=lambda part: part[0])]
         edges = [self._boundary_with_margin(group[0][1]) for group in merged]
         for group, start, end in zip(merged, edges, [*edges[1:], None], strict=True):
-            missing = UnprovenMachines({})
+            missing = UnknownInputsByMachine({})
             for _, _, doubts in group:
                 for name, facts in doubts.items():
                     missing.by_machine.setdefault(name, {}).update(facts)
@@ -194,7 +194,7 @@ class _SimulationReportBuilder:
         self,
         start: OutageLengthBound,
         end: OutageLengthBound | None,
-        played: SimulationResult,
+        played: PowerSimulationResult,
         unproven: dict[str, str],
     ) -> OutageLengthRange:
         example = _outage_of_length(_window_midpoint(start.at_s, end.at_s if end else None))
@@ -256,7 +256,7 @@ class _SimulationReportBuilder:
     # Shutdown times compared with the battery, the outlet cut and the NAS
 
     @cached_property
-    def _uninterrupted_runs(self) -> list[tuple[SimulationResult, SimulationResult]]:
+    def _uninterrupted_runs(self) -> list[tuple[PowerSimulationResult, PowerSimulationResult]]:
         """Simulate an outage for each variant of the setup, letting every shutdown finish.
 
         Each variant is run twice: with the latest and with the earliest polls of the UPS monitors.
@@ -267,7 +267,7 @@ class _SimulationReportBuilder:
         ]
 
     @cached_property
-    def _long_outage_remedies(self) -> list[tuple[SimulationResult, PowerFixFinder]]:
+    def _long_outage_remedies(self) -> list[tuple[PowerSimulationResult, PowerFixFinder]]:
         long = _outage_of_length(LONGEST_WAIT_S)
         return [
             (run(self.possible.usual, long, it), PowerFixFinder(self.possible, [long], it))
@@ -285,7 +285,7 @@ class _SimulationReportBuilder:
 
         ``values`` has that result for the typical setup, followed by the result for each variant.
         """
-        doubts = UnprovenMachines({})
+        doubts = UnknownInputsByMachine({})
         for variant, value in zip(self.variants, values[1:], strict=True):
             if value != values[0]:
                 doubts.record_differing_outcome(name, variant)
@@ -329,7 +329,7 @@ class _SimulationReportBuilder:
         name: str,
         other: str,
         why: str,
-        gone: Callable[[SimulationParameters, SimulationResult], float | None],
+        gone: Callable[[PowerSimulationParameters, PowerSimulationResult], float | None],
     ) -> Iterator[ShutdownRace]:
         lates = []
         for plan, runs in zip(self.plans, self._uninterrupted_runs, strict=True):
@@ -351,7 +351,7 @@ class _SimulationReportBuilder:
                 continue
 
             def outlets_off_time(
-                plan: SimulationParameters, played: SimulationResult, supply: str = supply
+                plan: PowerSimulationParameters, played: PowerSimulationResult, supply: str = supply
             ) -> float | None:
                 ordered = played.first(f"ups/{supply}", "ordered")
                 return None if ordered is None else ordered + plan.supplies[supply].off_delay_s
@@ -365,7 +365,7 @@ class _SimulationReportBuilder:
             for nas in self.possible.usual.machines[name].mounts_from:
 
                 def nas_down_time(
-                    _: SimulationParameters, played: SimulationResult, nas: str = nas
+                    _: PowerSimulationParameters, played: PowerSimulationResult, nas: str = nas
                 ) -> float | None:
                     return played.first(nas, "stopping", "dark")
 
@@ -452,7 +452,7 @@ def _evenly_spaced(values: Sequence[float], count: int) -> list[float]:
 
 
 def _shutdown_and_battery_seconds(
-    plan: SimulationParameters, played: SimulationResult, name: str, supply: str
+    plan: PowerSimulationParameters, played: PowerSimulationResult, name: str, supply: str
 ) -> tuple[float | None, float]:
     """Return how many seconds a machine needs to shut down, and how many the battery lasts.
 

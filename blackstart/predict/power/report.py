@@ -21,7 +21,7 @@ from blackstart.predict.power.forecast import (
     describe_gaps_by_reason,
     format_input_with_source,
 )
-from blackstart.predict.power.model import DisplayedInput
+from blackstart.predict.power.model import FormattedSimulationInput
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.terminal import Line, print_line
 
@@ -102,7 +102,7 @@ def _report_lines(forecast: PowerForecast, *, everything: bool) -> Iterator[Line
     yield "next", _next_step(forecast), ""
 
 
-def _is_main_input(number: DisplayedInput) -> bool:
+def _is_main_input(number: FormattedSimulationInput) -> bool:
     """Return whether an input is shown without ``--all``: UPS values and shutdown times."""
     return not number.cause and (number.of.startswith("ups/") or number.field == "stop_s")
 

@@ -56,7 +56,7 @@ class UpsParameters:
     waits_for_charge: bool
 
 
-class TimerParameters(NamedTuple):
+class BatteryTimerParameters(NamedTuple):
     """The simulation parameters of a timer: an ``OnBatteryTimer`` with concrete values."""
 
     after_s: float
@@ -84,7 +84,7 @@ class UpsMonitorParameters:
     stops: bool = True
     runs_hook: bool = True
     reboots_after_s: float | None = None
-    timers: tuple[TimerParameters, ...] = ()
+    timers: tuple[BatteryTimerParameters, ...] = ()
     hook_timeout_s: float = HOOK_TIMEOUT_S
     ignores_poweroff_wait: bool = False
     ignores_ups: bool = False
@@ -102,7 +102,7 @@ class UpsMonitorParameters:
 
 
 @dataclass(frozen=True, slots=True)
-class MachineParameters:
+class MachinePowerParameters:
     """The simulation parameters of a node: a ``PoweredMachine`` with concrete values."""
 
     supply: str | None
@@ -114,11 +114,11 @@ class MachineParameters:
 
 
 @dataclass(frozen=True, slots=True)
-class SimulationParameters:
+class PowerSimulationParameters:
     """The input of one simulation run: a ``PowerSetup`` with no unknown values."""
 
     supplies: Mapping[str, UpsParameters]
-    machines: Mapping[str, MachineParameters]
+    machines: Mapping[str, MachinePowerParameters]
     network: Mapping[str, str | None]
 
 
@@ -133,7 +133,7 @@ class MachineFailureReason(NamedTuple):
     short_s: float = 0.0
 
 
-class SimulationResult(NamedTuple):
+class PowerSimulationResult(NamedTuple):
     """The result of one simulation run.
 
     ``log`` has (time, machine or UPS, state). ``stalled`` is the 1-based number of the step whose
@@ -163,7 +163,7 @@ class _SimulatedUpsState:
         self.name, self.row, self.plan = name, f"ups/{name}", plan
         self.host: _SimulatedMachineState
         self.fed: list[_SimulatedMachineState] = []
-        self.monitors: list[_SimulatedMonitorState] = []
+        self.monitors: list[_SimulatedUpsMonitor] = []
         self.left_s = plan.runtime_s
         self.since = 0.0
         self.low = self.dark = self.ordered = self.dropped = False
@@ -174,9 +174,11 @@ class _SimulatedUpsState:
 
 
 class _SimulatedMachineState:
-    def __init__(self, name: str, plan: MachineParameters, feed: _SimulatedUpsState | None) -> None:
+    def __init__(
+        self, name: str, plan: MachinePowerParameters, feed: _SimulatedUpsState | None
+    ) -> None:
         self.name, self.plan, self.feed = name, plan, feed
-        self.monitor: _SimulatedMonitorState | None = None
+        self.monitor: _SimulatedUpsMonitor | None = None
         self.serves: list[_SimulatedUpsState] = []
         self.mounts: list[_SimulatedMachineState] = []
         self.state = "running"
@@ -188,7 +190,7 @@ class _SimulatedMachineState:
         self.left_at = self.due_at = 0.0
 
 
-class _SimulatedMonitorState:
+class _SimulatedUpsMonitor:
     def __init__(
         self, plan: UpsMonitorParameters, machine: _SimulatedMachineState, ups: _SimulatedUpsState
     ) -> None:
@@ -198,9 +200,13 @@ class _SimulatedMonitorState:
         self.news = self.link = self.outage = 0
 
 
-class _Simulation:
+class _PowerOutageSimulator:
     def __init__(
-        self, plan: SimulationParameters, steps: Sequence[PowerEvent], phase: float, patient: bool
+        self,
+        plan: PowerSimulationParameters,
+        steps: Sequence[PowerEvent],
+        phase: float,
+        patient: bool,
     ) -> None:
         self.steps, self.phase, self.patient = steps, phase, patient
         self.now = 0.0
@@ -226,12 +232,12 @@ class _Simulation:
             (machine.feed.fed if machine.feed else self.on_mains_alone).append(machine)
             machine.mounts = [self.machines[it] for it in machine.plan.mounts_from]
             if watching := machine.plan.monitor:
-                machine.monitor = _SimulatedMonitorState(
+                machine.monitor = _SimulatedUpsMonitor(
                     watching, machine, self.supplies[watching.supply]
                 )
                 machine.monitor.ups.monitors.append(machine.monitor)
 
-    def run(self) -> SimulationResult:
+    def run(self) -> PowerSimulationResult:
         for ups in self.supplies.values():
             for monitor in ups.monitors if ups.forced else ():
                 # a running primary would have shut its machine down long ago
@@ -249,7 +255,7 @@ class _Simulation:
                 stalled = stalled or self.done + 1
                 self.schedule_awaited_step()
         down = (it for it in self.machines.values() if it.state not in {"running", "dark"})
-        return SimulationResult(
+        return PowerSimulationResult(
             self.log, {it.name: self.explain_staying_off(it) for it in down}, self.hard_cut, stalled
         )
 
@@ -507,7 +513,7 @@ class _Simulation:
             self.update_connections(ups, silent=True)
         self.retry_hung_unmounts()
 
-    def can_reach_server(self, monitor: _SimulatedMonitorState) -> bool:
+    def can_reach_server(self, monitor: _SimulatedUpsMonitor) -> bool:
         host = monitor.ups.host
         return host.state == "running" and (self.network or host is monitor.machine)
 
@@ -535,7 +541,7 @@ class _Simulation:
             if monitor.polling and monitor.on_battery:
                 self.schedule_server_timeout(monitor, NO_ANSWER_S if silent else 0.0)
 
-    def schedule_server_timeout(self, monitor: _SimulatedMonitorState, timeout_s: float) -> None:
+    def schedule_server_timeout(self, monitor: _SimulatedUpsMonitor, timeout_s: float) -> None:
         """Schedule the shutdown of a monitor that lost its server while the UPS was on battery."""
         plan = monitor.plan
         seconds = self.phase * (plan.alert_poll_s + timeout_s)
@@ -549,34 +555,32 @@ class _Simulation:
             seconds = max(seconds, last_poll_s + plan.first_poll_after(patience_s))
         self.schedule(seconds, self.on_server_timeout, monitor, monitor.link)
 
-    def on_server_timeout(self, monitor: _SimulatedMonitorState, link: int) -> None:
+    def on_server_timeout(self, monitor: _SimulatedUpsMonitor, link: int) -> None:
         if link == monitor.link:
             self.decide_to_shut_down(monitor, "no-server" if self.network else "no-network")
 
-    def on_login_expired(self, monitor: _SimulatedMonitorState, link: int) -> None:
+    def on_login_expired(self, monitor: _SimulatedUpsMonitor, link: int) -> None:
         if link == monitor.link:
             self.log_out(monitor)
 
-    def log_out(self, monitor: _SimulatedMonitorState) -> None:
+    def log_out(self, monitor: _SimulatedUpsMonitor) -> None:
         if monitor.logged_in:
             monitor.logged_in = False
             for primary in monitor.ups.monitors:
                 if primary.syncing and self.are_secondaries_logged_out(primary):
                     self.start_final_delay(primary, primary.machine.life)
 
-    def are_secondaries_logged_out(self, primary: _SimulatedMonitorState) -> bool:
+    def are_secondaries_logged_out(self, primary: _SimulatedUpsMonitor) -> bool:
         others = (it for it in primary.ups.monitors if it is not primary)
         return not primary.linked or not any(it.logged_in for it in others)
 
     # A monitor
 
-    def polling_delay_s(self, monitor: _SimulatedMonitorState) -> float:
+    def polling_delay_s(self, monitor: _SimulatedUpsMonitor) -> float:
         plan = monitor.plan
         return monitor.ups.plan.poll_s + (plan.alert_poll_s if monitor.on_battery else plan.poll_s)
 
-    def notify_power_status(
-        self, monitor: _SimulatedMonitorState, *, at_once: bool = False
-    ) -> None:
+    def notify_power_status(self, monitor: _SimulatedUpsMonitor, *, at_once: bool = False) -> None:
         monitor.news += 1
         if not (monitor.polling and monitor.linked):
             return
@@ -588,28 +592,28 @@ class _Simulation:
         elif monitor.on_battery:
             self.schedule((1 - self.phase) * period, self.on_mains_noticed, monitor, monitor.news)
 
-    def notify_battery_low(self, monitor: _SimulatedMonitorState, seconds: float) -> None:
+    def notify_battery_low(self, monitor: _SimulatedUpsMonitor, seconds: float) -> None:
         seconds += APCUPSD_CONFIRMS_S if monitor.plan.apcupsd else 0.0
         self.schedule(seconds, self.on_low_noticed, monitor, monitor.news)
 
-    def notify_forced_shutdown(self, monitor: _SimulatedMonitorState) -> None:
+    def notify_forced_shutdown(self, monitor: _SimulatedUpsMonitor) -> None:
         if monitor.ups.forced and monitor.polling and monitor.linked:
             period = self.polling_delay_s(monitor) - monitor.ups.plan.poll_s
             self.schedule(self.phase * period, self.on_forced_noticed, monitor, monitor.link)
 
-    def on_battery_noticed(self, monitor: _SimulatedMonitorState, news: int) -> None:
+    def on_battery_noticed(self, monitor: _SimulatedUpsMonitor, news: int) -> None:
         if news == monitor.news and monitor.polling and not monitor.on_battery:
             monitor.on_battery = True
             for timer in monitor.plan.timers:
                 token = (timer, monitor.outage, monitor.machine.life)
                 self.schedule(timer.after_s, self.on_timer_fired, monitor, token)
 
-    def on_mains_noticed(self, monitor: _SimulatedMonitorState, news: int) -> None:
+    def on_mains_noticed(self, monitor: _SimulatedUpsMonitor, news: int) -> None:
         if news == monitor.news and monitor.polling:
             monitor.on_battery = monitor.low = False
             monitor.outage += 1
 
-    def on_low_noticed(self, monitor: _SimulatedMonitorState, news: int) -> None:
+    def on_low_noticed(self, monitor: _SimulatedUpsMonitor, news: int) -> None:
         if news != monitor.news or not monitor.polling or monitor.low:
             return
         self.on_battery_noticed(monitor, news)
@@ -623,17 +627,17 @@ class _Simulation:
                 plan.first_poll_after(plan.host_sync_s), self.on_host_sync_timeout, monitor, token
             )
 
-    def on_host_sync_timeout(self, monitor: _SimulatedMonitorState, token: tuple[int, int]) -> None:
+    def on_host_sync_timeout(self, monitor: _SimulatedUpsMonitor, token: tuple[int, int]) -> None:
         if token == (monitor.outage, monitor.machine.life):
             self.decide_to_shut_down(monitor, "low")
 
-    def on_forced_noticed(self, monitor: _SimulatedMonitorState, link: int) -> None:
+    def on_forced_noticed(self, monitor: _SimulatedUpsMonitor, link: int) -> None:
         if link == monitor.link and monitor.ups.forced:
             stale = monitor.ups.plan.forced and not monitor.ups.host.restarted
             self.decide_to_shut_down(monitor, "stale" if stale else "forced")
 
     def on_timer_fired(
-        self, monitor: _SimulatedMonitorState, token: tuple[TimerParameters, int, int]
+        self, monitor: _SimulatedUpsMonitor, token: tuple[BatteryTimerParameters, int, int]
     ) -> None:
         timer, outage, life = token
         machine = monitor.machine
@@ -653,7 +657,7 @@ class _Simulation:
             self.log_out(monitor)
 
     def decide_to_shut_down(
-        self, monitor: _SimulatedMonitorState, reason: str, *, by_timer: bool = False
+        self, monitor: _SimulatedUpsMonitor, reason: str, *, by_timer: bool = False
     ) -> None:
         if not monitor.polling or (monitor.plan.ignores_ups and not by_timer):
             return
@@ -675,14 +679,14 @@ class _Simulation:
         else:
             self.start_final_delay(monitor, machine.life)
 
-    def start_final_delay(self, monitor: _SimulatedMonitorState, life: int) -> None:
+    def start_final_delay(self, monitor: _SimulatedUpsMonitor, life: int) -> None:
         machine = monitor.machine
         if monitor.syncing and life == machine.life:
             monitor.syncing = False
             machine.due_at = self.now + monitor.plan.final_delay_s + machine.plan.stop_s
             self.schedule(monitor.plan.final_delay_s, self.run_shutdown_command, monitor, life)
 
-    def run_shutdown_command(self, monitor: _SimulatedMonitorState, life: int) -> None:
+    def run_shutdown_command(self, monitor: _SimulatedUpsMonitor, life: int) -> None:
         machine = monitor.machine
         if life != machine.life:
             return
@@ -774,15 +778,15 @@ class _Simulation:
 
 
 def run(
-    plan: SimulationParameters,
+    plan: PowerSimulationParameters,
     steps: Sequence[PowerEvent],
     phase: float = 0.5,
     *,
     patient: bool = False,
-) -> SimulationResult:
+) -> PowerSimulationResult:
     """Simulate the power events in ``steps``, and continue until nothing changes any more.
 
     Use ``patient`` to measure how long each shutdown takes when nothing interferes: the outlets
     then stay on, no unmount hangs, and no shutdown hook reboots.
     """
-    return _Simulation(plan, steps, phase, patient).run()
+    return _PowerOutageSimulator(plan, steps, phase, patient).run()

@@ -13,12 +13,12 @@ from blackstart.model.hosts import fstab
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hosts.power import (
     ShutdownHook,
-    UpsSoftware,
+    UpsSoftwareConfig,
     WatchedUps,
     machine_meant,
     sleep_seconds,
 )
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.inventory import Inventory, PowerSupply
 from blackstart.model.values.observed import Observed
 from blackstart.model.values.text import join_with_and
@@ -180,7 +180,7 @@ class SiteUpsUnits:
         )
 
 
-def running_ups_monitor(facts: HostBootFacts | None) -> UpsSoftware | None:
+def running_ups_monitor(facts: HostBootFacts | None) -> UpsSoftwareConfig | None:
     """Return the UPS monitor that runs on a host; ``None`` if there is none or it is unreadable."""
     power = facts.ups_and_wake_on_lan.value if facts is not None else None
     return power.monitor if power is not None else None
@@ -221,22 +221,24 @@ def _find_supply_label(
     return declared[0] if len(declared) == 1 and not is_machine else None
 
 
-def _why_host_unread(site: SiteUpsUnits, name: str) -> Cause | None:
+def _why_host_unread(site: SiteUpsUnits, name: str) -> FindingRootCause | None:
     """Return why a host's UPS configuration could not be read, or ``None`` if it was read."""
     facts = site.hosts.get(name)
     problem = f"the UPS configuration of {name} could not be read"
     if facts is None:
         if site.inventory.ssh_of(name) is not None:
-            return Cause(name, problem, blackstart_command("doctor"))
+            return FindingRootCause(name, problem, blackstart_command("doctor"))
         fix = f"give {name} an `ssh:` login in the inventory"
-        return Cause(name, f"{problem}, because it has no ssh login", fix)
+        return FindingRootCause(name, f"{problem}, because it has no ssh login", fix)
     if facts.ups_and_wake_on_lan.known:
         return None
     problem += f" ({facts.ups_and_wake_on_lan.source}: {facts.ups_and_wake_on_lan.error})"
-    return facts.ups_and_wake_on_lan.because or Cause(name, problem, blackstart_command("doctor"))
+    return facts.ups_and_wake_on_lan.because or FindingRootCause(
+        name, problem, blackstart_command("doctor")
+    )
 
 
-def _why_ups_unread(site: SiteUpsUnits, label: str) -> Cause | None:
+def _why_ups_unread(site: SiteUpsUnits, label: str) -> FindingRootCause | None:
     """Return why no host reported any value of a UPS, or ``None`` if one did."""
     readings, server = site.readings(label), site.server_of(label)
     if readings.values:
@@ -250,10 +252,10 @@ def _why_ups_unread(site: SiteUpsUnits, label: str) -> Cause | None:
         query = shlex.join(["upsc", f"{site.supplies[label].name}@localhost"])
     problem = f"no host reported the runtime or any other value of UPS {label}"
     fix = f"check that a UPS monitor runs on {server}, and that `{query}` prints values there"
-    return Cause(f"ups/{label}", problem, fix)
+    return FindingRootCause(f"ups/{label}", problem, fix)
 
 
-def _with_cause(fact: Observed[T], cause: Cause | None) -> Observed[T]:
+def _with_cause(fact: Observed[T], cause: FindingRootCause | None) -> Observed[T]:
     """Return the fact with ``cause`` attached as the reason to report, if its value is unknown."""
     return fact if fact.known or cause is None else fact.model_copy(update={"because": cause})
 
@@ -329,7 +331,7 @@ def _restore_policies(
     names = [name for name, it in policies.items() if not it.known and name not in from_bmcs]
     if len(names) < 2:
         return policies
-    cause = Cause(
+    cause = FindingRootCause(
         "power restore policy",
         f"the power restore policy of {join_with_and(names)} is not known, because no "
         "BMC reports it",
@@ -416,7 +418,7 @@ def _build_monitor(host: str, facts: HostBootFacts, label: str, watched: Watched
     )
 
 
-def _monitor_timers(software: UpsSoftware, file: str, *, primary: bool) -> dict[str, Any]:
+def _monitor_timers(software: UpsSoftwareConfig, file: str, *, primary: bool) -> dict[str, Any]:
     def setting_or_default(key: str, default_s: float, whose: str = "NUT's") -> Seconds:
         text = software.settings.get(key)
         if text is None:
@@ -436,7 +438,7 @@ def _monitor_timers(software: UpsSoftware, file: str, *, primary: bool) -> dict[
     return dict(zip(fields, (poll, poll, at_once, pause, no_limit), strict=True))
 
 
-def _command_powers_off(software: UpsSoftware, file: str) -> Observed[bool]:
+def _command_powers_off(software: UpsSoftwareConfig, file: str) -> Observed[bool]:
     command = software.shutdown_command
     source = f"{file}: " + (f'SHUTDOWNCMD "{command}"' if software.program == "nut" else command)
     if software.shutdown_action in ("stop", "nothing"):
@@ -447,7 +449,7 @@ def _command_powers_off(software: UpsSoftware, file: str) -> Observed[bool]:
 
 
 def _runs_shutdown_hook(
-    host: str, facts: HostBootFacts, software: UpsSoftware, watched: WatchedUps
+    host: str, facts: HostBootFacts, software: UpsSoftwareConfig, watched: WatchedUps
 ) -> Observed[bool]:
     source = f"ssh {host}: {software.monitor_file}"
     if why := shutdown_hook_obstacle(facts, software):
@@ -461,7 +463,7 @@ def _runs_shutdown_hook(
     return Observed(source=f"{source}: {software.flag}, {software.hooks[0].path}", value=True)
 
 
-def shutdown_hook_obstacle(facts: HostBootFacts, software: UpsSoftware) -> str:
+def shutdown_hook_obstacle(facts: HostBootFacts, software: UpsSoftwareConfig) -> str:
     """Return why no hook would run after a shutdown for a power failure, or an empty string."""
     if facts.container_type.value:
         return f"the UPS monitor runs in a container ({facts.container_type.value})"
@@ -474,7 +476,7 @@ def shutdown_hook_obstacle(facts: HostBootFacts, software: UpsSoftware) -> str:
     return ""
 
 
-def unmounted_before_hooks(facts: HostBootFacts, software: UpsSoftware) -> str:
+def unmounted_before_hooks(facts: HostBootFacts, software: UpsSoftwareConfig) -> str:
     """Return a mount that NUT's shutdown hook needs but that is unmounted by then, or "".
 
     The hook needs the power-down flag file and the monitor's configuration.
@@ -489,7 +491,7 @@ def unmounted_before_hooks(facts: HostBootFacts, software: UpsSoftware) -> str:
     return ""
 
 
-def shutdown_hook_power_cut_wait_s(software: UpsSoftware) -> float | None:
+def shutdown_hook_power_cut_wait_s(software: UpsSoftwareConfig) -> float | None:
     """Return how many seconds a shutdown hook waits for the power cut before it reboots.
 
     That is ``POWEROFF_WAIT``, or a time that is fixed in the hook; ``None`` if no hook reboots. It
@@ -499,7 +501,7 @@ def shutdown_hook_power_cut_wait_s(software: UpsSoftware) -> float | None:
     return min((it for it in waits if it is not None), default=None)
 
 
-def _hook_wait_s(software: UpsSoftware, hook: ShutdownHook) -> float | None:
+def _hook_wait_s(software: UpsSoftwareConfig, hook: ShutdownHook) -> float | None:
     if not hook.waits:
         return hook.reboots_after_s
     text = software.verbatim_wait if hook.verbatim else software.settings.get("POWEROFF_WAIT", "")

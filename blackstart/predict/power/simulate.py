@@ -12,11 +12,11 @@ from blackstart.model.outages.power_history import (
     check_history,
 )
 from blackstart.predict.power.fixes import PowerFixFinder
-from blackstart.predict.power.rules import DECIDED, SimulationResult, run
+from blackstart.predict.power.rules import DECIDED, PowerSimulationResult, run
 from blackstart.predict.power.topology import PowerSetup
 from blackstart.predict.power.unknowns import (
-    PossibleSetups,
-    SimulationVariant,
+    PowerSimulationVariant,
+    PowerVariantGenerator,
     find_unproven_machines,
 )
 
@@ -46,13 +46,13 @@ def play(
     for number, step in enumerate(history, start=1):
         if step.while_stopping not in {None, *setup.machines}:
             raise ValueError(f"step {number} ({step}) names a machine that this site does not have")
-    possible = PossibleSetups(setup)
+    possible = PowerVariantGenerator(setup)
     return simulate_sequence(possible, possible.variants(), history, phase)
 
 
 def simulate_sequence(
-    possible: PossibleSetups,
-    variants: Sequence[SimulationVariant],
+    possible: PowerVariantGenerator,
+    variants: Sequence[PowerSimulationVariant],
     history: Sequence[PowerEvent],
     phase: float,
 ) -> PowerSequenceResult:
@@ -79,7 +79,9 @@ def simulate_sequence(
 
 
 def agreed_state_changes(
-    possible: PossibleSetups, usual: SimulationResult, others: Sequence[SimulationResult]
+    possible: PowerVariantGenerator,
+    usual: PowerSimulationResult,
+    others: Sequence[PowerSimulationResult],
 ) -> tuple[PowerStateChange, ...]:
     """Return the state changes of each machine and UPS on which all simulation runs agree.
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Literal
 
 from blackstart.model.hosts.power import HOOK_TIMEOUT_S
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.values.observed import Observed, Record
 
 Seconds = Observed[float]
@@ -88,7 +88,7 @@ class PoweredMachine(Record):
     monitor: UpsMonitor | None
     """``None`` if the node has no UPS monitor, or if ``unread`` says why it is unknown."""
     unread: str = ""
-    because: Cause | None = None
+    because: FindingRootCause | None = None
     """Why the host could not be read, if that is the reason for ``unread``."""
     stop_s: Seconds
     """Seconds from the shutdown command until the node is off, including its guests."""

@@ -12,15 +12,15 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.model.values.versions import is_version_at_least
 from blackstart.predict.power.rules import (
     APCUPSD_FAST_POLL_S,
-    MachineParameters,
-    SimulationParameters,
-    SimulationResult,
-    TimerParameters,
+    BatteryTimerParameters,
+    MachinePowerParameters,
+    PowerSimulationParameters,
+    PowerSimulationResult,
     UpsMonitorParameters,
     UpsParameters,
 )
@@ -33,7 +33,7 @@ NO_READING = 65535
 POLICIES = ("AlwaysOn", "LastState", "AlwaysOff")
 
 
-class _InputKind(NamedTuple):
+class _SimulationInputKind(NamedTuple):
     """A kind of simulation input, such as a shutdown time.
 
     ``choices`` are the values to try if it is unknown, the typical one first. ``hint`` tells the
@@ -45,8 +45,8 @@ class _InputKind(NamedTuple):
     hint: str
 
 
-def _duration_input(what: str, usual_s: float, hint: str) -> _InputKind:
-    return _InputKind(what, (usual_s, 0.0, FOREVER_S), hint)
+def _duration_input(what: str, usual_s: float, hint: str) -> _SimulationInputKind:
+    return _SimulationInputKind(what, (usual_s, 0.0, FOREVER_S), hint)
 
 
 _UPSMON_HINT = "make /etc/nut/upsmon.conf on {host} readable for the inventory's user"
@@ -62,7 +62,7 @@ _SUPPLY_INPUTS = {
     ),
     "off_delay_s": _duration_input("off delay", 20.0, "set offdelay in ups.conf on {host}"),
     "on_delay_s": _duration_input("on delay", 30.0, "set ondelay in ups.conf on {host}"),
-    "cycles_on_mains": _InputKind(
+    "cycles_on_mains": _SimulationInputKind(
         "ability to cycle the outlets on mains power",
         (True, False),
         "test the UPS with a lamp as its only load, and declare {key}.cycles_on_mains",
@@ -75,7 +75,7 @@ _MACHINE_INPUTS = {
         "measure the shutdown time with the ups-shutdown drill, or declare {key}.stop_budget",
     ),
     "boot_s": _duration_input("boot time", 60.0, "declare {key}.boot_budget"),
-    "restore_policy": _InputKind(
+    "restore_policy": _SimulationInputKind(
         "power restore policy",
         ("AlwaysOn", "AlwaysOff"),
         "declare the BMC of {host}, or {key}.power_returns",
@@ -87,13 +87,13 @@ _MONITOR_INPUTS = {
     "host_sync_s": _duration_input("HOSTSYNC", 15.0, _UPSMON_HINT),
     "final_delay_s": _duration_input("FINALDELAY", 5.0, _UPSMON_HINT),
     "dead_time_s": _duration_input("DEADTIME", 15.0, _UPSMON_HINT),
-    "stops": _InputKind(
+    "stops": _SimulationInputKind(
         "effect of the shutdown command",
         (True, False),
         "make the shutdown command call /sbin/shutdown -h +0 directly, or run the "
         "ups-shutdown drill",
     ),
-    "runs_hook": _InputKind(
+    "runs_hook": _SimulationInputKind(
         "shutdown hook",
         (True, False),
         "make the shutdown hook's files on {host} readable by the ssh user",
@@ -107,25 +107,27 @@ _APCUPSD = {
 _TIMER = _duration_input(
     "upssched timer", 300.0, "set the timer in whole seconds in upssched.conf on {host}"
 )
-_ACTION = _InputKind(
+_ACTION = _SimulationInputKind(
     "upssched timer action",
     ("nothing", "force", "stop"),
     "make the CMDSCRIPT in upssched.conf on {host} call upsmon -c fsd directly for that timer",
 )
-_VERSION = _InputKind("NUT version", ("2.8.0", "2.8.1"), "check that upsmon -V works on {host}")
-_LOGIN = _InputKind(
+_VERSION = _SimulationInputKind(
+    "NUT version", ("2.8.0", "2.8.1"), "check that upsmon -V works on {host}"
+)
+_LOGIN = _SimulationInputKind(
     "effect of SHUTDOWNEXIT",
     (True, False),
     "upgrade NUT on {host}, or remove SHUTDOWNEXIT from upsmon.conf",
 )
-_UNREAD = _InputKind(
+_UNREAD = _SimulationInputKind(
     "UPS monitor",
     ("usual", "hasty", "none"),
     "declare {host} as a node, with an ssh login that can read its UPS configuration",
 )
 
 
-class SimulationInput(NamedTuple):
+class PowerSimulationInput(NamedTuple):
     """One input of the simulation. If it is unknown, ``value`` is ``None`` and ``problem`` says
     why.
 
@@ -134,12 +136,12 @@ class SimulationInput(NamedTuple):
 
     of: str
     field: str
-    kind: _InputKind
+    kind: _SimulationInputKind
     host: str
     source: str
     value: Any
     problem: str
-    because: Cause | None = None
+    because: FindingRootCause | None = None
 
     @property
     def explain_why_unknown(self) -> str:
@@ -159,8 +161,8 @@ class SimulationInput(NamedTuple):
 
 
 def _make_fact(
-    of: str, field: str, kind: _InputKind, host: str, seen: Observed[Any]
-) -> SimulationInput:
+    of: str, field: str, kind: _SimulationInputKind, host: str, seen: Observed[Any]
+) -> PowerSimulationInput:
     value: Any = seen.value
     problem = "" if seen.known else seen.error or "no value"
     if not problem and isinstance(kind.choices[0], float):
@@ -170,7 +172,7 @@ def _make_fact(
     if not problem and field == "restore_policy" and value not in POLICIES:
         problem = f"{seen.source} reports {value}"
     because = None if seen.known else seen.because
-    return SimulationInput(
+    return PowerSimulationInput(
         of, field, kind, host, seen.source, None if problem else value, problem, because
     )
 
@@ -181,7 +183,7 @@ def _parse_version(text: str) -> str:
     return match[0] if match else ""
 
 
-def _monitor_facts(name: str, monitor: UpsMonitor) -> Iterator[SimulationInput]:
+def _monitor_facts(name: str, monitor: UpsMonitor) -> Iterator[PowerSimulationInput]:
     nut = monitor.program == "nut"
     for field, kind in _MONITOR_INPUTS.items():
         # apcupsd has no equivalent of these settings, unless its doshutdown script sleeps.
@@ -211,11 +213,11 @@ def _monitor_facts(name: str, monitor: UpsMonitor) -> Iterator[SimulationInput]:
             yield _make_fact(name, "stays_logged_in", _LOGIN, name, seen)
 
 
-class SimulationVariant(NamedTuple):
+class PowerSimulationVariant(NamedTuple):
     """A simulation plan that tries non-typical values for the unknown inputs in ``changed``."""
 
-    plan: SimulationParameters
-    changed: tuple[SimulationInput, ...]
+    plan: PowerSimulationParameters
+    changed: tuple[PowerSimulationInput, ...]
     joint: bool = False
 
     @property
@@ -224,7 +226,7 @@ class SimulationVariant(NamedTuple):
         return any(it.is_duration for it in self.changed)
 
 
-class PossibleSetups:
+class PowerVariantGenerator:
     """Fills the unknown values of a power setup with guesses, to get plans that can be simulated.
 
     ``usual`` is the plan with a typical value for each unknown input.
@@ -236,7 +238,9 @@ class PossibleSetups:
         for name, supply in setup.supplies.items():
             if supply.host not in self.machines:
                 problem = f"the UPS is attached to {supply.host}, which is not a declared node"
-                cause = Cause(supply.host, problem, _UNREAD.hint.format(host=supply.host))
+                cause = FindingRootCause(
+                    supply.host, problem, _UNREAD.hint.format(host=supply.host)
+                )
                 unknown = Observed[Any](source="inventory", error=problem, because=cause)
                 self.machines[supply.host] = PoweredMachine(
                     supply=name,
@@ -250,7 +254,7 @@ class PossibleSetups:
         self.facts = tuple(self._collect_facts())
         self.usual = self._build_plan({})
 
-    def _collect_facts(self) -> Iterator[SimulationInput]:
+    def _collect_facts(self) -> Iterator[PowerSimulationInput]:
         for name, supply in self.setup.supplies.items():
             for field, kind in _SUPPLY_INPUTS.items():
                 yield _make_fact(f"ups/{name}", field, kind, supply.host, getattr(supply, field))
@@ -264,7 +268,7 @@ class PossibleSetups:
                 monitor = Observed[str](source=name, error=machine.unread, because=machine.because)
                 yield _make_fact(name, "monitor", _UNREAD, name, monitor)
 
-    def _build_plan(self, chosen: Mapping[tuple[str, str], Any]) -> SimulationParameters:
+    def _build_plan(self, chosen: Mapping[tuple[str, str], Any]) -> PowerSimulationParameters:
         values: dict[str, dict[str, Any]] = {}
         for fact in self.facts:
             usual = fact.kind.choices[0] if fact.problem else fact.value
@@ -284,7 +288,7 @@ class PossibleSetups:
                 **own,
             )
         machines = {
-            name: MachineParameters(
+            name: MachinePowerParameters(
                 machine.supply,
                 self._monitor_plan(name, values[name]),
                 values[name].get("stop_s", 0.0),
@@ -294,7 +298,7 @@ class PossibleSetups:
             )
             for name, machine in self.machines.items()
         }
-        return SimulationParameters(supplies, machines, self.setup.network)
+        return PowerSimulationParameters(supplies, machines, self.setup.network)
 
     def _monitor_plan(self, name: str, own: Mapping[str, Any]) -> UpsMonitorParameters | None:
         machine = self.machines[name]
@@ -304,7 +308,7 @@ class PossibleSetups:
             if supply is None or own.get("monitor", "none") == "none":
                 return None
             hasty = (
-                (TimerParameters(0.0, "stop", cancelled=False),)
+                (BatteryTimerParameters(0.0, "stop", cancelled=False),)
                 if own["monitor"] == "hasty"
                 else ()
             )
@@ -312,7 +316,7 @@ class PossibleSetups:
         nut = monitor.program == "nut"
         own = {"alert_poll_s": APCUPSD_FAST_POLL_S, **own}
         timers = (
-            TimerParameters(
+            BatteryTimerParameters(
                 own[f"timer {number}"], own.get(f"action {number}", it.action), it.cancelled
             )
             for number, it in enumerate(monitor.timers)
@@ -341,7 +345,7 @@ class PossibleSetups:
                 names.add(name)
         return names
 
-    def variants(self) -> list[SimulationVariant]:
+    def variants(self) -> list[PowerSimulationVariant]:
         """Return the alternatives to the typical plan, to find out which unknown inputs matter.
 
         First each unknown input is varied alone, then several at once. Machines that nothing else
@@ -349,7 +353,7 @@ class PossibleSetups:
         """
         central = self.ups_units_and_depended_on_machines()
         unknown = [it for it in self.facts if it.problem]
-        groups: dict[tuple[str, str], list[SimulationInput]] = {}
+        groups: dict[tuple[str, str], list[PowerSimulationInput]] = {}
         for fact in unknown:
             groups.setdefault((fact.of if fact.of in central else "", fact.field), []).append(fact)
         choices = [
@@ -365,7 +369,7 @@ class PossibleSetups:
                 if joint and joint not in choices:
                     choices.append(joint)
         return [
-            SimulationVariant(
+            PowerSimulationVariant(
                 self._build_plan({(it.of, it.field): value for it, value in chosen}),
                 tuple(it for it, _ in chosen),
                 joint=number >= singles,
@@ -375,12 +379,12 @@ class PossibleSetups:
 
 
 @dataclass(frozen=True)
-class UnprovenMachines:
+class UnknownInputsByMachine:
     """For each machine, the unknown inputs on which its outcome depends."""
 
-    by_machine: dict[str, dict[SimulationInput, None]]
+    by_machine: dict[str, dict[PowerSimulationInput, None]]
 
-    def record_differing_outcome(self, name: str, variant: SimulationVariant) -> None:
+    def record_differing_outcome(self, name: str, variant: PowerSimulationVariant) -> None:
         """Record that the machine has a different outcome in this variant."""
         if variant.joint and name in self.by_machine:
             return
@@ -397,9 +401,9 @@ class UnprovenMachines:
 
 def machines_with_other_outcome(
     names: Iterable[str],
-    usual: SimulationResult,
-    variant: SimulationVariant,
-    other: SimulationResult,
+    usual: PowerSimulationResult,
+    variant: PowerSimulationVariant,
+    other: PowerSimulationResult,
 ) -> list[str]:
     """Return the machines whose outcome in a variant's run differs from the typical run."""
     if usual.stalled != other.stalled:
@@ -416,11 +420,11 @@ def machines_with_other_outcome(
 
 def find_unproven_machines(
     names: Sequence[str],
-    usual: SimulationResult,
-    others: Iterable[tuple[SimulationVariant, SimulationResult]],
-) -> UnprovenMachines:
+    usual: PowerSimulationResult,
+    others: Iterable[tuple[PowerSimulationVariant, PowerSimulationResult]],
+) -> UnknownInputsByMachine:
     """Return which of these machines have an unproven outcome, and because of which inputs."""
-    doubts = UnprovenMachines({})
+    doubts = UnknownInputsByMachine({})
     for variant, other in others:
         for name in machines_with_other_outcome(names, usual, variant, other):
             doubts.record_differing_outcome(name, variant)

@@ -8,13 +8,13 @@ from pathlib import Path
 
 from blackstart.loader.stored import UnusableFile
 from blackstart.model.outages.subjects import hosts_with_login
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess_in_place
-from blackstart.observe.hoststate.changes import StateChanges
+from blackstart.observe.hoststate.changes import HostStateChanges
 from blackstart.observe.hoststate.diagnosis import with_diagnoses
-from blackstart.observe.hoststate.model import ErrorKind, error_kind
+from blackstart.observe.hoststate.model import StateReadErrorKind, error_kind
 from blackstart.observe.hoststate.startup.lost_races import with_lost_races
 from blackstart.predict.upgrades import comparison
 from blackstart.predict.upgrades.rollback import (
@@ -24,7 +24,7 @@ from blackstart.predict.upgrades.rollback import (
 from blackstart.predict.upgrades.run import (
     KEPT,
     NEW_KERNEL,
-    UpgradeRun,
+    UpgradeVerifyRun,
     format_time,
     is_wholly_unreadable,
 )
@@ -37,7 +37,7 @@ from blackstart.predict.upgrades.store import (
 from blackstart.runtime.directories import site_path
 
 
-def compare_states(run: UpgradeRun, hosts: Mapping[str, HostUpgradeFacts]) -> None:
+def compare_states(run: UpgradeVerifyRun, hosts: Mapping[str, HostUpgradeFacts]) -> None:
     """Compare each host with its saved pre-upgrade state."""
     hosts = _without_unsaved_guests(run, hosts)
     run.document = {"when": "after", "hosts": {host: {} for host in hosts}}
@@ -64,7 +64,7 @@ def compare_states(run: UpgradeRun, hosts: Mapping[str, HostUpgradeFacts]) -> No
 
 
 def _without_unsaved_guests(
-    run: UpgradeRun, hosts: Mapping[str, HostUpgradeFacts]
+    run: UpgradeVerifyRun, hosts: Mapping[str, HostUpgradeFacts]
 ) -> dict[str, HostUpgradeFacts]:
     """List and omit the guests that have neither a login nor a saved state."""
     optional = (hosts.keys() & run.inventory.guests) - {*hosts_with_login(run.inventory)}
@@ -75,9 +75,9 @@ def _without_unsaved_guests(
     return {host: it for host, it in hosts.items() if host not in unsaved}
 
 
-def _report_missing_state(run: UpgradeRun, host: str, problem: str, first: str = "") -> None:
+def _report_missing_state(run: UpgradeVerifyRun, host: str, problem: str, first: str = "") -> None:
     fix = f"{first}before the next upgrade: {run.command('--before upgrade')}"
-    because = Cause(f"state of {host}", problem, fix)
+    because = FindingRootCause(f"state of {host}", problem, fix)
     critical = Severity.CRITICAL
     run.add_finding(
         KEPT, host, Verdict.UNPROVEN, problem=problem, because=because, severity=critical
@@ -85,7 +85,7 @@ def _report_missing_state(run: UpgradeRun, host: str, problem: str, first: str =
 
 
 def _compare_with_saved_state(
-    run: UpgradeRun, host: str, file: Path, kept: PreUpgradeState, reading: HostUpgradeFacts
+    run: UpgradeVerifyRun, host: str, file: Path, kept: PreUpgradeState, reading: HostUpgradeFacts
 ) -> None:
     result = assess_in_place(
         run.inventory, host, kept.state, reading.state, run.now.date()
@@ -122,16 +122,16 @@ def _compare_with_saved_state(
             save_state(file, kept.model_copy(update={"passed_at": run.now}))
 
 
-def _describe_coverage(run: UpgradeRun, result: RecoveryAssessment) -> Iterator[str]:
+def _describe_coverage(run: UpgradeVerifyRun, result: RecoveryAssessment) -> Iterator[str]:
     """Yield what came back, what was tolerated, and what was not compared."""
     yield result.describe_pass(run.inventory.compare)
     yield from (f"tolerated: {it.text} ({reason})" for it, reason in result.tolerated)
-    if error_kind(result.before.answers) is ErrorKind.NOT_READ:
+    if error_kind(result.before.answers) is StateReadErrorKind.NOT_READ:
         yield "not compared: answers, data and network, which the saved state does not have"
     yield from result.coverage.describe_gaps(everything=run.everything)
 
 
-def _report_waiting_kernel(run: UpgradeRun, host: str, changes: StateChanges) -> None:
+def _report_waiting_kernel(run: UpgradeVerifyRun, host: str, changes: HostStateChanges) -> None:
     if changes.waiting_kernel:
         problem = f"kernel {changes.waiting_kernel} is installed but has not been booted yet"
         fix = (
@@ -142,7 +142,7 @@ def _report_waiting_kernel(run: UpgradeRun, host: str, changes: StateChanges) ->
 
 
 def _rollback_options_after(
-    run: UpgradeRun, host: str, reading: HostUpgradeFacts, changes: StateChanges
+    run: UpgradeVerifyRun, host: str, reading: HostUpgradeFacts, changes: HostStateChanges
 ) -> list[str]:
     kernels = changes.kernel[:1] if changes.kernel else ()
     ways = [run.describe_rollback(host, kernel_rollback(reading, it)) for it in kernels]

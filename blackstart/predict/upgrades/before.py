@@ -10,7 +10,7 @@ from blackstart.loader.stored import UnusableFile
 from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.changes import StateChanges
+from blackstart.observe.hoststate.changes import HostStateChanges
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects import SUBJECTS
@@ -19,7 +19,7 @@ from blackstart.predict.upgrades.rollback import (
 )
 from blackstart.predict.upgrades.run import (
     KEPT,
-    UpgradeRun,
+    UpgradeVerifyRun,
     format_time,
     is_wholly_unreadable,
 )
@@ -38,7 +38,7 @@ STALE = timedelta(days=7)
 
 
 def save_states(
-    run: UpgradeRun, hosts: Mapping[str, HostUpgradeFacts], due: Mapping[str, str]
+    run: UpgradeVerifyRun, hosts: Mapping[str, HostUpgradeFacts], due: Mapping[str, str]
 ) -> Mapping[str, HostUpgradeFacts]:
     """Save each host's state, and return the hosts that will be compared."""
     hosts = _without_closed_guests(run, hosts)
@@ -59,7 +59,7 @@ def _incomplete_parts(state: HostState) -> set[str]:
 
 
 def _without_closed_guests(
-    run: UpgradeRun, hosts: Mapping[str, HostUpgradeFacts]
+    run: UpgradeVerifyRun, hosts: Mapping[str, HostUpgradeFacts]
 ) -> dict[str, HostUpgradeFacts]:
     """List and omit the guests that have no login and could not be entered."""
     remaining, logins = dict(hosts), hosts_with_login(run.inventory)
@@ -71,7 +71,7 @@ def _without_closed_guests(
     return remaining
 
 
-def _save_host_state(run: UpgradeRun, host: str, state: HostState) -> str:
+def _save_host_state(run: UpgradeVerifyRun, host: str, state: HostState) -> str:
     """Save a host's pre-upgrade state, and return a remark for the user, or "".
 
     An existing saved state is kept if it is the better baseline for the comparison.
@@ -82,7 +82,7 @@ def _save_host_state(run: UpgradeRun, host: str, state: HostState) -> str:
         return "could not be read" + ("; the earlier saved state is kept" if file.exists() else "")
     try:
         old = load_state(file)
-        changes = compare(old.state, state) if old else StateChanges()
+        changes = compare(old.state, state) if old else HostStateChanges()
         text = _why_keep_old_state(run, file, old, state, changes) if old else ""
         if old is None or not text:
             if old is not None and (
@@ -111,7 +111,11 @@ def _save_host_state(run: UpgradeRun, host: str, state: HostState) -> str:
 
 
 def _why_keep_old_state(
-    run: UpgradeRun, file: Path, old: PreUpgradeState, state: HostState, changes: StateChanges
+    run: UpgradeVerifyRun,
+    file: Path,
+    old: PreUpgradeState,
+    state: HostState,
+    changes: HostStateChanges,
 ) -> str:
     passed = old.passed_at is not None and run.now - old.passed_at > SAME_EVENING
     if passed or run.now - old.taken_at > STALE:

@@ -15,8 +15,8 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
     HIDDEN,
     NotUnderstood,
-    SectionOutput,
-    ShellFile,
+    ScriptSectionOutput,
+    ShellScriptFile,
     max_duration_s,
     shell_section,
 )
@@ -24,7 +24,7 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.outages.subjects import AT_ONCE
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.values.observed import Observed, propagate_unknown, unknown_record
 from blackstart.observe.collect.host.access import with_access_checks
 from blackstart.observe.collect.host.modules import IN_USE
@@ -41,7 +41,7 @@ from blackstart.predict.upgrades.pending import (
 )
 from blackstart.runtime.redaction import mask
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _UNWRITTEN = (
     "-o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= -o Dir::Log::Planner= "
     "-o Dir::Log::Solver= -o Dir::Cache::archives=/dev/null/ -o Debug::NoLocking=1"
@@ -108,7 +108,7 @@ def _read_host_upgrades(runner: CommandRunner, host: str, boot: HostBootFacts) -
     return parse_pending_upgrade(host, run_with_retry(runner, host, SECTIONS, timeout_s=_ATTEMPT_S))
 
 
-def parse_pending_upgrade(host: str, answers: Mapping[str, SectionOutput]) -> PendingUpgrade:
+def parse_pending_upgrade(host: str, answers: Mapping[str, ScriptSectionOutput]) -> PendingUpgrade:
     """Parse one host's script output into facts; each unreadable fact records why."""
     masked = {
         name: replace(it, error=mask(it.error)) if it.error else it for name, it in answers.items()
@@ -132,13 +132,15 @@ def _parse_plan_fact(host: str, reader: FactParser) -> Observed[UpgradePlan]:
     try:
         plan = explain_timeout(reader.fact("due", read_plan), f"packages of {host}")
     except StaleLists as error:
-        cause = Cause(f"packages of {host}", f"{host}: {error}", error.fix)
+        cause = FindingRootCause(f"packages of {host}", f"{host}: {error}", error.fix)
         return Observed(source=f"ssh {host}", error=str(error), because=cause)
     if plan.known or plan.because is not None:
         return plan
     problem = f"could not read the pending upgrades of {host}: {plan.error}"
     fix = "as root, check the output of `apt-get -s dist-upgrade` or `dnf --assumeno upgrade`"
-    return plan.model_copy(update={"because": Cause(f"packages of {host}", problem, fix)})
+    return plan.model_copy(
+        update={"because": FindingRootCause(f"packages of {host}", problem, fix)}
+    )
 
 
 def parse_upgrade_conditions(lines: Lines) -> UpgradePrerequisites:

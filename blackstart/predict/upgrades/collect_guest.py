@@ -20,8 +20,8 @@ from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.drivers.guest_shell import GuestCommandRunner
 from blackstart.drivers.sections import (
     LOGIN_S,
-    SectionOutput,
-    ShellFile,
+    ScriptSectionOutput,
+    ShellScriptFile,
     max_duration_s,
     run,
     shell_section,
@@ -33,18 +33,18 @@ from blackstart.predict.upgrades.downloads import (
     HttpError,
     fetch_mirror_list,
 )
-from blackstart.predict.upgrades.model import ContainerImage, GuestUpgrade, Package
+from blackstart.predict.upgrades.model import ContainerImage, DebianPackage, PendingGuestUpgrade
 from blackstart.predict.upgrades.package_plan import packages_under_heading
 from blackstart.predict.upgrades.pending import DAY_S
 from blackstart.predict.upgrades.registry import (
     DockerRegistrySettings,
-    ImageManifest,
-    ImageReference,
-    RepositoryClient,
+    OciImageManifest,
+    OciImageReference,
+    OciRegistryClient,
     remedy_for,
 )
 
-_SHELL = ShellFile(__file__)
+_SHELL = ShellScriptFile(__file__)
 APT_SECONDS = {"installed": 20, "sources": 30, "plan": 120}
 PROJECT = shell_section("project", 60, _SHELL("project"))
 OLD_LISTS_DAYS = 3
@@ -52,7 +52,7 @@ MAX_MIRRORS = 4
 Lines = tuple[str, ...]
 
 
-def read_guest_upgrade(site: SiteDrivers, guest: str) -> GuestUpgrade:
+def read_guest_upgrade(site: SiteDrivers, guest: str) -> PendingGuestUpgrade:
     """Return the pending upgrade of a declared guest. Raises ``Unproven`` with a remedy."""
     runner, address = _runner_for(site, guest), str(site.inventory.guests[guest].address)
     try:
@@ -127,7 +127,7 @@ _LEFT_OUT = {
 
 def _query_apt(
     runner: CommandRunner, guest: str, parts: Iterable[str], slowness: int
-) -> Mapping[str, SectionOutput]:
+) -> Mapping[str, ScriptSectionOutput]:
     wanted = [shell_section(it, APT_SECONDS[it] * slowness, _SHELL(it)) for it in parts]
     return run(runner, guest, wanted, timeout_s=max_duration_s(wanted) + LOGIN_S)
 
@@ -140,7 +140,7 @@ def read_sources(runner: CommandRunner, guest: str, address: str, slowness: int 
 
 def read_package_upgrade(
     runner: CommandRunner, guest: str, address: str, slowness: int = 1
-) -> GuestUpgrade:
+) -> PendingGuestUpgrade:
     """Return what ``apt-get dist-upgrade`` would do; ``slowness`` multiplies the timeouts.
 
     Raises ``Unproven``, ``DriverError``, and ``ValueError`` for unexpected output.
@@ -173,7 +173,7 @@ def read_package_upgrade(
     for heading, words in _LEFT_OUT.items():
         if names := packages_under_heading(plan, heading):
             notes.append(f"{words}: {', '.join(names)}")
-    return GuestUpgrade(
+    return PendingGuestUpgrade(
         guest=guest,
         packages=tuple(_parse_downloads(plan, sources, installed)),
         removed=removed,
@@ -192,7 +192,7 @@ def _describe_list_age(guest: str, age_s: float) -> str:
 
 def _parse_downloads(
     plan: Lines, sources: AptSources, installed: Mapping[str, str]
-) -> Iterator[Package]:
+) -> Iterator[DebianPackage]:
     """Yield the packages to download, from the output of ``apt-get --print-uris``.
 
     If some files lack SHA-256, ``plan`` lists every file a second time with SHA-512.
@@ -220,7 +220,7 @@ def _parse_downloads(
                 "SHA-512",
                 fix=f"have the repository publish SHA-256 checksums, {hold}",
             )
-        yield Package(
+        yield DebianPackage(
             name=name,
             version=version,
             architecture=architecture,
@@ -367,22 +367,22 @@ def parse_engine(info: str, platform: str) -> tuple[DockerRegistrySettings, str]
 def query_registries(
     engine: DockerRegistrySettings,
     address: str,
-    reference: ImageReference,
+    reference: OciImageReference,
     known: set[str],
     platform: str,
-) -> tuple[str, ImageManifest | None]:
+) -> tuple[str, OciImageManifest | None]:
     """Look for a newer image; return the URL and result of the first server that answers."""
     errors: list[DriverError] = []
     for url in (_rewrite_loopback_url(it, address) for it in engine.urls(reference)):
         try:
-            return url, RepositoryClient(url).fetch_manifest_if_new(known, reference.tag, platform)
+            return url, OciRegistryClient(url).fetch_manifest_if_new(known, reference.tag, platform)
         except DriverError as error:
             errors.append(error)
     # If an insecure registry's certificate was refused, its plain http error is only noise.
     raise next((it for it in errors if isinstance(it, Untrusted)), errors[-1])
 
 
-class _Container(NamedTuple):
+class _ComposeContainer(NamedTuple):
     service: str
     reference: str
     image_id: str
@@ -397,7 +397,7 @@ class _ComposeImages:
     engine: DockerRegistrySettings
     platform: str
     services: Mapping[str, Mapping[str, str]]
-    containers: list[_Container]
+    containers: list[_ComposeContainer]
     pulled_as: Mapping[str, list[str]]
     """The registry digests of each image, by image id; empty for a locally built or loaded one."""
     notes: list[str] = field(default_factory=list)
@@ -412,7 +412,7 @@ class _ComposeImages:
             image_id: [it.partition("@")[2] for it in digests or ()]
             for image_id, digests in map(json.loads, lines_with_tag("image"))
         }
-        containers = [_Container(*json.loads(it)) for it in lines_with_tag("container")]
+        containers = [_ComposeContainer(*json.loads(it)) for it in lines_with_tag("container")]
         return cls(
             label, address, engine, platform, _parse_compose_services(lines), containers, pulled_as
         )
@@ -445,7 +445,7 @@ class _ComposeImages:
         if reason is not None:
             self.notes.append(f"{self.label}/{service} keeps its image: {reason}")
             return None
-        reference = ImageReference.parse(text)
+        reference = OciImageReference.parse(text)
         ids = {it.image_id for it in containers}
         known = {*ids, *self.pulled_as.get(min(ids), ())} if len(ids) == 1 else set()
         try:
@@ -491,7 +491,7 @@ def _why_not_pulled(keys: Mapping[str, str], *, unchanged: bool, never_pulled: b
     if "@" in text or re.fullmatch(r"(sha256:)?[0-9a-f]{64}", text):
         note = "" if unchanged else ", and a change of the digest is not rehearsed"
         return f"the image is pinned by digest{note}"
-    reference = ImageReference.parse(text)
+    reference = OciImageReference.parse(text)
     present = policy in ("missing", "if_not_present") and unchanged and reference.tag != "latest"
     if present or policy in ("never", "build"):
         return f"the service has `pull_policy: {policy}`"

@@ -18,7 +18,7 @@ from blackstart.observe.hoststate.assessment import assess_in_place
 from blackstart.observe.hoststate.cluster_states import survey_clusters
 from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import EVERYTHING, READ_S, StateReader
+from blackstart.observe.hoststate.read import EVERYTHING, READ_S, HostStateReader
 from blackstart.observe.hoststate.readers import guest_readers, host_readers
 from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
 from blackstart.observe.hoststate.startup.lost_races import read_lost_races
@@ -74,7 +74,7 @@ def unreadable_host_reading(why: str | Exception) -> HostUpgradeFacts:
 
 def _read_host(
     site: SiteDrivers,
-    reader: StateReader,
+    reader: HostStateReader,
     saved: Mapping[str, HostState] | None,
     report: Callable[[str], None],
 ) -> HostUpgradeFacts:
@@ -96,7 +96,7 @@ def _read_host(
 
 
 def _read_after_upgrade(
-    site: SiteDrivers, reader: StateReader, before: HostState, report: Callable[[str], None]
+    site: SiteDrivers, reader: HostStateReader, before: HostState, report: Callable[[str], None]
 ) -> tuple[HostState, dict[str, Any]]:
     """Wait for a host to recover; return its state, and the logs and races of its losses."""
     inventory, clock, host = site.inventory, site.clock, reader.host

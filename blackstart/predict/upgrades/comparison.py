@@ -9,8 +9,8 @@ from blackstart.model.results.finding import Finding, FindingImpact, FindingOrig
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.categories import category_of, known_categories
-from blackstart.observe.hoststate.recovery import PendingReason
-from blackstart.observe.hoststate.subject import StateTopicGroup
+from blackstart.observe.hoststate.recovery import RecoveryPendingReason
+from blackstart.observe.hoststate.subject import HostStateTopicGroup
 
 _CLAIMS = {
     "packages": "The upgrade is complete, and has not removed Proxmox's own packages.",
@@ -28,17 +28,17 @@ _CLAIMS = {
     "other_subjects": "Everything else that is compared is as it was before the upgrade.",
 }
 _REPORTED_AS = {
-    StateTopicGroup.SYSTEM: "modules",
-    StateTopicGroup.GUESTS: "containers",
-    StateTopicGroup.SERVICES: "answers",
-    StateTopicGroup.ADDRESSES: "network_settings",
-    StateTopicGroup.OTHER: "other_subjects",
+    HostStateTopicGroup.SYSTEM: "modules",
+    HostStateTopicGroup.GUESTS: "containers",
+    HostStateTopicGroup.SERVICES: "answers",
+    HostStateTopicGroup.ADDRESSES: "network_settings",
+    HostStateTopicGroup.OTHER: "other_subjects",
 }
 """The categories whose check does not have their own name."""
 _NAME = "{}_survive_the_upgrade".format
-CHECKS: Mapping[StateTopicGroup, str] = {
+CHECKS: Mapping[HostStateTopicGroup, str] = {
     category: _NAME(_REPORTED_AS.get(category, category.name.lower()))
-    for category in StateTopicGroup
+    for category in HostStateTopicGroup
 }
 CLAIMS: Mapping[str, str] = {_NAME(name): claim for name, claim in _CLAIMS.items()}
 
@@ -66,7 +66,7 @@ def comparison_findings(
 
     for item in result.results(still_starting=Verdict.UNPROVEN):
         fix = item.problem.fix_on(result.host)
-        if item.status in (PendingReason.STARTING, PendingReason.RECOVERING):
+        if item.status in (RecoveryPendingReason.STARTING, RecoveryPendingReason.RECOVERING):
             fix = f"wait a minute, then run: {retry_command}"
         # Changed files are only listed, so being unable to read them hides no regression.
         minor = {"severity": Severity.WARNING, "breaks": FindingImpact.VISIBILITY}
@@ -79,7 +79,7 @@ def comparison_findings(
             items=(item.item,),
             path=item.path,
             services=item.services,
-            **minor if category_of(item.problem.part) is StateTopicGroup.FILES else {},
+            **minor if category_of(item.problem.part) is HostStateTopicGroup.FILES else {},
         )
     lost = (it for loss in result.losses for it in (loss.problem, *loss.consequences))
     affected = {_check_of(it.part) for it in (*lost, *result.unread)}

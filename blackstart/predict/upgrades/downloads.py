@@ -36,7 +36,7 @@ from blackstart.drivers.https import (
 from blackstart.drivers.timeouts import call_with_timeout
 from blackstart.errors import DriverError, Rejected, TimedOut, Unproven, Unreachable, Untrusted
 from blackstart.pace import paced
-from blackstart.predict.upgrades.model import Package
+from blackstart.predict.upgrades.model import DebianPackage
 from blackstart.runtime.redaction import register_secret
 
 CONNECT_S = paced(10.0)
@@ -72,7 +72,7 @@ class Corrupt(Rejected):
     """A download has the wrong size or digest."""
 
 
-class _DownloadAdapter(HTTPAdapter):
+class _DownloadHttpAdapter(HTTPAdapter):
     def init_poolmanager(self, *args: object, **settings: object) -> None:
         context = allow_private_cas(urllib3.util.create_urllib3_context())
         super().init_poolmanager(*args, ssl_context=context, **settings)  # type: ignore[arg-type]
@@ -107,7 +107,7 @@ def request(
     sent = {"Accept-Encoding": "identity", "User-Agent": "blackstart", **(headers or {})}
     for _ in range(MAX_REDIRECTS + 1):
         with ExitStack() as stack:
-            connections = _DownloadAdapter()
+            connections = _DownloadHttpAdapter()
             stack.callback(connections.close)
             response = stack.enter_context(_send(connections, method, url, sent, proxy))
             status = response.status_code
@@ -288,7 +288,7 @@ def fetch_index(url: str, proxy: str | None, system: str) -> BinaryIO:
         raise _download_failure("a package list", errors, system)
 
 
-def fetch_package(package: Package, system: str = "the guest") -> BinaryIO:
+def fetch_package(package: DebianPackage, system: str = "the guest") -> BinaryIO:
     """Download and verify a package into a temporary file, which the caller must close.
 
     Each mirror is tried through the proxy of ``system``, if it has one, and then directly. Raises

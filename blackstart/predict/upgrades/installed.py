@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from blackstart.predict.upgrades.model import GuestUpgrade
+from blackstart.predict.upgrades.model import PendingGuestUpgrade
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,14 +48,14 @@ def _package_name(key: str) -> str:
     return key.partition(":")[0]
 
 
-def packages_in_upgrade(keys: Iterable[str], upgrade: GuestUpgrade) -> list[str]:
+def packages_in_upgrade(keys: Iterable[str], upgrade: PendingGuestUpgrade) -> list[str]:
     """Return those of the package ``keys`` that the upgrade installs or removes."""
     names = {it.name for it in upgrade.packages} | {*map(_package_name, upgrade.removed)}
     return [key for key in keys if _package_name(key) in names]
 
 
 def deviations_from_plan(
-    before: InstalledPackages, after: InstalledPackages, upgrade: GuestUpgrade
+    before: InstalledPackages, after: InstalledPackages, upgrade: PendingGuestUpgrade
 ) -> Iterator[str]:
     """Describe each package that the upgrade of the copy did not change as planned."""
     for package in upgrade.packages:

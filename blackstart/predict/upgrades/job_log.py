@@ -42,7 +42,7 @@ def join_last_lines(lines: Iterable[str]) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class JobLogSummary:
+class UpgradeLogSummary:
     """The summary of a job's log. ``package`` is the package that failed, or else the last one."""
 
     package: str | None
@@ -50,7 +50,7 @@ class JobLogSummary:
     asked: tuple[str, ...]
 
     @classmethod
-    def read(cls, text: str) -> JobLogSummary:
+    def read(cls, text: str) -> UpgradeLogSummary:
         """Parse the output of the ``report`` part of jobs.sh."""
         lines: dict[str, list[str]] = {}
         for line in text.split("\n"):

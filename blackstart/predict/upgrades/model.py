@@ -16,7 +16,7 @@ Digest = Annotated[str, Field(pattern=DIGEST)]
 Size = Annotated[int, Field(ge=0)]
 
 
-class Package(Record):
+class DebianPackage(Record):
     """A Debian package that the upgrade installs."""
 
     name: str
@@ -38,7 +38,7 @@ class Package(Record):
 
     @property
     def key(self) -> str:
-        """Return ``NAME:ARCHITECTURE``, the key in ``GuestUpgrade.installed``."""
+        """Return ``NAME:ARCHITECTURE``, the key in ``PendingGuestUpgrade.installed``."""
         return f"{self.name}:{self.architecture}"
 
 
@@ -65,11 +65,11 @@ class ContainerImage(Record):
     """Bytes to download."""
 
 
-class GuestUpgrade(Record):
+class PendingGuestUpgrade(Record):
     """The pending upgrade of a guest, according to its current package lists and its registries."""
 
     guest: str
-    packages: tuple[Package, ...] = ()
+    packages: tuple[DebianPackage, ...] = ()
     removed: tuple[str, ...] = ()
     """Packages that the upgrade removes, as apt names them: ``NAME``, or ``NAME:ARCHITECTURE`` for
     a foreign architecture."""
@@ -92,7 +92,7 @@ class GuestUpgrade(Record):
         return sum(it.size for it in self.packages) + sum(it.size for it in self.images)
 
 
-def summarise_upgrade_size(upgrade: GuestUpgrade) -> str:
+def summarise_upgrade_size(upgrade: PendingGuestUpgrade) -> str:
     """Summarise the size of an upgrade, as in ``3 packages, 1 image``."""
     parts = {"package": upgrade.packages, "removal": upgrade.removed, "image": upgrade.images}
     return ", ".join(f"{len(it)} {what}{'s' * (len(it) > 1)}" for what, it in parts.items() if it)

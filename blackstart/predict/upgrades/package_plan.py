@@ -21,10 +21,10 @@ from blackstart.predict.upgrades.pending import (
     OLDEST_DAYS,
     RPM_KERNEL,
     Action,
-    EditedFile,
+    KernelModuleInUse,
+    ModifiedConfigFile,
     PackageChange,
     UpgradePlan,
-    UsedModule,
     abbreviate_names,
 )
 from blackstart.runtime.redaction import mask
@@ -66,7 +66,7 @@ def read_plan(lines: Sequence[str]) -> UpgradePlan:
             "services": {name: tuple(units) for name, units in services.items()},
             "restarting": tuple(dict.fromkeys(rows["restarts"])),
             "edited": tuple(
-                EditedFile(package=name, path=path, certain=state == "certain")
+                ModifiedConfigFile(package=name, path=path, certain=state == "certain")
                 for name, state, path in (
                     row.split(" ", 2) for row in dict.fromkeys(rows["edited"])
                 )
@@ -96,7 +96,7 @@ def _parse_os_release(rows: Rows) -> dict[str, str]:
     return {key: value.strip("\"'") for key, _, value in pairs}
 
 
-def _parse_used_modules(rows: Rows) -> Iterator[UsedModule]:
+def _parse_used_modules(rows: Rows) -> Iterator[KernelModuleInUse]:
     owners = {
         module_name(path): re.split("[:,]", name)[0]
         for name, _, path in (row.partition(": ") for row in rows["owner"])
@@ -104,7 +104,7 @@ def _parse_used_modules(rows: Rows) -> Iterator[UsedModule]:
     }
     shipped = set(map(module_name, rows["ships"]))
     for name, file in {module_name(it): it for it in rows["module"]}.items():
-        yield UsedModule(
+        yield KernelModuleInUse(
             name=name, file=file, package=owners.get(name, ""), shipped=name in shipped
         )
 

@@ -60,7 +60,7 @@ class PackageChange(Record):
     in_place: bool = False
 
 
-class EditedFile(Record):
+class ModifiedConfigFile(Record):
     """A locally modified configuration file of a package that has a pending upgrade.
 
     ``certain`` means that the new package is known to bring another version of the file. That is
@@ -72,7 +72,7 @@ class EditedFile(Record):
     certain: bool
 
 
-class UsedModule(Record):
+class KernelModuleInUse(Record):
     """A kernel module in use, with its file below the kernel's directory and the owning package.
 
     ``shipped`` means that a downloaded package of the upgrade contains it, as a file or built in.
@@ -113,8 +113,8 @@ class UpgradePlan(Record):
     unfinished: tuple[str, ...] = ()
     services: Mapping[str, tuple[str, ...]] = {}
     restarting: tuple[str, ...] = ()
-    edited: tuple[EditedFile, ...] = ()
-    modules: tuple[UsedModule, ...] = ()
+    edited: tuple[ModifiedConfigFile, ...] = ()
+    modules: tuple[KernelModuleInUse, ...] = ()
     for_kernels: tuple[str, ...] = ()
     inspected: tuple[str, ...] = ()
     growth: int = 0

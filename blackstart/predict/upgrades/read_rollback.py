@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from blackstart.drivers.sections import HIDDEN, SectionOutput, ShellFile, shell_section
+from blackstart.drivers.sections import HIDDEN, ScriptSectionOutput, ShellScriptFile, shell_section
 from blackstart.drivers.timeouts import observe
 from blackstart.model.values.observed import Observed
 from blackstart.predict.upgrades.rollback import BootMenu, RootVolume
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 SECTIONS = (
     shell_section("menu", 15, HIDDEN + _SH("menu"), source="grub.cfg, loader/entries"),
     shell_section(
@@ -24,12 +24,12 @@ _BOOT_COUNTER = re.compile(r"\+\d+(-\d+)?(?=\.(conf|efi)$)")
 _UNPRINTABLE = re.compile(r"[^ -~]")
 
 
-def _tagged_rows(answer: SectionOutput) -> list[tuple[str, str]]:
+def _tagged_rows(answer: ScriptSectionOutput) -> list[tuple[str, str]]:
     lines = (_UNPRINTABLE.sub("?", line).strip() for line in answer.output())
     return [(line.partition(" ")[0], line.partition(" ")[2]) for line in lines]
 
 
-def _parse_boot_menu(answer: SectionOutput) -> BootMenu:
+def _parse_boot_menu(answer: ScriptSectionOutput) -> BootMenu:
     rows = _tagged_rows(answer)
     grub, entries, submenu = {}, {}, ""
     for tag, text in rows:
@@ -50,7 +50,7 @@ def _parse_boot_menu(answer: SectionOutput) -> BootMenu:
     )
 
 
-def _parse_root_volume(answer: SectionOutput) -> RootVolume:
+def _parse_root_volume(answer: ScriptSectionOutput) -> RootVolume:
     rows = _tagged_rows(answer)
     last = dict(rows)
     kind, _, source = last["root"].partition(" ")
@@ -78,7 +78,7 @@ def _parse_root_volume(answer: SectionOutput) -> RootVolume:
 
 
 def parse_rollback_options(
-    answers: Mapping[str, SectionOutput],
+    answers: Mapping[str, ScriptSectionOutput],
 ) -> tuple[Observed[BootMenu], Observed[RootVolume]]:
     """Parse the output of ``SECTIONS`` into the boot menu and the root file system."""
     menu, root = SECTIONS

@@ -64,7 +64,7 @@ T = TypeVar("T")
 # --- Image references, and where Docker looks for them.
 
 
-class ImageReference(NamedTuple):
+class OciImageReference(NamedTuple):
     """An image reference, ``[HOST/]PATH[:TAG]``; ``host`` is empty if the reference has none."""
 
     host: str
@@ -72,7 +72,7 @@ class ImageReference(NamedTuple):
     tag: str
 
     @classmethod
-    def parse(cls, text: str) -> ImageReference:
+    def parse(cls, text: str) -> OciImageReference:
         """Parse an image reference. Raises ``ValueError`` if it is invalid or has a digest."""
         match = _REFERENCE.fullmatch(text)
         if match is None:
@@ -94,14 +94,14 @@ class DockerRegistrySettings:
     insecure: Collection[str] = ()
     insecure_networks: Collection[str] = ()
 
-    def fully_qualified(self, reference: ImageReference) -> ImageReference:
+    def fully_qualified(self, reference: OciImageReference) -> OciImageReference:
         """Qualify a reference with the default registry, and ``library/`` for official images."""
         host, path, tag = reference
         if host not in ("", self.default_name, self.default_host):
             return reference
-        return ImageReference(self.default_name, path if "/" in path else f"library/{path}", tag)
+        return OciImageReference(self.default_name, path if "/" in path else f"library/{path}", tag)
 
-    def urls(self, reference: ImageReference) -> list[str]:
+    def urls(self, reference: OciImageReference) -> list[str]:
         """Return the repository's URL at each server that the engine would try, in order."""
         host, path, _ = self.fully_qualified(reference)
         servers = []
@@ -124,35 +124,35 @@ class DockerRegistrySettings:
 # --- The registry client.
 
 
-class _Platform(BaseModel):
+class _OciPlatform(BaseModel):
     os: str = ""
     architecture: str = ""
     variant: str = ""
 
 
-class _Descriptor(BaseModel):
+class _OciDescriptor(BaseModel):
     digest: Digest
     size: Size
-    platform: _Platform = _Platform()
+    platform: _OciPlatform = _OciPlatform()
 
 
-class _ManifestOrIndex(BaseModel):
+class _OciManifestOrIndex(BaseModel):
     """A registry document: an image index, which has ``manifests``, or one image's manifest."""
 
     media_type: str = Field(default="", alias="mediaType")
-    manifests: list[_Descriptor] | None = None
-    config: _Descriptor | None = None
-    layers: list[_Descriptor] = []
+    manifests: list[_OciDescriptor] | None = None
+    config: _OciDescriptor | None = None
+    layers: list[_OciDescriptor] = []
 
 
-class ImageManifest(NamedTuple):
+class OciImageManifest(NamedTuple):
     """The manifest of one image, exactly as the registry sent it, with the blobs that it lists."""
 
     digest: str
     media_type: str
     body: bytes
-    config: _Descriptor
-    layers: list[_Descriptor]
+    config: _OciDescriptor
+    layers: list[_OciDescriptor]
 
     @property
     def blob_sizes(self) -> dict[str, int]:
@@ -164,7 +164,7 @@ def _digest_of(body: bytes, algorithm: str = "sha256") -> str:
     return f"{algorithm}:{hashlib.new(algorithm, body).hexdigest()}"
 
 
-def _select_for_platform(entries: list[_Descriptor], platform: str) -> _Descriptor:
+def _select_for_platform(entries: list[_OciDescriptor], platform: str) -> _OciDescriptor:
     """Select the entry for ``OS/ARCHITECTURE[/VARIANT]``, or else the nearest older variant."""
     system, architecture, variant, *_ = [*platform.split("/"), "", ""]
     default = _DEFAULT_VARIANTS.get(architecture, "")
@@ -179,7 +179,7 @@ def _select_for_platform(entries: list[_Descriptor], platform: str) -> _Descript
     return max(fitting, key=lambda it: it.platform.variant or default)
 
 
-class RepositoryClient:
+class OciRegistryClient:
     """A client for one registry repository (``https://HOST/v2/PATH``); raises ``DriverError``."""
 
     def __init__(self, url: str) -> None:
@@ -188,7 +188,7 @@ class RepositoryClient:
 
     def fetch_manifest_if_new(
         self, known: Collection[str], tag: str, platform: str
-    ) -> ImageManifest | None:
+    ) -> OciImageManifest | None:
         """Return the manifest of a tag, or ``None`` if one of its digests is already ``known``."""
         # HEAD requests do not count towards a registry's pull limit.
         if (
@@ -205,7 +205,7 @@ class RepositoryClient:
         digests |= {manifest.digest, manifest.config.digest}
         return manifest if digests.isdisjoint(known) else None
 
-    def fetch_manifest(self, digest: str) -> ImageManifest:
+    def fetch_manifest(self, digest: str) -> OciImageManifest:
         """Download and verify the manifest with this digest."""
         return self._build_manifest(digest, *self._fetch_document(digest))
 
@@ -215,21 +215,23 @@ class RepositoryClient:
             f"blobs/{digest}", partial(save_verified_body, file=file, size=size, digest=digest)
         )
 
-    def _build_manifest(self, digest: str, body: bytes, parsed: _ManifestOrIndex) -> ImageManifest:
+    def _build_manifest(
+        self, digest: str, body: bytes, parsed: _OciManifestOrIndex
+    ) -> OciImageManifest:
         if parsed.config is None or parsed.media_type not in MANIFESTS:
             raise NotOffered(
                 f"the image on {server_of(self.url)} is neither OCI nor Docker schema 2"
             )
-        return ImageManifest(digest, parsed.media_type, body, parsed.config, parsed.layers)
+        return OciImageManifest(digest, parsed.media_type, body, parsed.config, parsed.layers)
 
-    def _fetch_document(self, name: str) -> tuple[bytes, _ManifestOrIndex]:
+    def _fetch_document(self, name: str) -> tuple[bytes, _OciManifestOrIndex]:
         """Download and verify a manifest or index, by tag or digest."""
         body, headers = self._request_with_login(
             f"manifests/{name}", lambda it: (read_small_body(it), it.headers)
         )
         expected = name if ":" in name else headers.get("Docker-Content-Digest", "")
         try:
-            parsed = _ManifestOrIndex.model_validate_json(body)
+            parsed = _OciManifestOrIndex.model_validate_json(body)
         except ValidationError:
             raise Rejected(f"{server_of(self.url)} sent an invalid manifest") from None
         algorithm = "sha512" if expected.startswith("sha512:") else "sha256"
@@ -277,7 +279,7 @@ class RepositoryClient:
                 return read_small_body(response)
 
         try:
-            answer = _Token.model_validate_json(with_retries(fetch_token))
+            answer = _RegistryAuthToken.model_validate_json(with_retries(fetch_token))
         except ValidationError:
             raise Rejected(f"{server_of(realm)} sent no valid token") from None
         token = answer.token or answer.access_token
@@ -285,7 +287,7 @@ class RepositoryClient:
         return {"Authorization": f"Bearer {token}"}
 
 
-class _Token(BaseModel):
+class _RegistryAuthToken(BaseModel):
     token: str = Field(default="", pattern=r"^[!-~]*$")
     access_token: str = Field(default="", pattern=r"^[!-~]*$")
 
@@ -337,7 +339,7 @@ def fetch_image(image: ContainerImage) -> BinaryIO:
     The archive is an OCI image layout, which containerd's image store reads, plus the
     ``manifest.json`` that the classic store reads. Raises ``Unproven``.
     """
-    repository = RepositoryClient(image.url)
+    repository = OciRegistryClient(image.url)
     try:
         with unnamed_temporary_file(image.reference, image.size) as file:
             manifest = repository.fetch_manifest(image.manifest)
@@ -358,7 +360,7 @@ def fetch_image(image: ContainerImage) -> BinaryIO:
         ) from None
 
 
-def _oci_layout_files(image: ContainerImage, manifest: ImageManifest) -> Mapping[str, bytes]:
+def _oci_layout_files(image: ContainerImage, manifest: OciImageManifest) -> Mapping[str, bytes]:
     entry = {
         "mediaType": manifest.media_type,
         "digest": manifest.digest,

@@ -16,7 +16,7 @@ from blackstart.predict.upgrades.rollback import (
     HostUpgradeFacts,
 )
 from blackstart.predict.upgrades.run import (
-    UpgradeRun,
+    UpgradeVerifyRun,
 )
 from blackstart.predict.upgrades.steps import (
     report_upgrade_order,
@@ -26,7 +26,7 @@ from blackstart.predict.upgrades.steps import (
 GUEST_RUNS = "guest_is_running"
 
 
-class UpgradeVerifier(UpgradeRun):
+class UpgradeVerifier(UpgradeVerifyRun):
     """Performs the stages of an upgrade's verification."""
 
     def before(self, hosts: Mapping[str, HostUpgradeFacts], due: Mapping[str, str]) -> None:

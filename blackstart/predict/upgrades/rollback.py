@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from pydantic import TypeAdapter
 
-from blackstart.model.hosts.races import LostRace
+from blackstart.model.hosts.races import StartupRaceDiagnosis
 from blackstart.model.values.observed import Observed, Record
 from blackstart.observe.hoststate.model import HostState
 
@@ -53,7 +53,7 @@ class HostUpgradeFacts(Record):
     menu: Observed[BootMenu]
     root: Observed[RootVolume]
     logs: dict[str, list[str]] = {}  # noqa: RUF012 - pydantic copies it
-    races: dict[str, LostRace] = {}  # noqa: RUF012
+    races: dict[str, StartupRaceDiagnosis] = {}  # noqa: RUF012
     """The log of each unit or container that has lost something in the upgrade."""
 
 

@@ -9,7 +9,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, Protocol
 
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
@@ -56,7 +56,7 @@ def format_time(moment: datetime) -> str:
 
 
 @dataclass
-class UpgradeRun:
+class UpgradeVerifyRun:
     """The upgrade-specific part of one ``verify`` run, before or after an upgrade.
 
     It collects ``findings``, terminal ``lines`` (label and text), and a JSON ``document``.
@@ -103,7 +103,7 @@ class UpgradeRun:
         """Record that nothing could be read of a host."""
         problem = f"the state of {host} could not be read: {state.system.error}"
         again = self.command(f"--{self.document['when']} upgrade")
-        because = Cause(f"state of {host}", problem, f"try again: {again}")
+        because = FindingRootCause(f"state of {host}", problem, f"try again: {again}")
         self.add_finding(
             KEPT, host, Verdict.UNPROVEN, problem=problem, because=because, severity=severity
         )

@@ -15,12 +15,12 @@ from blackstart.predict.upgrades.rollback import (
 )
 from blackstart.predict.upgrades.run import (
     WAY_BACK,
-    UpgradeRun,
+    UpgradeVerifyRun,
 )
 from blackstart.runtime.invocation import blackstart_command
 
 
-def report_upgrade_order(run: UpgradeRun, hosts: Mapping[str, HostUpgradeFacts]) -> None:
+def report_upgrade_order(run: UpgradeVerifyRun, hosts: Mapping[str, HostUpgradeFacts]) -> None:
     """Report each node's steps and rollback options, in the order of the upgrades."""
     turns = upgrade_order(run.inventory, run.named.here if run.named else ())
     run.document["order"] = []
@@ -45,7 +45,7 @@ def report_upgrade_order(run: UpgradeRun, hosts: Mapping[str, HostUpgradeFacts])
         )
 
 
-def withhold_steps(run: UpgradeRun, options: Iterable[str]) -> None:
+def withhold_steps(run: UpgradeVerifyRun, options: Iterable[str]) -> None:
     """Withhold the commands that upgrade and reboot a node.
 
     ``options`` are those of ``verify`` that the next run must repeat.
@@ -58,11 +58,13 @@ def withhold_steps(run: UpgradeRun, options: Iterable[str]) -> None:
         turn["steps"] = {}
 
 
-def _snapshot_option(run: UpgradeRun, reading: HostUpgradeFacts) -> RollbackOption:
+def _snapshot_option(run: UpgradeVerifyRun, reading: HostUpgradeFacts) -> RollbackOption:
     return snapshot_rollback(reading.root, f"before-upgrade-{run.now:%Y%m%d-%H%M}")
 
 
-def _report_rollback_options(run: UpgradeRun, host: str, reading: HostUpgradeFacts) -> list[str]:
+def _report_rollback_options(
+    run: UpgradeVerifyRun, host: str, reading: HostUpgradeFacts
+) -> list[str]:
     system = reading.state.system.value
     if system is None:
         return ["unknown, because the host could not be read"]
@@ -78,7 +80,7 @@ def _report_rollback_options(run: UpgradeRun, host: str, reading: HostUpgradeFac
 
 
 def _upgrade_steps(
-    run: UpgradeRun, node: str, reading: HostUpgradeFacts | None, *, alone: bool
+    run: UpgradeVerifyRun, node: str, reading: HostUpgradeFacts | None, *, alone: bool
 ) -> Iterator[tuple[str, str]]:
     if not alone:
         yield "before", run.command(f"--before reboot:{node}")

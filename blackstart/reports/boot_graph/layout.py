@@ -47,7 +47,7 @@ def column_left_edge(column: int) -> float:
 
 
 @dataclass(frozen=True, slots=True)
-class ComponentBox:
+class BootGraphBox:
     """The position of a component's box: its column, its vertical centre and its lane."""
 
     part: BootComponent
@@ -67,7 +67,7 @@ class ComponentBox:
 
 
 @dataclass(frozen=True, slots=True)
-class MachineLane:
+class MachineSwimlane:
     """The horizontal band that one machine occupies in the picture.
 
     ``cycles`` are the dependency cycles that begin on this machine; they are listed at its top.
@@ -80,14 +80,14 @@ class MachineLane:
 
 
 @dataclass
-class GraphLayout:
+class BootGraphLayout:
     """The layout of the picture: boxes by component, lanes from the top, and the total height.
 
     ``uses`` has the vertical centre of each observed dependency's row.
     """
 
-    boxes: dict[str, ComponentBox] = field(default_factory=dict)
-    lanes: list[MachineLane] = field(default_factory=list)
+    boxes: dict[str, BootGraphBox] = field(default_factory=dict)
+    lanes: list[MachineSwimlane] = field(default_factory=list)
     height: float = 0.0
     uses: dict[BootDependency, float] = field(default_factory=dict)
 
@@ -135,10 +135,10 @@ def guests_in_start_order(graph: BootGraph) -> tuple[str, ...]:
     return tuple(f"{BootGraphPartKind.GUEST}/{turn.partition('/')[2]}" for turn in found)
 
 
-def layout(outlook: ColdStartAnalysis) -> GraphLayout:
+def layout(outlook: ColdStartAnalysis) -> BootGraphLayout:
     """Compute the position of every box and lane in the picture."""
     graph = outlook.graph
-    found = GraphLayout()
+    found = BootGraphLayout()
     order = {guest: place for place, guest in enumerate(guests_in_start_order(graph))}
     parts = [
         part
@@ -159,21 +159,21 @@ def layout(outlook: ColdStartAnalysis) -> GraphLayout:
             found.uses[link] = _row_centre(begins, row)
         rows += len(uses) + 1 if uses else 0
         bottom = begins + rows * ROW + 0.1
-        found.lanes.append(MachineLane(host, y, bottom, cycles))
+        found.lanes.append(MachineSwimlane(host, y, bottom, cycles))
         y = bottom + 0.12
     found.height = y + BOTTOM
     _place_power_box(found, graph, y)
     return found
 
 
-def _place_power_box(found: GraphLayout, graph: BootGraph, bottom: float) -> None:
+def _place_power_box(found: BootGraphLayout, graph: BootGraph, bottom: float) -> None:
     for part in graph.parts:
         if part.kind is BootGraphPartKind.POWER:
-            found.boxes[part.id] = ComponentBox(part, 0, (TOP + bottom) / 2, "")
+            found.boxes[part.id] = BootGraphBox(part, 0, (TOP + bottom) / 2, "")
 
 
 def _place_lane_boxes(
-    found: GraphLayout, parts: Sequence[BootComponent], lane: str, top: float
+    found: BootGraphLayout, parts: Sequence[BootComponent], lane: str, top: float
 ) -> int:
     """Place a lane's boxes below ``top``, and return the number of rows that they take."""
     guests = _group_guests_with_services(parts)
@@ -191,16 +191,16 @@ def _place_lane_boxes(
     for band, height in guests:
         for place, part in enumerate(band):
             at = row if place == 0 else row + place - 1
-            found.boxes[part.id] = ComponentBox(part, _column_of(part), _row_centre(top, at), lane)
+            found.boxes[part.id] = BootGraphBox(part, _column_of(part), _row_centre(top, at), lane)
         row += height
     middle = (rows - beside) // 2
     for column in (1, 3, 5, 6):
         for place, part in enumerate(columns[column]):
-            found.boxes[part.id] = ComponentBox(
+            found.boxes[part.id] = BootGraphBox(
                 part, column, _row_centre(top, middle + place), lane
             )
     for place, part in enumerate(columns[2], 1):
-        found.boxes[part.id] = ComponentBox(part, 2, _row_centre(top, middle + place), lane)
+        found.boxes[part.id] = BootGraphBox(part, 2, _row_centre(top, middle + place), lane)
     return rows
 
 
@@ -244,7 +244,7 @@ TRUNKS = 5
 
 
 @dataclass(frozen=True, slots=True)
-class EdgeLine:
+class BootGraphEdgeLine:
     """A line through ``points`` between two boxes; ``cycle`` is whether it is part of a cycle."""
 
     points: tuple[Point, ...]
@@ -253,7 +253,9 @@ class EdgeLine:
     back: bool
 
 
-def connector_lines(outlook: ColdStartAnalysis, found: GraphLayout) -> Iterator[EdgeLine]:
+def connector_lines(
+    outlook: ColdStartAnalysis, found: BootGraphLayout
+) -> Iterator[BootGraphEdgeLine]:
     """Yield the lines to draw, cycles last so that they are on top.
 
     Dependencies that follow from others are omitted, such as that of a guest on its node.
@@ -312,22 +314,22 @@ def _transitive_reduction(pairs: set[tuple[str, str]]) -> set[tuple[str, str]]:
 
 
 def _route_line(
-    found: GraphLayout,
+    found: BootGraphLayout,
     routes: _Routes,
     ends: tuple[str, str],
     link: BootDependency,
     cycle: BootDependencyCycle | None,
-) -> EdgeLine:
+) -> BootGraphEdgeLine:
     one, other = found.boxes[ends[0]], found.boxes[ends[1]]
     if one.column < other.column:
         points = _route_forward(routes, one, other)
-        return EdgeLine(points, link.kind, cycle is not None, back=False)
-    return EdgeLine(
+        return BootGraphEdgeLine(points, link.kind, cycle is not None, back=False)
+    return BootGraphEdgeLine(
         _route_backward(found, one, other, cycle), link.kind, cycle is not None, back=True
     )
 
 
-def _route_forward(routes: _Routes, one: ComponentBox, other: ComponentBox) -> tuple[Point, ...]:
+def _route_forward(routes: _Routes, one: BootGraphBox, other: BootGraphBox) -> tuple[Point, ...]:
     """Return the points of a left-to-right line, which turns just before the box ``other``."""
     if abs(one.middle - other.middle) < 0.01:
         return ((one.right, one.middle), (other.left, other.middle))
@@ -340,7 +342,7 @@ def _route_forward(routes: _Routes, one: ComponentBox, other: ComponentBox) -> t
     )
 
 
-def _assign_routes(found: GraphLayout) -> _Routes:
+def _assign_routes(found: BootGraphLayout) -> _Routes:
     """Give each box its own offset in the gap between columns, so that lines do not overlap."""
     columns: dict[int, list[float]] = {}
     for box in found.boxes.values():
@@ -353,7 +355,10 @@ def _assign_routes(found: GraphLayout) -> _Routes:
 
 
 def _route_backward(
-    found: GraphLayout, one: ComponentBox, other: ComponentBox, cycle: BootDependencyCycle | None
+    found: BootGraphLayout,
+    one: BootGraphBox,
+    other: BootGraphBox,
+    cycle: BootDependencyCycle | None,
 ) -> tuple[Point, ...]:
     """Return the points of a right-to-left line, which runs back above the lane of ``other``."""
     lane = next(lane for lane in found.lanes if lane.name == other.lane)
@@ -370,7 +375,7 @@ def _route_backward(
     )
 
 
-def return_line_height(lane: MachineLane, cycle: BootDependencyCycle | None) -> float:
+def return_line_height(lane: MachineSwimlane, cycle: BootDependencyCycle | None) -> float:
     """Return the y coordinate of a line that runs back above a lane; each cycle has its own."""
     begins = lane.top + LANE_HEAD
     if cycle is not None and cycle in lane.cycles:

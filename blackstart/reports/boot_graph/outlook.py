@@ -16,7 +16,7 @@ from blackstart.model.outages.boot_graph import (
     BootDependency,
     BootDependencyKind,
     BootGraphPartKind,
-    LateProviderRisk,
+    LateDependencyRisk,
 )
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
@@ -130,8 +130,8 @@ def _never_starting_lines(outlook: ColdStartAnalysis, most: int | None) -> Itera
 
 def _observed_lines(outlook: ColdStartAnalysis, most: int | None) -> Iterator[tuple[str, str]]:
     """Yield the observed dependencies that are not open races, labelled with their order."""
-    for order in LateProviderRisk:
-        if order is not LateProviderRisk.RACE:
+    for order in LateDependencyRisk:
+        if order is not LateDependencyRisk.RACE:
             links = (link for link in outlook.graph.uses if link.order is order)
             yield from _limit_lines(order, [_describe_use(outlook, link) for link in links], most)
     texts = [f"what the services on {host} use: {why}" for host, why in outlook.unobserved.items()]
@@ -141,7 +141,7 @@ def _observed_lines(outlook: ColdStartAnalysis, most: int | None) -> Iterator[tu
 def _describe_use(outlook: ColdStartAnalysis, link: BootDependency) -> str:
     consumer, provider = outlook.graph.by_id[link.after], outlook.graph.by_id[link.before]
     text = f"{title(consumer)} uses {provider_title(provider, consumer)} ({link.why})"
-    needs_evidence = link.order in (LateProviderRisk.TESTED, LateProviderRisk.UNKNOWN)
+    needs_evidence = link.order in (LateDependencyRisk.TESTED, LateDependencyRisk.UNKNOWN)
     return printable(f"{text}; {link.evidence[0]}" if needs_evidence else text)
 
 

@@ -22,7 +22,7 @@ from blackstart.model.outages.boot_graph import (
     BootDependencyKind,
     BootGraph,
     BootGraphPartKind,
-    LateProviderRisk,
+    LateDependencyRisk,
 )
 from blackstart.model.outages.boot_schedule import PredictedReadyTime
 from blackstart.model.results.verdict import Verdict
@@ -46,9 +46,9 @@ from blackstart.reports.boot_graph.layout import (
     SERVED,
     TOP,
     WIDTHS,
-    ComponentBox,
-    EdgeLine,
-    GraphLayout,
+    BootGraphBox,
+    BootGraphEdgeLine,
+    BootGraphLayout,
     box_id_for_part,
     column_left_edge,
     connector_lines,
@@ -60,7 +60,7 @@ from blackstart.ui import style
 
 
 @dataclass(frozen=True, slots=True)
-class BoxAnnotations:
+class BootGraphAnnotations:
     """The labels on the left and right of each box, and the boxes to highlight."""
 
     left: Mapping[str, str]
@@ -70,11 +70,11 @@ class BoxAnnotations:
     unknown: frozenset[str]
 
 
-def box_labels_and_highlights(outlook: ColdStartAnalysis) -> BoxAnnotations:
+def box_labels_and_highlights(outlook: ColdStartAnalysis) -> BootGraphAnnotations:
     """Compute the labels and highlights of all boxes."""
     graph = outlook.graph
     when = {item.part: item for item in outlook.prediction.expected()}
-    return BoxAnnotations(
+    return BootGraphAnnotations(
         left={part.id: _left_label(part) for part in graph.parts},
         right={part.id: _right_label(graph, part, when) for part in graph.parts},
         never=parts_that_never_start(graph),
@@ -161,22 +161,22 @@ def _draw_uses(axes: Axes, graph: BootGraph, rows: Mapping[BootDependency, float
     for link, y in rows.items():
         provider, consumer = graph.by_id[link.before], graph.by_id[link.after]
         left, right, is_race = (
-            ComponentBox(provider, 2, y, ""),
-            ComponentBox(consumer, 3, y, ""),
-            link.order is LateProviderRisk.RACE,
+            BootGraphBox(provider, 2, y, ""),
+            BootGraphBox(consumer, 3, y, ""),
+            link.order is LateDependencyRisk.RACE,
         )
         labels = {
             provider.id: provider_title(provider, consumer),
             consumer.id: title(consumer) if consumer.guest else consumer.label,
         }
-        marks = BoxAnnotations(labels, {}, frozenset(), frozenset(), frozenset())
+        marks = BootGraphAnnotations(labels, {}, frozenset(), frozenset(), frozenset())
         _draw_box(axes, left, marks)
         _draw_box(axes, right, marks)
         points = (left.right, y), (right.left, y)
         _draw_line(
             axes,
-            EdgeLine(
-                points, link.kind, cycle=False, back=link.order is not LateProviderRisk.ORDERED
+            BootGraphEdgeLine(
+                points, link.kind, cycle=False, back=link.order is not LateDependencyRisk.ORDERED
             ),
         )
         axes.text(
@@ -189,7 +189,7 @@ def _draw_uses(axes: Axes, graph: BootGraph, rows: Mapping[BootDependency, float
         )
 
 
-def _draw_title_and_legend(axes: Axes, outlook: ColdStartAnalysis, found: GraphLayout) -> None:
+def _draw_title_and_legend(axes: Axes, outlook: ColdStartAnalysis, found: BootGraphLayout) -> None:
     colour = style.GOOD if outlook.verdict is Verdict.PASS else style.DOWN
     axes.text(
         *(MARGIN, 0.32),
@@ -227,7 +227,7 @@ def _format_subtitle(outlook: ColdStartAnalysis) -> str:
     return ", ".join([*count_problems(outlook), *stages])
 
 
-def _draw_lane(axes: Axes, outlook: ColdStartAnalysis, found: GraphLayout, number: int) -> None:
+def _draw_lane(axes: Axes, outlook: ColdStartAnalysis, found: BootGraphLayout, number: int) -> None:
     lane = found.lanes[number]
     axes.add_patch(
         Rectangle(
@@ -269,7 +269,7 @@ def shorten(text: str, width: float, size: float) -> str:
     return text if len(text) <= most else f"{text[: most - 1]}…"
 
 
-def _draw_line(axes: Axes, line: EdgeLine) -> None:
+def _draw_line(axes: Axes, line: BootGraphEdgeLine) -> None:
     wants = line.kind is BootDependencyKind.WANTS
     colour = style.DOWN if line.cycle else style.FAINT
     if not line.cycle and not wants:
@@ -290,7 +290,7 @@ def _draw_line(axes: Axes, line: EdgeLine) -> None:
     axes.add_patch(arrow)
 
 
-def _draw_box(axes: Axes, box: ComponentBox, marks: BoxAnnotations) -> None:
+def _draw_box(axes: Axes, box: BootGraphBox, marks: BootGraphAnnotations) -> None:
     part = box.part.id
     never, cyclic, gap = part in marks.never, part in marks.cyclic, part in marks.unknown
     width = WIDTHS[box.column]

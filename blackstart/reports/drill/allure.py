@@ -82,7 +82,7 @@ def patch_allure_page(page: Path, *, single_file: bool) -> None:
     if single_file:
         first += DATA_FIRST
     text, changed = CHARSET.subn(lambda found: found[0] + first, text, count=1)
-    loaded = _ResourceCollector()
+    loaded = _HtmlResourceCollector()
     loaded.feed(text)
     if not changed:
         raise _unusable_page_error("it has no charset declaration")
@@ -102,7 +102,7 @@ def _unusable_page_error(why: str) -> NoReport:
     return NoReport(f"the page that Allure {ALLURE_VERSION} generated cannot be used: {why}")
 
 
-class _ResourceCollector(HTMLParser):
+class _HtmlResourceCollector(HTMLParser):
     """Collects the external URLs that an HTML page loads, and the text of its scripts."""
 
     def __init__(self) -> None:

@@ -18,7 +18,7 @@ from allure_commons.utils import md5
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.allure_results import STATUS, drill_of
 from blackstart.reports.drill.contents import ReportContents
-from blackstart.reports.drill.latest import LatestResult
+from blackstart.reports.drill.latest import LatestDrillResult
 from blackstart.reports.history.record import DrillHistoryEntry
 from blackstart.runtime.permissions import write_private
 
@@ -37,7 +37,7 @@ def history_id(result: Mapping[str, Any]) -> str:
 
 
 def stage_history(
-    contents: ReportContents, latest: Mapping[str, LatestResult], reports: Path, staged: Path
+    contents: ReportContents, latest: Mapping[str, LatestDrillResult], reports: Path, staged: Path
 ) -> None:
     """Write the history that Allure reads; ``reports`` is the file with that of past reports."""
     durations = {path.name: drill.duration_s for path, drill in contents.stored.items()}

@@ -21,14 +21,16 @@ from blackstart.reports.drill.allure_results import (
 from blackstart.reports.drill.contents import ReportContents, ReportedDrill
 from blackstart.reports.drill.directory import TIMELINE
 from blackstart.reports.drill.files import write_files
-from blackstart.reports.drill.latest import LatestResult
+from blackstart.reports.drill.latest import LatestDrillResult
 from blackstart.reports.titles import drill_title
 from blackstart.ui.web import format_minute
 
 _RESULTS = "*-result.json"
 
 
-def stage_results(contents: ReportContents, results: Path, staged: Path) -> dict[str, LatestResult]:
+def stage_results(
+    contents: ReportContents, results: Path, staged: Path
+) -> dict[str, LatestDrillResult]:
     """Fill a new directory with the latest results, and return them by Allure's history ID.
 
     A drill keeps the result that pytest wrote, if that still exists. Other tests are copied.
@@ -42,7 +44,7 @@ def stage_results(contents: ReportContents, results: Path, staged: Path) -> dict
         if drills[name].details is not None:
             _generate_result(drills[name].directory, staged)
     readable = {directory.name for directory in contents.stored}
-    by_id: dict[str, LatestResult] = {}
+    by_id: dict[str, LatestDrillResult] = {}
     for file, result in zip(sorted(staged.glob(_RESULTS)), results_in(staged), strict=True):
         name = drill_of(result) or ""
         if name in latest:
@@ -63,7 +65,7 @@ def _generate_result(directory: Path, staged: Path) -> None:
     write_result(directory, staged)
 
 
-def _annotate(result: dict[str, Any], drill: ReportedDrill, latest: LatestResult) -> None:
+def _annotate(result: dict[str, Any], drill: ReportedDrill, latest: LatestDrillResult) -> None:
     """Add what is known only from the record, and the rows by which Allure finds a category."""
     result["status"] = STATUS[drill.verdict]
     parameters = result.setdefault("parameters", [])
@@ -78,7 +80,7 @@ def _annotate(result: dict[str, Any], drill: ReportedDrill, latest: LatestResult
             details["message"] = f"{FAILED_ROWS}{', '.join(titles)}\n{details['message']}"
 
 
-def stage_recovery_times(latest: Mapping[str, LatestResult], staged: Path) -> dict[str, Any]:
+def stage_recovery_times(latest: Mapping[str, LatestDrillResult], staged: Path) -> dict[str, Any]:
     """Write each scenario's recovery time as an Allure metric, and return their configuration."""
     samples, metrics = [], {}
     for key, (line, result) in latest.items():

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
 from blackstart.drills.safety.journal import FILE_NAME as JOURNAL
-from blackstart.drills.safety.journal import JournalEntry
+from blackstart.drills.safety.journal import DrillJournalEntry
 from blackstart.model.results.host_comparison import COLUMNS, STEP
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
@@ -128,7 +128,7 @@ def allure_phase_steps(recorded: RecordedDrill) -> list[AllureStep]:
     return [*found, *_recover_steps(recorded.recover_entries)]
 
 
-def _recover_steps(entries: tuple[JournalEntry, ...]) -> list[AllureStep]:
+def _recover_steps(entries: tuple[DrillJournalEntry, ...]) -> list[AllureStep]:
     """Return the step for a later ``blackstart recover``, if there was one."""
     if not entries:
         return []
@@ -147,7 +147,7 @@ def _recover_steps(entries: tuple[JournalEntry, ...]) -> list[AllureStep]:
     ]
 
 
-def _format_journal_entry(entry: JournalEntry) -> str:
+def _format_journal_entry(entry: DrillJournalEntry) -> str:
     shown = {key: value for key, value in entry.data.items() if isinstance(value, str | bool)}
     words = [f"{key} {value}" for key, value in shown.items() if value != ""]
     return f"{entry.step}: {', '.join(words)}" if words else entry.step

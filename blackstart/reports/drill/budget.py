@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from blackstart.model.outages.subjects import ProbeTargetNode
+from blackstart.model.outages.subjects import ProbeTargetTreeNode
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.summary import DrillSummary
@@ -23,7 +23,7 @@ class TimeBudget(NamedTuple):
 
 
 def applied_budget(
-    summary: DrillSummary, subjects: Iterable[ProbeTargetNode], took_s: float | None
+    summary: DrillSummary, subjects: Iterable[ProbeTargetTreeNode], took_s: float | None
 ) -> TimeBudget:
     """Return the budget after which the drill stopped waiting, or would have stopped.
 
@@ -50,7 +50,7 @@ def applied_budget(
     return TimeBudget(summary.budget_s)
 
 
-def _budget_of(subject: ProbeTargetNode) -> TimeBudget:
+def _budget_of(subject: ProbeTargetTreeNode) -> TimeBudget:
     kind, _, name = subject.name.partition("/")
     key = f"boot_budget of {name}" if kind == "node" else f"limit for {subject.name}"
     return TimeBudget(subject.budget_s, key)

@@ -32,11 +32,11 @@ from blackstart.reports.drill.sites import (
     review_real_site,
 )
 from blackstart.reports.drill.summary import DrillSummary, summary_of
-from blackstart.reports.drill.timeline_table import Timeline, timeline_of
+from blackstart.reports.drill.timeline_table import DrillTimeline, timeline_of
 from blackstart.reports.history.record import STORED_DRILLS, DrillHistoryEntry, StoredDrill
-from blackstart.reports.questions import CategoryResultRow
+from blackstart.reports.questions import VerdictCategoryRow
 from blackstart.reports.survival.collect import survival_of_drills
-from blackstart.reports.survival.model import SurvivalTable
+from blackstart.reports.survival.model import ServiceSurvivalTable
 
 BY_STATUS = {"passed": Verdict.PASS, "failed": Verdict.FAIL, "skipped": None}
 FOUND = "blackstart.errors.Found: "
@@ -55,10 +55,10 @@ class DrillDetails:
     took_s: float | None
     budget: TimeBudget
     marks: tuple[str, ...]
-    timeline: Timeline | None
+    timeline: DrillTimeline | None
     hold_note: str = ""
     memory: MemoryCurve | None = None
-    rows: tuple[CategoryResultRow, ...] = ()
+    rows: tuple[VerdictCategoryRow, ...] = ()
     origin: str = ""
 
 
@@ -110,7 +110,7 @@ class ReportContents:
     latest_run: Sequence[ReportedDrill]
     stored: Mapping[Path, StoredDrill]
     forecasts: Sequence[Path] = ()
-    survival: Sequence[SurvivalTable] = ()
+    survival: Sequence[ServiceSurvivalTable] = ()
 
     @property
     def all_drills(self) -> Sequence[ReportedDrill]:

@@ -13,8 +13,8 @@ from pydantic import TypeAdapter, ValidationError
 from blackstart.drills.safety.journal import (
     FILE_NAME,
     TWIN_OF,
-    JournalEntry,
-    ParsedJournal,
+    DrillJournalEntry,
+    ParsedDrillJournal,
     read,
     site_kind_in,
 )
@@ -22,7 +22,7 @@ from blackstart.drills.safety.journal_append import TOLD
 from blackstart.drills.safety.open_faults import PUT_BACK
 from blackstart.errors import JournalError
 from blackstart.model.outages.samples import ProbeSeries
-from blackstart.model.outages.subjects import ProbeTargetNode
+from blackstart.model.outages.subjects import ProbeTargetTreeNode
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.snapshots.differences import FactDifference
@@ -39,7 +39,7 @@ NO_PICTURES = "no-pictures.txt"
 T = TypeVar("T")
 
 _SERIES = TypeAdapter(tuple[ProbeSeries, ...])
-_SUBJECTS = TypeAdapter(tuple[ProbeTargetNode, ...])
+_SUBJECTS = TypeAdapter(tuple[ProbeTargetTreeNode, ...])
 _DIFFERENCES = TypeAdapter(tuple[FactDifference, ...])
 
 
@@ -48,18 +48,18 @@ class RecordedDrill:
     """The contents of a drill's directory; ``unreadable`` names the files with invalid data."""
 
     directory: Path
-    journal: ParsedJournal
+    journal: ParsedDrillJournal
     series: tuple[ProbeSeries, ...]
     facts_before: SiteFacts | None
     unreadable: tuple[str, ...]
 
     @cached_property
-    def begin_entry(self) -> JournalEntry:
+    def begin_entry(self) -> DrillJournalEntry:
         """The first line of the journal."""
         return self.journal.entries[0]
 
     @cached_property
-    def drill_entries(self) -> tuple[JournalEntry, ...]:
+    def drill_entries(self) -> tuple[DrillJournalEntry, ...]:
         """The journal entries that the drill itself wrote.
 
         Entries that ``recover`` or a notification added later are left out, because their times are
@@ -70,14 +70,14 @@ class RecordedDrill:
         return entries[: later[0]] if later else entries
 
     @property
-    def recover_entries(self) -> tuple[JournalEntry, ...]:
+    def recover_entries(self) -> tuple[DrillJournalEntry, ...]:
         """The journal entries of ``blackstart recover``; empty if it was not needed."""
         return tuple(
             it for it in self.journal.entries[len(self.drill_entries) :] if it.step != TOLD
         )
 
     @property
-    def last_drill_entry(self) -> JournalEntry:
+    def last_drill_entry(self) -> DrillJournalEntry:
         """The last journal entry that the drill itself wrote."""
         return self.drill_entries[-1]
 
@@ -97,13 +97,13 @@ class RecordedDrill:
         return str(self.begin_entry.data.get(TWIN_OF) or self.begin_entry.data["site"])
 
     @property
-    def end_entry(self) -> JournalEntry | None:
+    def end_entry(self) -> DrillJournalEntry | None:
         """The ``drill.end`` entry; ``None`` if the drill did not finish."""
         ends = self.journal.of("drill.end")
         return ends[-1] if ends else None
 
     @property
-    def subjects(self) -> tuple[ProbeTargetNode, ...]:
+    def subjects(self) -> tuple[ProbeTargetTreeNode, ...]:
         """The probed subjects, as the inventory declared them."""
         return _SUBJECTS.validate_python(self.begin_entry.data.get("subjects", []))
 
@@ -163,7 +163,7 @@ def read_directory(directory: Path) -> RecordedDrill:
     )
 
 
-def read_subjects(directory: Path) -> tuple[ProbeTargetNode, ...]:
+def read_subjects(directory: Path) -> tuple[ProbeTargetTreeNode, ...]:
     """Read only the subjects that a drill probed; none if its journal is unreadable."""
     try:
         begin = read(directory / FILE_NAME).entries[0]

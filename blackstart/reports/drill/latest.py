@@ -15,7 +15,7 @@ from blackstart.reports.history.status import StatusHeadline, StoredSiteStatus
 _WORDS = {Verdict.FAIL: "failed", Verdict.UNPROVEN: "unproven", Verdict.PASS: "passed"}
 
 
-class LatestResult(NamedTuple):
+class LatestDrillResult(NamedTuple):
     """The ``result`` that stands for a scenario and target, in the overview and in Allure."""
 
     line: ScenarioHistory
@@ -28,7 +28,7 @@ class LatestResult(NamedTuple):
         return None if newest.drill == self.result.drill else newest
 
 
-def latest_results(lines: Iterable[ScenarioHistory]) -> list[LatestResult]:
+def latest_results(lines: Iterable[ScenarioHistory]) -> list[LatestDrillResult]:
     """Return each scenario's failure that no pass has disproved, or else its newest drill.
 
     A refusal counts only if the scenario has never run. Failures come first.
@@ -36,7 +36,7 @@ def latest_results(lines: Iterable[ScenarioHistory]) -> list[LatestResult]:
     results = []
     for line in lines:
         ran = [attempt for attempt in line.attempts if not attempt.refused]
-        results.append(LatestResult(line, (open_failures(ran) or ran or line.attempts)[-1]))
+        results.append(LatestDrillResult(line, (open_failures(ran) or ran or line.attempts)[-1]))
     results.sort(key=lambda latest: latest.result.started, reverse=True)
     return sorted(results, key=lambda latest: WORST_FIRST.index(latest.result.verdict))
 

@@ -14,9 +14,9 @@ from xml.etree.ElementTree import Element, SubElement, tostring
 
 from blackstart.model.outages.memory_samples import (
     STEP,
-    BeforeAndDuring,
-    MemoryImpact,
+    MemoryPressureImpact,
     MemorySeries,
+    MetricBeforeAndDuring,
 )
 from blackstart.model.outages.samples import ProbeSeries, longest_silence_s
 from blackstart.reports.drill.directory import RecordedDrill
@@ -56,7 +56,7 @@ class MemoryCurve:
         spans = pairwise((min([*times, self.injected_at]), *times, self.memory.ended_at))
         return [(began, ended) for began, ended in spans if ended - began > self.max_gap_s]
 
-    def impact(self) -> MemoryImpact:
+    def impact(self) -> MemoryPressureImpact:
         """Return the worst values before and during the fault."""
         answered = self.probes[0] if self.probes and _responses(self.probes[0]) else None
         requests = [
@@ -70,7 +70,7 @@ class MemoryCurve:
             for began, ended in self.gaps
             if began < self.reverted_at and ended > self.injected_at
         )
-        return MemoryImpact(
+        return MemoryPressureImpact(
             host=self.memory.host,
             available_mib=self._worst(_available(self.memory), min),
             pressure=self._worst(_pressure(self.memory), max),
@@ -83,10 +83,10 @@ class MemoryCurve:
 
     def _worst(
         self, points: Sequence[Point], worst: Callable[[list[float]], float]
-    ) -> BeforeAndDuring:
+    ) -> MetricBeforeAndDuring:
         before = [value for at, value in points if at <= self.injected_at]
         during = [value for at, value in points if self.injected_at < at <= self.reverted_at]
-        return BeforeAndDuring(
+        return MetricBeforeAndDuring(
             before=worst(before) if before else None, during=worst(during) if during else None
         )
 
@@ -136,7 +136,7 @@ def as_document(curve: MemoryCurve) -> str:
 
 def draw(curve: MemoryCurve) -> Element:
     """Return the chart as an element that takes the text colour of its page."""
-    chart = _Chart(curve)
+    chart = _MemoryChart(curve)
     memory, gaps = curve.memory, curve.gaps
     chart.add_panel(f"Available memory of {memory.host} (MiB)", _available(memory), gaps)
     chart.add_line(_available(memory), curve.max_gap_s, COLOURS[0])
@@ -159,7 +159,7 @@ def _failures(probes: Iterable[ProbeSeries]) -> list[float]:
     return [sample.at for series in probes for sample in series.samples if not sample.ok]
 
 
-class _Chart:
+class _MemoryChart:
     """Panels above one time axis. Lines are drawn in the panel that was added last."""
 
     def __init__(self, curve: MemoryCurve) -> None:

@@ -258,7 +258,7 @@ def _probe_outage(probe: ProbeOutcome, injected_at: float, until: float) -> Meas
 
 
 def _restored_copy_times(
-    summary: DrillSummary, entries: journal.ParsedJournal
+    summary: DrillSummary, entries: journal.ParsedDrillJournal
 ) -> dict[str, MeasuredOutage]:
     """Return the time until each restored copy of a rehearsal was serving, as ``copy/GUEST``."""
     measured = (entry.data for entry in entries.of(MEASURED))
@@ -317,7 +317,7 @@ def is_effective_real_drill(summary: DrillSummary) -> bool:
 
 def _read_journal_if_fault_held(
     summary: DrillSummary, directory: Path
-) -> journal.ParsedJournal | None:
+) -> journal.ParsedDrillJournal | None:
     """Return the journal of a complete drill whose fault was planned and held, or ``None``."""
     if not fault_took_effect(summary):
         return None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.reports.questions import CategoryResultRow
+from blackstart.reports.questions import VerdictCategoryRow
 
 STYLE = """
 table.questions { margin: .375rem 0 .625rem; width: auto; grid-column: 1 / -1; justify-self: start }
@@ -18,7 +18,7 @@ table.questions td:last-child { overflow-wrap: anywhere }
 """
 
 
-def add_questions(body: Element, rows: Sequence[CategoryResultRow]) -> None:
+def add_questions(body: Element, rows: Sequence[VerdictCategoryRow]) -> None:
     """Add a table with each row's verdict, question, count and details; nothing without rows."""
     if not rows:
         return

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.faults.table import kind_of
-from blackstart.model.outages.service_outages import RESOLVERS_STEP, ResolverOutage
+from blackstart.model.outages.service_outages import RESOLVERS_STEP, DnsResolverOutage
 from blackstart.model.results.coverage import ComparisonCoverage
-from blackstart.model.results.host_comparison import COPY_OF, HostComparison
+from blackstart.model.results.host_comparison import COPY_OF, HostStateDiff
 from blackstart.model.results.questions import (
     RESOLVER,
     ROW_INVARIANTS,
@@ -22,10 +22,10 @@ from blackstart.reports.drill.previous_times import fault_took_effect, recovery_
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.questions import (
-    CategoryResultRow,
-    ProblemItem,
-    RecoveredItem,
+    FailedReportItem,
+    RecoveredReportItem,
     RecoveryMeasurements,
+    VerdictCategoryRow,
 )
 
 COUNTED = {
@@ -55,7 +55,7 @@ _NAMES = {"node": "host {}", "dhcp": "DHCP on {}", "maas": "the MAAS API"}
 _KINDS = {"hosts-return": "node", "dhcp-answers": "dhcp", "maas-answers": "maas"}
 
 
-def rows_of_drill(recorded: RecordedDrill, summary: DrillSummary) -> tuple[CategoryResultRow, ...]:
+def rows_of_drill(recorded: RecordedDrill, summary: DrillSummary) -> tuple[VerdictCategoryRow, ...]:
     """Return a drill's rows; none if it did not judge the site's recovery from a fault."""
     if not (fault_took_effect(summary) and summary.compared) or kind_of(summary.fault).beside:
         return ()
@@ -87,7 +87,7 @@ def _suffix(summary: DrillSummary, host: str) -> str:
     return f" on {host}" if len(summary.hosts) > 1 else ""
 
 
-def _add_host(measured: RecoveryMeasurements, summary: DrillSummary, host: HostComparison) -> None:
+def _add_host(measured: RecoveryMeasurements, summary: DrillSummary, host: HostStateDiff) -> None:
     verdicts = [
         judgement.verdict
         for judgement in summary.invariants
@@ -113,10 +113,12 @@ def _add_host(measured: RecoveryMeasurements, summary: DrillSummary, host: HostC
 
 def _declared_item(
     recorded: RecordedDrill, judgement: Judgement, question: VerdictCategory
-) -> ProblemItem:
+) -> FailedReportItem:
     """Return a declared target that did not pass, identified as a host's comparison would."""
     target = judgement.target
-    item = ProblemItem(question, judgement.verdict, _name(_KINDS.get(judgement.name, ""), target))
+    item = FailedReportItem(
+        question, judgement.verdict, _name(_KINDS.get(judgement.name, ""), target)
+    )
     hosts = {subject.name: (subject.under or "").partition("/")[2] for subject in recorded.subjects}
     if judgement.name == "reservations-kept":  # it matches any address that is already reported
         return replace(item, label=f"a reservation on {target}")
@@ -165,7 +167,7 @@ def _add_resolvers(
     ``servers`` has the DNS servers that each host's comparison has counted already.
     """
     stored = recorded.first_entry_data(RESOLVERS_STEP).get("resolvers", ())
-    resolvers = [ResolverOutage.model_validate(entry) for entry in stored]
+    resolvers = [DnsResolverOutage.model_validate(entry) for entry in stored]
     for resolver in resolvers:
         is_counted = any(
             not name.startswith(RESOLVER) for name in servers.get(resolver.machine, ())
@@ -178,7 +180,7 @@ def _add_resolvers(
             measured.untimed[VerdictCategory.DNS] += 1
         if resolver.back_s is not None:
             measured.returns.append(
-                RecoveredItem(
+                RecoveredReportItem(
                     VerdictCategory.DNS, resolver.machine, resolver.back_s, resolver.away_s
                 )
             )
@@ -189,7 +191,7 @@ def _question_of(probe: ProbeOutcome) -> VerdictCategory:
     return _PROBED.get(probe.subject.partition("/")[0], VerdictCategory.OTHER)
 
 
-def _return_of(probe: ProbeOutcome, back_s: float) -> Iterator[RecoveredItem]:
+def _return_of(probe: ProbeOutcome, back_s: float) -> Iterator[RecoveredReportItem]:
     question, outage = _question_of(probe), probe.outage
     if outage is None or probe.distrusted is not None:
         return
@@ -197,7 +199,7 @@ def _return_of(probe: ProbeOutcome, back_s: float) -> Iterator[RecoveredItem]:
     away_s = None
     if question in (VerdictCategory.DNS, VerdictCategory.MOUNTS) and outage.upper_s is not None:
         away_s = (outage.lower_s, outage.upper_s)
-    yield RecoveredItem(question, _name(kind, name), back_s, away_s)
+    yield RecoveredReportItem(question, _name(kind, name), back_s, away_s)
 
 
 def held_s(recorded: RecordedDrill) -> float:

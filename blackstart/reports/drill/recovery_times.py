@@ -17,7 +17,7 @@ from blackstart.model.outages.samples import (
     outages,
     why_samples_are_unreliable,
 )
-from blackstart.model.outages.subjects import ProbeTargetNode
+from blackstart.model.outages.subjects import ProbeTargetTreeNode
 from blackstart.model.values.durations import format_duration
 
 GUEST = "guest/"
@@ -73,7 +73,7 @@ class GuestRecovery(BaseModel):
 
 
 @dataclass(frozen=True, slots=True)
-class HoldDuration:
+class FaultHoldDuration:
     """The seconds for which a fault was deliberately held, which recovery times do not count.
 
     They are subtracted only within the fault's blast radius. The recovery time of any other guest
@@ -83,7 +83,7 @@ class HoldDuration:
     seconds: float = 0.0
     blast_radius: Collection[str] = ()
 
-    def excluded_seconds(self, subject: ProbeTargetNode) -> float | None:
+    def excluded_seconds(self, subject: ProbeTargetTreeNode) -> float | None:
         """Return the seconds to exclude for a subject; ``None`` outside the blast radius."""
         names = [full_name.partition("/")[2] for full_name in (subject.name, subject.under or "")]
         beside = self.blast_radius and not any(name in self.blast_radius for name in names)
@@ -138,13 +138,13 @@ def _total_outage_bounds(found: Sequence[ProbeOutage]) -> DurationBounds | None:
 
 def guest_recovery_times(
     found: Sequence[ProbeSeries],
-    subjects: Sequence[ProbeTargetNode],
+    subjects: Sequence[ProbeTargetTreeNode],
     injected_at: float | None,
     seen_until: float,
-    held: HoldDuration | None = None,
+    held: FaultHoldDuration | None = None,
 ) -> tuple[GuestRecovery, ...]:
     """Compute each guest's recovery time; return nothing if no fault was injected."""
-    held = held or HoldDuration()
+    held = held or FaultHoldDuration()
     if injected_at is None:
         return ()
     reached = {series.subject: series for series in found if series.kind in REACHED_BY}
@@ -162,7 +162,7 @@ def guest_recovery_times(
 
 
 def _compute_guest_recovery(
-    subject: ProbeTargetNode,
+    subject: ProbeTargetTreeNode,
     series: ProbeSeries | None,
     injected_at: float,
     seen_until: float,

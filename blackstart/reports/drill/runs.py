@@ -9,24 +9,24 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.contents import ReportContents
 from blackstart.reports.drill.drill_pages import page_url
-from blackstart.reports.drill.latest import LatestResult, latest_results
+from blackstart.reports.drill.latest import LatestDrillResult, latest_results
 from blackstart.reports.drill.trend import describe_trend
 from blackstart.reports.history.record import DrillHistoryEntry, ScenarioHistory
 from blackstart.reports.history.table import FLAKY
 from blackstart.reports.reasons import shorten_reason, without_log_metadata
 from blackstart.reports.titles import drill_title
-from blackstart.ui.web import LinkCell, collapsed, format_minute, table
+from blackstart.ui.web import TableLinkCell, collapsed, format_minute, table
 
 
 def add_latest_results(
-    body: Element, title: str, contents: ReportContents, results: Iterable[LatestResult]
+    body: Element, title: str, contents: ReportContents, results: Iterable[LatestDrillResult]
 ) -> None:
     """Add a row for each scenario and target, linked to its card."""
     verdicts = {drill.directory.name: drill.verdict for drill in contents.drills}
     rows = (
         (
             verdicts.get(latest.result.drill, latest.result.verdict).value,
-            LinkCell(
+            TableLinkCell(
                 drill_title(latest.line.scenario, latest.line.targets), f"#{latest.result.drill}"
             ),
             format_minute(latest.result.started),
@@ -44,7 +44,7 @@ def add_runs(parent: Element, line: ScenarioHistory) -> None:
     rows = (
         (
             _result_word(attempt),
-            LinkCell(format_minute(attempt.started), page_url(attempt.drill)),
+            TableLinkCell(format_minute(attempt.started), page_url(attempt.drill)),
             _format_recovery(attempt),
             without_log_metadata(attempt.qualified_reason),
         )
@@ -73,7 +73,7 @@ def add_other_drills(body: Element, contents: ReportContents) -> None:
     lines = (line for site in contents.sites for line in site.lines)
     listed = {attempt.drill for line in lines for attempt in line.attempts}
     rows = [
-        (LinkCell(name, page_url(name)), drill.verdict.value, shorten_reason(drill.reason))
+        (TableLinkCell(name, page_url(name)), drill.verdict.value, shorten_reason(drill.reason))
         for drill in reversed(contents.earlier)
         if (name := drill.directory.name) not in listed
     ]
@@ -92,7 +92,7 @@ def _format_recovery(attempt: DrillHistoryEntry) -> str:
     return f"{format_duration(attempt.recovery_s)}, budget {budget}"
 
 
-def _count_runs(latest: LatestResult) -> str:
+def _count_runs(latest: LatestDrillResult) -> str:
     words = [_result_word(attempt) for attempt in latest.line.attempts]
     labels = {"pass": "passed", "fail": "failed", "unproven": "unproven", "refused": "refused"}
     text = ", ".join(f"{words.count(word)} {labels[word]}" for word in labels if word in words)

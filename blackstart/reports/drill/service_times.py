@@ -13,7 +13,7 @@ TITLE = "Outage of each service"
 COLUMNS = ("host", "service", "recovered after", "outage", "budget", "evidence")
 
 
-class TimedService(NamedTuple):
+class ServiceOutageWithHost(NamedTuple):
     """A service's outage, with the record of its host."""
 
     host: HostOutages
@@ -43,9 +43,11 @@ class TimedService(NamedTuple):
         return self.outage.describe_return(self.host.excluded_s)
 
 
-def slowest_first(summary: DrillSummary) -> list[TimedService]:
+def slowest_first(summary: DrillSummary) -> list[ServiceOutageWithHost]:
     """Return the services that went down: those that stayed down, then the slowest."""
-    services = (TimedService(host, it) for host in summary.services for it in host.services)
+    services = (
+        ServiceOutageWithHost(host, it) for host in summary.services for it in host.services
+    )
     return sorted(services, key=lambda service: -service.recovery_s)
 
 
@@ -76,7 +78,7 @@ def table_rows(summary: DrillSummary) -> list[tuple[str, ...]]:
     return [*timed, *untimed]
 
 
-def _describe_evidence(service: TimedService) -> str:
+def _describe_evidence(service: ServiceOutageWithHost) -> str:
     outage = service.outage
     if outage.confirmed_s is None:
         return "the last read"

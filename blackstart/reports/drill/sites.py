@@ -13,7 +13,7 @@ from blackstart.drills.safety.drill_cache import READ_ERRORS
 from blackstart.errors import BlackstartError
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.drill.latest import LatestResult, latest_results
+from blackstart.reports.drill.latest import LatestDrillResult, latest_results
 from blackstart.reports.findings.store import FindingStore, load_current_findings
 from blackstart.reports.history.record import (
     ScenarioHistory,
@@ -40,7 +40,7 @@ class ReportedSite:
     status: StoredSiteStatus | None = None
 
     @cached_property
-    def latest(self) -> list[LatestResult]:
+    def latest(self) -> list[LatestDrillResult]:
         """The latest result of each scenario and target, failures first."""
         return latest_results(self.lines)
 

@@ -24,10 +24,10 @@ from blackstart.drills.safety.open_faults import open_plans_in
 from blackstart.model.faults import strength
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.outages import service_outages
-from blackstart.model.outages.memory_samples import MemoryImpact
+from blackstart.model.outages.memory_samples import MemoryPressureImpact
 from blackstart.model.outages.service_outages import HostOutages, Measure
 from blackstart.model.results import host_comparison, monitor_results
-from blackstart.model.results.monitor_results import AlertingResult, MonitorResults
+from blackstart.model.results.monitor_results import AlertingResult, MonitoringComparison
 from blackstart.model.results.questions import repeats_comparison
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.site_kind import SiteKind
@@ -38,8 +38,8 @@ from blackstart.predict.forecast.model import STEP, Forecast, ForecastScore
 from blackstart.reports.drill.directory import RecordedDrill, read_directory
 from blackstart.reports.drill.memory_curve import memory_curve_of
 from blackstart.reports.drill.recovery_times import (
+    FaultHoldDuration,
     GuestRecovery,
-    HoldDuration,
     ProbeOutcome,
     guest_recovery_times,
     summarise_probes,
@@ -155,13 +155,13 @@ class DrillSummary(SummaryRecord):
     stop_s: float | None = None
     forecast: Forecast | None = None
     score: ForecastScore | None = None
-    hosts: tuple[host_comparison.HostComparison, ...] = ()
+    hosts: tuple[host_comparison.HostStateDiff, ...] = ()
     measure: Measure = "probes"
     services: tuple[HostOutages, ...] = ()
     strength: FaultStrength = FaultStrength()
     fault_duration_s: float | None = None
-    memory: MemoryImpact | None = None
-    monitors: MonitorResults | None = None
+    memory: MemoryPressureImpact | None = None
+    monitors: MonitoringComparison | None = None
 
     @model_serializer(mode="wrap")
     def _omit_unused_new_fields(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
@@ -240,7 +240,7 @@ def summary_of(recorded: RecordedDrill) -> DrillSummary:
     outcomes = summarise_probes(recorded.series, injected_at, seen_until)
     open_now = open_plans_in(recorded.journal)
     plan = recorded.first_entry_data("fault.planned").get("plan", {})
-    held = HoldDuration(
+    held = FaultHoldDuration(
         recorded.first_entry_data("fault.held").get("withheld_s", 0.0), plan.get("blast_radius", ())
     )
     recoveries = guest_recovery_times(
@@ -290,7 +290,7 @@ def summary_of(recorded: RecordedDrill) -> DrillSummary:
         strength=values,
         fault_duration_s=(held.seconds or None) if values.values else None,
         memory=None if curve is None else curve.impact(),
-        monitors=MonitorResults.model_validate(monitors) if monitors else None,
+        monitors=MonitoringComparison.model_validate(monitors) if monitors else None,
         parts=RealAndEmulatedParts.model_validate(begin.data.get("parts", {})),
         environment=_drill_environment(recorded),
         open_faults=tuple(f"{item['fault']} on {item['target']}" for item in open_now),

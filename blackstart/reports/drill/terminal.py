@@ -54,7 +54,7 @@ _LABEL_STYLES = {
 
 
 @dataclass(frozen=True, slots=True)
-class LabelledLine:
+class LabelledOutputLine:
     """One labelled line of a drill's result.
 
     ``brief`` lines also appear in the short output of ``blackstart drill``. ``cause`` is set if the
@@ -74,7 +74,7 @@ def label_style(label: str) -> str:
 
 def lines(
     summary: DrillSummary, directory: Path, reported: Collection[str] = ()
-) -> list[LabelledLine]:
+) -> list[LabelledOutputLine]:
     """Return all lines of a drill's result, without those whose cause is already ``reported``."""
     recorded = read_directory(directory)
     rows = rows_of_drill(recorded, summary)
@@ -84,58 +84,60 @@ def lines(
         outcome += f"; {count(warnings, 'warning')}"
     headline = f"{summary.kind.prefix}{summary.scenario}: {outcome}"
     return [
-        LabelledLine(summary.verdict.upper(), headline, brief=True),
-        *(LabelledLine(label, text, brief=True) for label, text in row_lines(rows)),
+        LabelledOutputLine(summary.verdict.upper(), headline, brief=True),
+        *(LabelledOutputLine(label, text, brief=True) for label, text in row_lines(rows)),
         *details,
     ]
 
 
-def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[LabelledLine]:
+def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     injected, directory = summary.marks.injected_at is not None, recorded.directory
     fault = f"{summary.fault} {', '.join(summary.targets)}"
     started = f"started {summary.formatted_start_time}"
-    yield LabelledLine(
+    yield LabelledOutputLine(
         "fault",
         f"{fault} on {summary.site}{'' if injected else ', not injected'}; "
         f"the drill {started} and took {format_duration(summary.duration_s)}",
     )
     yield from _strength_lines(summary, fault)
     if summary.fault_duration_s is None and (lasted_s := held_s(recorded)):
-        yield LabelledLine("duration", f"{fault} lasted {format_duration(lasted_s)}", brief=True)
+        yield LabelledOutputLine(
+            "duration", f"{fault} lasted {format_duration(lasted_s)}", brief=True
+        )
     yield from _effect_lines(summary)
     if recorded.restarted_by_undo:
-        yield LabelledLine("undo", f"restarted {recorded.restarted_by_undo}", brief=True)
+        yield LabelledOutputLine("undo", f"restarted {recorded.restarted_by_undo}", brief=True)
     yield from (replace(line, brief=True) for line in _problem_lines(summary))
-    yield from (LabelledLine("warning", text, brief=True) for text in warnings_of(summary))
+    yield from (LabelledOutputLine("warning", text, brief=True) for text in warnings_of(summary))
     yield from _monitor_lines(summary)
     yield from _passed_lines(summary)
     for item in summary.judgements_with(Verdict.PASS):
         if item.name == FAILOVER:
-            yield LabelledLine("failover", item.reason, brief=True)
+            yield LabelledOutputLine("failover", item.reason, brief=True)
         elif item.name == ADDRESSES_RETURN:
-            yield LabelledLine("addresses", item.reason, brief=True)
+            yield LabelledOutputLine("addresses", item.reason, brief=True)
     yield from _host_lines(summary)
     if injected:
-        yield LabelledLine("outages", _describe_outages(summary))
-        yield LabelledLine("changes", _describe_changes(summary))
+        yield LabelledOutputLine("outages", _describe_outages(summary))
+        yield LabelledOutputLine("changes", _describe_changes(summary))
     if (score := forecast.measured_score(summary.score)) is not None:
-        yield LabelledLine("forecast", forecast.format_score(score), brief=True)
+        yield LabelledOutputLine("forecast", forecast.format_score(score), brief=True)
     elif summary.plan_only and summary.forecast is not None:
-        yield LabelledLine(
+        yield LabelledOutputLine(
             "forecast", forecast.headline(ExplainedForecast(forecast=summary.forecast))
         )
     if summary.twin and injected:
-        yield LabelledLine("twin", TWIN_LIMITS, brief=True, cause=TWIN_LIMITS)
+        yield LabelledOutputLine("twin", TWIN_LIMITS, brief=True, cause=TWIN_LIMITS)
     if summary.parts.stand_in:
-        yield LabelledLine("stand-ins", ", ".join(summary.parts.stand_in))
+        yield LabelledOutputLine("stand-ins", ", ".join(summary.parts.stand_in))
     if not summary.plan_only:
         here = Path.cwd()
         shown = directory.relative_to(here) if directory.is_relative_to(here) else directory
-        yield LabelledLine("evidence", str(shown), brief=summary.verdict is not Verdict.PASS)
+        yield LabelledOutputLine("evidence", str(shown), brief=summary.verdict is not Verdict.PASS)
     if (directory / NO_PICTURES).exists():
         why = (directory / NO_PICTURES).read_text("utf-8").strip()
-        yield LabelledLine("pictures", f"not drawn: {why}")
-    yield LabelledLine("next", _next_step(summary))
+        yield LabelledOutputLine("pictures", f"not drawn: {why}")
+    yield LabelledOutputLine("next", _next_step(summary))
 
 
 def _describe_recovery(recorded: RecordedDrill, summary: DrillSummary) -> str:
@@ -169,43 +171,46 @@ def _describe_outcome(summary: DrillSummary) -> str:
     return f"{', '.join(parts) or 'none proven'} of {total}"
 
 
-def _strength_lines(summary: DrillSummary, fault: str) -> Iterator[LabelledLine]:
+def _strength_lines(summary: DrillSummary, fault: str) -> Iterator[LabelledOutputLine]:
     """Yield the fault's parameters, and the aspects of the real event that they leave untested."""
     if summary.strength.values and not summary.refused:
-        yield LabelledLine("strength", f"{fault} with {summary.formatted_strength}", brief=True)
+        yield LabelledOutputLine(
+            "strength", f"{fault} with {summary.formatted_strength}", brief=True
+        )
         yield from (
-            LabelledLine("untested", aspect, brief=True) for aspect in summary.strength.untested
+            LabelledOutputLine("untested", aspect, brief=True)
+            for aspect in summary.strength.untested
         )
 
 
-def _monitor_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
+def _monitor_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     if summary.alerting.text:
-        yield LabelledLine("alerting", summary.alerting.text, brief=True)
+        yield LabelledOutputLine("alerting", summary.alerting.text, brief=True)
     if summary.monitors and summary.monitors.gaps:
-        yield LabelledLine("monitors", summary.monitors.describe_gaps(), brief=True)
+        yield LabelledOutputLine("monitors", summary.monitors.describe_gaps(), brief=True)
 
 
-def _effect_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
+def _effect_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     """Yield what the fault did to its target."""
     if summary.marks.injected_at is not None:
         effect = "confirmed" if summary.marks.active_at is not None else "not confirmed"
         names_victim = summary.fault == "memory" and summary.marks.active_at is not None
         evidence = summary.proof or "no evidence was recorded"
-        yield LabelledLine("effect", f"{effect}: {evidence}", brief=names_victim)
+        yield LabelledOutputLine("effect", f"{effect}: {evidence}", brief=names_victim)
     if summary.memory is not None:
-        yield LabelledLine("memory", summary.memory.describe_memory(), brief=True)
-        yield LabelledLine("probes", summary.memory.describe_requests(), brief=True)
+        yield LabelledOutputLine("memory", summary.memory.describe_memory(), brief=True)
+        yield LabelledOutputLine("probes", summary.memory.describe_requests(), brief=True)
     if summary.stop_s is not None:
         off = f"{summary.targets[0]} powered off {format_duration(summary.stop_s)}"
-        yield LabelledLine("shutdown", f"{off} after its shutdown command", brief=True)
+        yield LabelledOutputLine("shutdown", f"{off} after its shutdown command", brief=True)
 
 
-def _problem_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
+def _problem_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     """Yield the refusals, the invariants that did not pass, and the faults that are still open."""
     for reason in summary.refused[:MOST_BLOCKERS]:
-        yield LabelledLine("refused", reason, cause=reason)
+        yield LabelledOutputLine("refused", reason, cause=reason)
     if (more := len(summary.refused) - MOST_BLOCKERS) > 0:
-        yield LabelledLine("", f"... and {count(more, 'more refusal')}; see summary.json")
+        yield LabelledOutputLine("", f"... and {count(more, 'more refusal')}; see summary.json")
     wrong = [*summary.judgements_with(Verdict.FAIL), *summary.judgements_with(Verdict.UNPROVEN)]
     by_reason: dict[tuple[Verdict, str], list[str]] = {}
     shown = _first_of_each_invariant(wrong)
@@ -213,11 +218,11 @@ def _problem_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
         by_reason.setdefault((item.verdict, item.reason), []).append(f"{item.name} [{item.target}]")
     for (verdict, reason), names in by_reason.items():
         problem, fix = split_fix(reason)
-        yield LabelledLine(verdict.value, f"{', '.join(names)}: {problem}")
+        yield LabelledOutputLine(verdict.value, f"{', '.join(names)}: {problem}")
         if fix:
-            yield LabelledLine("", f"  {labelled(fix)}")
+            yield LabelledOutputLine("", f"  {labelled(fix)}")
     if (more := len(wrong) - len(shown)) > 0:
-        yield LabelledLine(
+        yield LabelledOutputLine(
             "", f"... and {count(more, 'more invariant')} did not pass; see summary.json"
         )
     blocks = f"This blocks further drills. Revert it with: {blackstart_command('recover')}"
@@ -226,9 +231,9 @@ def _problem_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
     elif summary.twin:
         blocks = "It ends with the twins, and the real site is not affected."
     for fault in summary.open_faults:
-        yield LabelledLine("open", f"{fault}: the fault may still be active. {blocks}")
+        yield LabelledOutputLine("open", f"{fault}: the fault may still be active. {blocks}")
     for reason in summary.not_permitted:
-        yield LabelledLine(
+        yield LabelledOutputLine(
             "warning", f"a real drill would be refused by the guard {reason}", cause=reason
         )
 
@@ -245,7 +250,7 @@ def _first_of_each_invariant(judgements: list[Judgement]) -> list[Judgement]:
     return shown
 
 
-def _passed_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
+def _passed_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     """Yield a line with the invariants that passed for all of their targets, if there are any."""
     wrong = {item.name for item in summary.invariants if item.verdict is not Verdict.PASS}
     counts: dict[str, int] = {}
@@ -253,12 +258,12 @@ def _passed_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
         if item.name not in wrong:
             counts[item.name] = counts.get(item.name, 0) + 1
     if counts:
-        yield LabelledLine(
+        yield LabelledOutputLine(
             "passed", ", ".join(f"{name} ({number})" for name, number in counts.items())
         )
 
 
-def _host_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
+def _host_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     """Yield what came back on each host or copy, and what was not compared.
 
     The rows have the counts, so a host's line is brief only if it says more, such as an exclusion.
@@ -266,7 +271,7 @@ def _host_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
     passed: dict[str, str] = {}
     for item in summary.judgements_with(Verdict.PASS):
         if item.name == "copies-well":
-            yield LabelledLine("copies", f"{item.target}: {item.reason}", brief=True)
+            yield LabelledOutputLine("copies", f"{item.target}: {item.reason}", brief=True)
             passed[COPY_OF + item.target] = ""  # that line has the counts
         elif item.name == CAME_BACK:
             passed[item.target] = item.reason
@@ -274,8 +279,10 @@ def _host_lines(summary: DrillSummary) -> Iterator[LabelledLine]:
         counts = host.coverage.describe() if host.coverage else ""
         if text := passed.get(host.host, counts):
             is_news = not text.endswith(" came back") or host.host.startswith(COPY_OF)
-            yield LabelledLine("hosts", f"{host.host}: {text}", brief=is_news)
-    yield from (LabelledLine(GAPS, text) for text in describe_gaps([summary], everything=True))
+            yield LabelledOutputLine("hosts", f"{host.host}: {text}", brief=is_news)
+    yield from (
+        LabelledOutputLine(GAPS, text) for text in describe_gaps([summary], everything=True)
+    )
 
 
 def _with_details(text: str, parts: list[str]) -> str:
@@ -379,7 +386,7 @@ def _repeated_refusals(summary: DrillSummary, reported: frozenset[str]) -> Itera
 
 
 @dataclass(frozen=True)
-class TerminalSummary:
+class DrillSummaryPrinter:
     """A drill observer that prints the full result at the end of each drill."""
 
     console: Console
@@ -515,7 +522,7 @@ class BriefProgressPrinter:
 
 
 @dataclass
-class PlanPrinter:
+class FaultPlanPrinter:
     """A drill observer for ``--plan``: writes the fault, its impact, and each guard's answer."""
 
     write: Callable[[str], None]

@@ -19,7 +19,7 @@ from blackstart.model.outages.samples import certain_downtime_periods, longest_s
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import TIMELINE, RecordedDrill
 from blackstart.reports.drill.recovery_times import ProbeOutcome
-from blackstart.reports.drill.service_times import TimedService, slowest_first
+from blackstart.reports.drill.service_times import ServiceOutageWithHost, slowest_first
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.drill.timeline_table import ProbeTimelineRow, order_timeline_rows
 from blackstart.ui import style
@@ -128,7 +128,9 @@ def _draw_probe_row(
     _draw_outage_label(axes, index, _format_outage_label(outcome), colour)
 
 
-def _draw_service_row(axes: Axes, index: int, service: TimedService, *, with_host: bool) -> None:
+def _draw_service_row(
+    axes: Axes, index: int, service: ServiceOutageWithHost, *, with_host: bool
+) -> None:
     outage, (first, last) = service.outage, axes.get_xlim()
     axes.plot([first, last], [index, index], color=style.UP, linewidth=1.6, zorder=1)
     _draw_possible_outage(axes, index, 0.0, last if outage.upper_s is None else outage.upper_s)

@@ -17,11 +17,11 @@ from blackstart.model.outages.samples import (
     certain_downtime_periods,
     longest_silence_s,
 )
-from blackstart.model.outages.subjects import MAAS_API, ProbeTargetNode
+from blackstart.model.outages.subjects import MAAS_API, ProbeTargetTreeNode
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.recovery_times import GUEST, ProbeOutcome
-from blackstart.reports.drill.service_times import TimedService, slowest_first
+from blackstart.reports.drill.service_times import ServiceOutageWithHost, slowest_first
 from blackstart.reports.drill.summary import DrillSummary
 
 # --- The order of a timeline's rows: each host, its guests, their services; then the rest.
@@ -37,7 +37,7 @@ class ProbeTimelineRow:
 
 
 def order_timeline_rows(
-    found: Sequence[ProbeSeries], subjects: Sequence[ProbeTargetNode]
+    found: Sequence[ProbeSeries], subjects: Sequence[ProbeTargetTreeNode]
 ) -> tuple[ProbeTimelineRow, ...]:
     """Return a row for each probe, ordered by the tree of subjects; undeclared ones come last."""
     children: dict[str | None, list[str]] = {}
@@ -134,7 +134,7 @@ UNITS = ((3600, "h"), (60, "m"), (1, "s"))
 
 
 @dataclass(frozen=True, slots=True)
-class TimeScale:
+class TimelineScale:
     """Maps seconds on the drill's clock to positions in a row; ``zero`` is the injection."""
 
     began: float
@@ -167,21 +167,21 @@ class TimelineLane:
 
 
 @dataclass(frozen=True, slots=True)
-class Timeline:
+class DrillTimeline:
     """The data of an HTML timeline.
 
     ``lanes`` are the targets that went down or were not measured reliably; ``steady`` counts the
     others.
     """
 
-    scale: TimeScale
+    scale: TimelineScale
     phases: tuple[TimelineBar, ...]
     lanes: tuple[TimelineLane, ...]
     steady: int
     alerts: tuple[TimelineLane, ...] = ()
 
 
-def timeline_of(recorded: RecordedDrill, summary: DrillSummary) -> Timeline | None:
+def timeline_of(recorded: RecordedDrill, summary: DrillSummary) -> DrillTimeline | None:
     """Build a drill's timeline; return ``None`` for a drill that changed nothing."""
     phases = [span for span in summary.phases if span.phase not in OUTSIDE]
     if not phases:
@@ -196,7 +196,7 @@ def timeline_of(recorded: RecordedDrill, summary: DrillSummary) -> Timeline | No
     ended = max(began + 1.0, *(span.ended for span in spans), *returns)
     if services and ended > spans[-1].ended:
         spans += (TimelineBar("judge", spans[-1].ended, ended),)
-    scale = TimeScale(began, ended, began if injected_at is None else injected_at)
+    scale = TimelineScale(began, ended, began if injected_at is None else injected_at)
     probes = _build_outage_lanes(recorded, summary)
     compared = [_build_service_lane(service, scale) for service in services]
     # The slowest service precedes the probes, so that many probes cannot fold it away.
@@ -212,10 +212,10 @@ def timeline_of(recorded: RecordedDrill, summary: DrillSummary) -> Timeline | No
         for name, seconds in times.items()
         if seconds is not None
     )
-    return Timeline(scale, spans, tuple(lanes), len(summary.probes) - len(probes), alerts)
+    return DrillTimeline(scale, spans, tuple(lanes), len(summary.probes) - len(probes), alerts)
 
 
-def draw(body: Element, given: Timeline, *, brief: bool = False) -> None:
+def draw(body: Element, given: DrillTimeline, *, brief: bool = False) -> None:
     """Add the timeline table to a page; ``brief`` merges all targets into one expandable row."""
     if brief and len(given.lanes) > 1:
         shown, more, counted = [_merge_lanes(given.lanes)], given.lanes, "show each target"
@@ -241,7 +241,7 @@ def _add_legend(body: Element, kinds: set[str]) -> None:
         if kind in kinds:
             entry = SubElement(legend, "span")
             sample = SubElement(entry, "svg", {"class": "lane", "aria-hidden": "true", **size})
-            _add_bar_rect(sample, TimeScale(0.0, 1.0, 0.0), TimelineBar(kind, 0.0, 1.0))
+            _add_bar_rect(sample, TimelineScale(0.0, 1.0, 0.0), TimelineBar(kind, 0.0, 1.0))
             sample.tail, entry.tail = f" {meaning}", " "
 
 
@@ -256,7 +256,7 @@ def _build_outage_lanes(recorded: RecordedDrill, summary: DrillSummary) -> list[
     return [lane for lane in found if lane.figure]
 
 
-def _build_service_lane(service: TimedService, scale: TimeScale) -> TimelineLane:
+def _build_service_lane(service: ServiceOutageWithHost, scale: TimelineScale) -> TimelineLane:
     outage, zero = service.outage, scale.zero
     verdict = "fail" if service.is_lost or service.is_late else ""
     bars = (
@@ -309,7 +309,7 @@ def _merge_lanes(lanes: Sequence[TimelineLane]) -> TimelineLane:
     return TimelineLane(f"{len(lanes)} targets", "", tuple(bars), "")
 
 
-def _add_timeline_table(body: Element, given: Timeline, lanes: Sequence[TimelineLane]) -> None:
+def _add_timeline_table(body: Element, given: DrillTimeline, lanes: Sequence[TimelineLane]) -> None:
     held = SubElement(body, "table", {"class": "track"})
     line = SubElement(SubElement(held, "thead"), "tr")
     SubElement(line, "th").text = "target"
@@ -330,7 +330,7 @@ def _add_timeline_table(body: Element, given: Timeline, lanes: Sequence[Timeline
     SubElement(line, "td")
 
 
-def _add_phase_header(cell: Element, given: Timeline) -> None:
+def _add_phase_header(cell: Element, given: DrillTimeline) -> None:
     """Add the names of the phases to the table's header, where there is room for them."""
     held = SubElement(cell, "div", {"class": "phases"})
     for number, span in enumerate(given.phases):
@@ -346,7 +346,7 @@ def _css_percent(x: float) -> str:
     return f"{100 * x / WIDTH:.2f}%"
 
 
-def _add_lane_svg(cell: Element, given: Timeline, lane: TimelineLane) -> None:
+def _add_lane_svg(cell: Element, given: DrillTimeline, lane: TimelineLane) -> None:
     size = {"viewBox": f"0 0 {WIDTH} {HEIGHT}", "preserveAspectRatio": "none"}
     drawn = SubElement(cell, "svg", {"class": "lane", "aria-hidden": "true", **size})
     for span in given.phases[1::2]:
@@ -357,7 +357,7 @@ def _add_lane_svg(cell: Element, given: Timeline, lane: TimelineLane) -> None:
     SubElement(drawn, "line", {"x1": at, "x2": at, "y1": "0", "y2": f"{HEIGHT}"})
 
 
-def _add_bar_rect(drawn: Element, scale: TimeScale, bar: TimelineBar) -> None:
+def _add_bar_rect(drawn: Element, scale: TimelineScale, bar: TimelineBar) -> None:
     height = HEIGHTS[bar.kind]
     began = scale.x_position(bar.began)
     place = {"x": began, "y": (HEIGHT - height) / 2, "height": height}
@@ -365,7 +365,7 @@ def _add_bar_rect(drawn: Element, scale: TimeScale, bar: TimelineBar) -> None:
     SubElement(drawn, "rect", {"class": bar.kind, **{key: f"{it:g}" for key, it in place.items()}})
 
 
-def _add_time_axis(cell: Element, scale: TimeScale) -> None:
+def _add_time_axis(cell: Element, scale: TimelineScale) -> None:
     """Add the time axis, counted from the injection."""
     held = SubElement(cell, "div", {"class": "ticks"})
     room_s = scale.ended - scale.zero

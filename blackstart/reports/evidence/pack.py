@@ -32,7 +32,7 @@ from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import DrillSummary, summary_of
 from blackstart.reports.evidence.page import page
 from blackstart.reports.findings.tracked_finding import TrackedFinding
-from blackstart.reports.history.record import MissedRun, missed_runs
+from blackstart.reports.history.record import MissedScheduledRun, missed_runs
 
 FORMAT = 3
 """The format of new packs; older ones stay readable. Format 2 added notifications and ``missed``.
@@ -75,7 +75,7 @@ class EvidenceManifest(Record):
     made_by: str
     files: dict[str, str]
     chain: tuple[HashChainEntry, ...]
-    missed: tuple[MissedRun, ...] = ()
+    missed: tuple[MissedScheduledRun, ...] = ()
 
 
 def pack(

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.drills.safety.journal_append import TOLD
-from blackstart.model.hypervisors.restore_points import KNOWN, UPGRADE_JUDGEMENT, KnownBackup
+from blackstart.model.hypervisors.restore_points import KNOWN, UPGRADE_JUDGEMENT, LatestBackupRecord
 from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast import report as forecast
@@ -21,7 +21,7 @@ from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.recovery_times import GuestRecovery
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.findings.tracked_finding import TrackedFinding
-from blackstart.reports.history.record import MissedRun
+from blackstart.reports.history.record import MissedScheduledRun
 from blackstart.ui.web import (
     Row,
     bar,
@@ -39,7 +39,7 @@ def page(
     summary: DrillSummary,
     standing: str = "",
     findings: Iterable[TrackedFinding] = (),
-    missed: Iterable[MissedRun] = (),
+    missed: Iterable[MissedScheduledRun] = (),
 ) -> str:
     """Render the HTML page of one drill.
 
@@ -219,7 +219,7 @@ def _backup_rows(recorded: RecordedDrill) -> Iterable[Row]:
     elif not found[-1].data["backups"]:
         yield "-", "the inventory declares no backups and no Proxmox VE", "-", "-"
     for document in found[-1].data["backups"] if found else ():
-        item = KnownBackup.model_validate(document)
+        item = LatestBackupRecord.model_validate(document)
         known = " ".join(filter(None, [item.name, item.note]))
         age = "-" if item.age_s is None else _format_backup_age(item.age_s)
         late = item.age_s is not None and item.age_s > item.rpo_s

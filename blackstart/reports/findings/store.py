@@ -14,7 +14,7 @@ from pydantic import Field
 
 from blackstart.errors import UsageError
 from blackstart.loader.stored import load_record
-from blackstart.model.hosts.races import SurvivedDelays
+from blackstart.model.hosts.races import ToleratedBootDelays
 from blackstart.model.results.finding import CAME_BACK
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
@@ -59,7 +59,7 @@ class FindingStore(Record):
     drills: tuple[str, ...] = ()
     findings: tuple[TrackedFinding, ...] = ()
     boots: tuple[ObservedBoot, ...] = ()
-    survived: dict[str, SurvivedDelays] = Field(default_factory=dict)
+    survived: dict[str, ToleratedBootDelays] = Field(default_factory=dict)
     past: tuple[TrackedFinding, ...] = ()
     states_until: str = ""
 

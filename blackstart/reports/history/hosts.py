@@ -12,7 +12,7 @@ from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.tracked_finding import ON_TWINS
 from blackstart.reports.history.record import DrillHistory, open_failures
-from blackstart.reports.history.verifications import HostResult, VerifyHistory
+from blackstart.reports.history.verifications import HostVerifyResult, VerifyHistory
 from blackstart.reports.titles import drill_title
 
 WORST_FIRST = (Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS)
@@ -32,7 +32,7 @@ class HostTestHistory:
     """A host with the latest result of each method that was applied to it."""
 
     name: str
-    results: Mapping[VerificationMethod, HostResult]
+    results: Mapping[VerificationMethod, HostVerifyResult]
 
     @property
     def deciding_test_method(self) -> VerificationMethod | None:
@@ -52,7 +52,7 @@ class HostTestHistory:
         return next(iter(failed or recent or passed), None)
 
     @property
-    def result(self) -> HostResult | None:
+    def result(self) -> HostVerifyResult | None:
         """The result of the deciding method."""
         method = self.deciding_test_method
         return self.results[method] if method else None
@@ -78,7 +78,7 @@ def hosts_of(
     hosts = []
     latest = {it.host: it for it in boots}
     observed = {
-        host: HostResult(verdict=it.verdict, at=it.at, reason=it.summary)
+        host: HostVerifyResult(verdict=it.verdict, at=it.at, reason=it.summary)
         for host, it in latest.items()
         if it.verdict is Verdict.PASS or (it.verdict is Verdict.FAIL and host in with_losses)
     }
@@ -98,12 +98,12 @@ def hosts_of(
     return tuple(sorted(hosts, key=lambda host: WORST_FIRST.index(host.verdict)))
 
 
-def _latest_failure_or_result(results: Iterable[HostResult]) -> HostResult | None:
+def _latest_failure_or_result(results: Iterable[HostVerifyResult]) -> HostVerifyResult | None:
     """Return the latest failure, or else the latest result."""
     return max(results, key=lambda it: (it.verdict is Verdict.FAIL, it.at), default=None)
 
 
-def _twin_drill_results(host: str, history: DrillHistory) -> Iterator[HostResult]:
+def _twin_drill_results(host: str, history: DrillHistory) -> Iterator[HostVerifyResult]:
     """Yield the result of each scenario that rebooted the host's twin, and passed or failed."""
     for line in history.twins:
         attempt = line.deciding_drill
@@ -112,13 +112,13 @@ def _twin_drill_results(host: str, history: DrillHistory) -> Iterator[HostResult
         title = drill_title(line.scenario, line.targets) + ON_TWINS
         if line in history.failed_twins:
             reason = f"{title}: {attempt.qualified_reason}"
-            yield HostResult(verdict=Verdict.FAIL, at=attempt.started, reason=reason)
+            yield HostVerifyResult(verdict=Verdict.FAIL, at=attempt.started, reason=reason)
         elif attempt.verdict is Verdict.PASS and host in attempt.went_down:
             reason = f"{title}. The hardware and the timing were not tested."
-            yield HostResult(verdict=Verdict.PASS, at=attempt.started, reason=reason)
+            yield HostVerifyResult(verdict=Verdict.PASS, at=attempt.started, reason=reason)
 
 
-def _drill_results(host: str, history: DrillHistory) -> Iterator[HostResult]:
+def _drill_results(host: str, history: DrillHistory) -> Iterator[HostVerifyResult]:
     """Yield the result of each scenario that really rebooted the host."""
     for line in history.lines:
         if not kind_of(line.fault).reboots:
@@ -134,4 +134,4 @@ def _drill_results(host: str, history: DrillHistory) -> Iterator[HostResult]:
             verdict, reason = Verdict.FAIL, "this drill passes only some of the time"
         title = drill_title(line.scenario, line.targets)
         reason = title if verdict is Verdict.PASS else f"{title}: {reason}"
-        yield HostResult(verdict=verdict, at=attempt.started, reason=reason)
+        yield HostVerifyResult(verdict=verdict, at=attempt.started, reason=reason)

@@ -21,7 +21,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.observed import Record
-from blackstart.predict.forecast.model import Calibration, ForecastScore
+from blackstart.predict.forecast.model import ForecastCalibration, ForecastScore
 from blackstart.predict.forecast.scoring import summarise_accuracy
 from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.directory import read_subjects
@@ -35,7 +35,7 @@ from blackstart.runtime.permissions import private_directory, private_file
 # Each is a line of JSON in ``missed``, beside the directory of drills.
 
 
-class MissedRun(Record):
+class MissedScheduledRun(Record):
     """A scheduled run that did not start; ``seen`` is when it was noticed."""
 
     schedule: str
@@ -48,7 +48,7 @@ def missed_runs_file(drills: Path, site: str) -> Path:
     return drills.absolute().parent / "missed" / f"{site}.jsonl"
 
 
-def note_missed(drills: Path, site: str, run: MissedRun) -> None:
+def note_missed(drills: Path, site: str, run: MissedScheduledRun) -> None:
     """Record a missed run. Raises ``OSError``."""
     file = missed_runs_file(drills, site)
     private_directory(file.parent)
@@ -59,16 +59,16 @@ def note_missed(drills: Path, site: str, run: MissedRun) -> None:
         os.fsync(held.fileno())
 
 
-def missed_runs(drills: Path, site: str) -> tuple[MissedRun, ...]:
+def missed_runs(drills: Path, site: str) -> tuple[MissedScheduledRun, ...]:
     """Return the missed runs, oldest first, skipping damaged lines."""
-    found: list[MissedRun] = []
+    found: list[MissedScheduledRun] = []
     try:
         lines = missed_runs_file(drills, site).read_text("utf-8", "replace").splitlines()
     except OSError:
         return ()
     for line in lines:
         try:
-            found.append(MissedRun.model_validate_json(line))
+            found.append(MissedScheduledRun.model_validate_json(line))
         except ValidationError:
             continue
     return tuple(found)
@@ -296,7 +296,7 @@ class ForecastAccuracyPeriod(Record):
 
     first: datetime
     last: datetime
-    result: Calibration
+    result: ForecastCalibration
 
     @classmethod
     def from_drills(cls, drills: Sequence[ForecastedDrill]) -> ForecastAccuracyPeriod:
@@ -327,7 +327,7 @@ class DrillHistory(Record):
     lines: tuple[ScenarioHistory, ...]
     undrilled: tuple[UntestedFault, ...]
     unreadable: tuple[str, ...]
-    missed: tuple[MissedRun, ...] = ()
+    missed: tuple[MissedScheduledRun, ...] = ()
     forecasts: tuple[ForecastedDrill, ...] = ()
     twins: tuple[ScenarioHistory, ...] = ()
 

@@ -21,7 +21,7 @@ _ROUNDING = timedelta(seconds=1)
 
 
 @dataclass(frozen=True, slots=True)
-class ServiceRow:
+class ServiceStatusRow:
     """A service with its proof or problem, and when that was established."""
 
     name: str
@@ -30,7 +30,7 @@ class ServiceRow:
     at: datetime | None
 
 
-def service_rows(site: StoredSiteStatus, host: str) -> list[ServiceRow]:
+def service_rows(site: StoredSiteStatus, host: str) -> list[ServiceStatusRow]:
     """Return a host's services, the worst first."""
     wrong = [
         it
@@ -50,7 +50,7 @@ def service_rows(site: StoredSiteStatus, host: str) -> list[ServiceRow]:
             # A port or an answer needs no row of its own beside that of its service.
             has_row = any(name in it.affected for name in site.services.get(host, {}))
             rows |= {
-                name: ServiceRow(name, Verdict.FAIL, "missing or broken now", at)
+                name: ServiceStatusRow(name, Verdict.FAIL, "missing or broken now", at)
                 for name in it.items
                 if name in rows or name.endswith(".service") or not has_row
             }
@@ -61,16 +61,18 @@ def service_rows(site: StoredSiteStatus, host: str) -> list[ServiceRow]:
 
 def _running_row(
     site: StoredSiteStatus, host: str, name: str, since: datetime, wrong: list[Finding]
-) -> ServiceRow:
+) -> ServiceStatusRow:
     """Return a service's problem, or the strongest test that it was already running for."""
     at, own = site.book.verified, [it for it in wrong if name in it.affected]
     if blockers := [it for it in own if it in site.blockers]:
         is_now = any(it.check == CAME_BACK for it in blockers)
-        return ServiceRow(name, Verdict.FAIL, "broken now" if is_now else "may not come back", at)
+        return ServiceStatusRow(
+            name, Verdict.FAIL, "broken now" if is_now else "may not come back", at
+        )
     if any(it.verdict is Verdict.FAIL for it in own):
-        return ServiceRow(name, Verdict.UNPROVEN, "has an accepted finding", at)
+        return ServiceStatusRow(name, Verdict.UNPROVEN, "has an accepted finding", at)
     if own or any(it.because and it.because.name == host for it in wrong):
-        return ServiceRow(name, Verdict.UNPROVEN, "could not be checked", at)
+        return ServiceStatusRow(name, Verdict.UNPROVEN, "could not be checked", at)
     results = next((it.results for it in site.hosts if it.name == host), {})
     passed = {method: it.at for method, it in results.items() if it.verdict is Verdict.PASS}
     passed.pop(VerificationMethod.REBOOT, None)
@@ -81,14 +83,14 @@ def _running_row(
         if method in passed and since <= passed[method] + _ROUNDING * (
             method is VerificationMethod.TWIN
         ):
-            return ServiceRow(name, Verdict.PASS, text, passed[method])
-    return ServiceRow(name, Verdict.PASS, "running; checks only", at)
+            return ServiceStatusRow(name, Verdict.PASS, text, passed[method])
+    return ServiceStatusRow(name, Verdict.PASS, "running; checks only", at)
 
 
-def _declared_rows(site: StoredSiteStatus, host: str) -> Iterator[ServiceRow]:
+def _declared_rows(site: StoredSiteStatus, host: str) -> Iterator[ServiceStatusRow]:
     texts = dict(zip(WORST_FIRST, ("down", "could not be asked", "answers"), strict=True))
     for it in site.findings:
         if it.check == SERVICE_ANSWERS and host in it.touches and not it.not_applicable:
-            yield ServiceRow(
+            yield ServiceStatusRow(
                 f"{it.target} (declared)", it.verdict, texts[it.verdict], site.book.verified
             )

@@ -15,7 +15,7 @@ from rich.text import Text
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
-from blackstart.predict.forecast.model import COVERAGE, Calibration
+from blackstart.predict.forecast.model import COVERAGE, ForecastCalibration
 from blackstart.predict.forecast.report import measured_score
 from blackstart.reports.drill.terminal import COLOURS
 from blackstart.reports.history.hosts import WORST_FIRST
@@ -52,7 +52,7 @@ def history_as_json(history: DrillHistory) -> Mapping[str, Any]:
 
 
 def _forecast_accuracy_as_json(history: DrillHistory) -> Mapping[str, Any]:
-    def calibration_as_dict(result: Calibration) -> dict[str, Any]:
+    def calibration_as_dict(result: ForecastCalibration) -> dict[str, Any]:
         return {**result.model_dump(mode="json"), "coverage": result.coverage}
 
     return {
@@ -150,7 +150,7 @@ def _printed_forecasts(history: DrillHistory) -> list[ForecastedDrill]:
     ]
 
 
-def _format_forecast_coverage(result: Calibration) -> str:
+def _format_forecast_coverage(result: ForecastCalibration) -> str:
     width = "" if result.width is None else f", median width {result.width:.0%} of the outage"
     hits = f"{result.hits} of {result.counted} recovery times as forecast"
     return f"{hits} ({result.coverage:.0%}){width}"

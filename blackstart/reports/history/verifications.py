@@ -28,7 +28,7 @@ MAX_RUNS = 30
 TWIN_BOOTS = "twin_boots"
 
 
-class HostResult(Record):
+class HostVerifyResult(Record):
     """The result of testing one host by one method, such as checks or a twin.
 
     ``power_cut_only`` means that the failure would affect a power cut but not a clean reboot.
@@ -63,8 +63,8 @@ class VerifyHistory(Record):
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
     runs: tuple[VerifyRunRecord, ...] = ()
-    checks: dict[str, HostResult] = Field(default_factory=dict)
-    twins: dict[str, HostResult] = Field(default_factory=dict)
+    checks: dict[str, HostVerifyResult] = Field(default_factory=dict)
+    twins: dict[str, HostVerifyResult] = Field(default_factory=dict)
     fixes: dict[str, dict[str, str]] = Field(default_factory=dict)
 
 
@@ -124,7 +124,7 @@ def with_run(log: VerifyHistory, result: VerifyResult, inventory: Inventory) -> 
         # The decision also covers the node's guests that this inventory does not declare.
         verdict = worst((run.verdict, checks[node].verdict))
         if verdict is not checks[node].verdict:
-            checks[node] = HostResult(verdict=verdict, at=at, reason=run.reason)
+            checks[node] = HostVerifyResult(verdict=verdict, at=at, reason=run.reason)
     return VerifyHistory(
         runs=(*log.runs, run)[-MAX_RUNS:],
         checks=checks,
@@ -165,7 +165,7 @@ def describe_problem(finding: Finding) -> str:
 
 def _decide_host_result(
     host: str, findings: Sequence[Finding], inventory: Inventory, at: datetime, required: str = ""
-) -> HostResult:
+) -> HostVerifyResult:
     """Return a host's result from the findings: whether it would survive a reboot or power cut.
 
     To pass, the host itself must have a passed check: the ``required`` one if given, else any.
@@ -173,16 +173,18 @@ def _decide_host_result(
     act = PlannedOperation(kind=REBOOT, node=host)
     reboot = decide(findings, act, inventory, at.date())
     if reboot.blockers:
-        return HostResult(verdict=Verdict.FAIL, at=at, reason=describe_problem(reboot.blockers[0]))
+        return HostVerifyResult(
+            verdict=Verdict.FAIL, at=at, reason=describe_problem(reboot.blockers[0])
+        )
     scope = scope_of(act, inventory)
     relevant = (item for item in findings if item.is_touched_by(scope))
     if blockers := decide(
         relevant, PlannedOperation(kind=COLD_START), inventory, at.date()
     ).blockers:
         reason = describe_problem(blockers[0])
-        return HostResult(verdict=Verdict.FAIL, at=at, reason=reason, power_cut_only=True)
+        return HostVerifyResult(verdict=Verdict.FAIL, at=at, reason=reason, power_cut_only=True)
     if reboot.unseen:
-        return HostResult(
+        return HostVerifyResult(
             verdict=Verdict.UNPROVEN, at=at, reason=describe_problem(reboot.unseen[0])
         )
     if not any(check == required or not required for check in _checks_passed_on(host, findings)):
@@ -191,8 +193,8 @@ def _decide_host_result(
             if required
             else "no check has passed on this host"
         )
-        return HostResult(verdict=Verdict.UNPROVEN, at=at, reason=reason)
-    return HostResult(verdict=Verdict.PASS, at=at)
+        return HostVerifyResult(verdict=Verdict.UNPROVEN, at=at, reason=reason)
+    return HostVerifyResult(verdict=Verdict.PASS, at=at)
 
 
 def _checks_passed_on(host: str, findings: Sequence[Finding]) -> Iterator[str]:

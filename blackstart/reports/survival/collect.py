@@ -13,7 +13,7 @@ from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import READ_ERRORS, DrillCache
 from blackstart.errors import JournalError
 from blackstart.model.faults.table import faults, kind_of
-from blackstart.model.outages.subjects import ProbeTargetNode, subjects_of
+from blackstart.model.outages.subjects import ProbeTargetTreeNode, subjects_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
@@ -34,7 +34,7 @@ from blackstart.reports.survival.model import (
     ServiceId,
     ServiceOutcome,
     ServiceSurvivalRow,
-    SurvivalTable,
+    ServiceSurvivalTable,
 )
 from blackstart.reports.survival.outcomes import DrillOutcomes, declared_service
 from blackstart.runtime.directories import VERIFIED, site_path
@@ -56,7 +56,7 @@ class _DrillFilter(Record):
 _Stored = tuple[Path, _DrillFilter]
 
 
-def survival_of_site(inventory: Inventory, drills: Path, today: date) -> SurvivalTable:
+def survival_of_site(inventory: Inventory, drills: Path, today: date) -> ServiceSurvivalTable:
     """Return the table of an inventory's site. An unreadable drill proves nothing in it."""
     stored = _stored_drills(drills, inventory.site)
     return _build(inventory.site, stored, site_path(VERIFIED), inventory, today)
@@ -64,7 +64,7 @@ def survival_of_site(inventory: Inventory, drills: Path, today: date) -> Surviva
 
 def survival_of_drills(
     site: str, drills: Path, today: date, inventory: Inventory | None = None
-) -> SurvivalTable:
+) -> ServiceSurvivalTable:
     """Return the table of a site whose record is beside ``drills``, even without its inventory."""
     stored = _stored_drills(drills, site)
     return _build(site, stored, drills.absolute().parent / VERIFIED.name, inventory, today)
@@ -81,7 +81,7 @@ def _stored_drills(drills: Path, site: str) -> list[_Stored]:
 
 def _build(
     site: str, stored: Sequence[_Stored], verified: Path, inventory: Inventory | None, today: date
-) -> SurvivalTable:
+) -> ServiceSurvivalTable:
     drills = [drill for path in _distinct(stored) if (drill := _read_outcomes(path))]
     states = [drill.reach.machines for drill in drills]
     if stored and not (drills and drills[-1].directory == stored[-1][0]):
@@ -106,7 +106,7 @@ def _build(
     columns |= set(_consented_columns(inventory, today)) if inventory else set()
     order = list(faults())
     order.insert(order.index(MEMORY) + 1, OOM_KILL)
-    return SurvivalTable(
+    return ServiceSurvivalTable(
         site=site,
         faults=(*(name for name in order if name in columns), *sorted(columns - {*order})),
         rows=tuple(
@@ -171,12 +171,12 @@ def _read_outcomes(directory: Path) -> DrillOutcomes | None:
     return None
 
 
-def _latest_subjects(stored: Sequence[_Stored]) -> tuple[ProbeTargetNode, ...]:
+def _latest_subjects(stored: Sequence[_Stored]) -> tuple[ProbeTargetTreeNode, ...]:
     return next(filter(None, (read_subjects(directory) for directory, _ in reversed(stored))), ())
 
 
 def _current_machines(
-    machines: Mapping[str, ObservedMachine], subjects: Sequence[ProbeTargetNode]
+    machines: Mapping[str, ObservedMachine], subjects: Sequence[ProbeTargetTreeNode]
 ) -> Iterator[tuple[str, ObservedMachine]]:
     """Yield the machines that still belong to the site."""
     declared = {subject.name for subject in subjects}

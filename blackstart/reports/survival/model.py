@@ -74,7 +74,7 @@ class ServiceSurvivalRow(Record):
         return any(results[0].outcome is ServiceOutcome.FAILED for results in self.results.values())
 
 
-class SurvivalTable(Record):
+class ServiceSurvivalTable(Record):
     """What the services of a site have survived. ``faults`` are the columns."""
 
     site: str

@@ -9,7 +9,7 @@ from functools import cached_property
 from pathlib import Path
 
 from blackstart.drills.invariants import came_back
-from blackstart.model.outages.subjects import ProbeTargetNode
+from blackstart.model.outages.subjects import ProbeTargetTreeNode
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.comparison import display_name
@@ -43,7 +43,7 @@ _START_ERROR_S = 2.0
 _Finding = tuple[ServiceOutcome, float | None]
 
 
-def declared_service(subject: ProbeTargetNode) -> ServiceId | None:
+def declared_service(subject: ProbeTargetTreeNode) -> ServiceId | None:
     """Return the row of a declared guest or service; a node or mount has none."""
     kind, _, name = subject.name.partition("/")
     if kind not in _INVARIANTS:
@@ -64,7 +64,7 @@ class DrillOutcomes:
     directory: Path
     summary: DrillSummary
     reach: FaultScope
-    subjects: tuple[ProbeTargetNode, ...]
+    subjects: tuple[ProbeTargetTreeNode, ...]
     then: tuple[str, ...] = ()
     waited_until: float = 0.0
 

@@ -13,7 +13,7 @@ from blackstart.reports.survival.model import (
     ServiceDrillResult,
     ServiceOutcome,
     ServiceSurvivalRow,
-    SurvivalTable,
+    ServiceSurvivalTable,
 )
 from blackstart.reports.titles import fault_title
 from blackstart.ui.web import paragraph
@@ -67,7 +67,9 @@ _TEXTS = {
 }
 
 
-def add_survival(parent: Element, survival: SurvivalTable, *, with_site: bool = False) -> None:
+def add_survival(
+    parent: Element, survival: ServiceSurvivalTable, *, with_site: bool = False
+) -> None:
     """Add the table by host, with failed services first. Add nothing if it is empty."""
     if survival.is_empty:
         return
@@ -92,7 +94,7 @@ def add_survival(parent: Element, survival: SurvivalTable, *, with_site: bool = 
     paragraph(parent, LEGEND, "faint")
 
 
-def add_link(parent: Element, survival: SurvivalTable) -> None:
+def add_link(parent: Element, survival: ServiceSurvivalTable) -> None:
     """Add a line that summarises the table and links to it."""
     if not survival.is_empty:
         link = SubElement(SubElement(parent, "p"), "a", href=f"#survival-{survival.site}")

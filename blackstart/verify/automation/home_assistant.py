@@ -11,7 +11,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.findings.table import open_critical_findings, overdue_findings
 from blackstart.reports.history.record import DrillHistory
-from blackstart.verify.automation.metrics import DECISIONS, LatestDecision
+from blackstart.verify.automation.metrics import DECISIONS, LatestGoNoGoDecision
 from blackstart.verify.automation.watch.state import DECISION_WORDS, WatchState
 
 DISCOVERY = "homeassistant"
@@ -49,7 +49,7 @@ def messages(  # noqa: PLR0913 - one parameter per source of results
     inventory: Inventory,
     history: DrillHistory,
     book: FindingStore,
-    decided: LatestDecision | None,
+    decided: LatestGoNoGoDecision | None,
     today: date,
     *,
     watch: WatchState | None = None,
@@ -100,7 +100,7 @@ def _state_payload(
     inventory: Inventory,
     history: DrillHistory,
     book: FindingStore,
-    decided: LatestDecision | None,
+    decided: LatestGoNoGoDecision | None,
     today: date,
 ) -> Payload:
     """Return the value of each entity; Home Assistant shows ``None`` as unknown."""

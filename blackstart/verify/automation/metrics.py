@@ -25,7 +25,7 @@ Labels = Mapping[str, str]
 
 
 @dataclass
-class Gauge:
+class PrometheusGauge:
     """A Prometheus gauge with its name, help text and series."""
 
     name: str
@@ -45,7 +45,7 @@ def _escape_label(text: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class LatestDecision:
+class LatestGoNoGoDecision:
     """Today's decision for any operation, and when ``verify`` last ran.
 
     ``by_act`` has the decision for the operation of that run, if it was for a single one.
@@ -56,29 +56,29 @@ class LatestDecision:
     by_act: Mapping[str, str] = field(default_factory=dict)
 
 
-def current_decision(status: SiteStatus) -> LatestDecision | None:
+def current_decision(status: SiteStatus) -> LatestGoNoGoDecision | None:
     """Return a site's decision; ``None`` if it has neither been verified nor has a blocker."""
     decision, last = status.decide(), status.last
     if last is None:
         return (
-            LatestDecision(decision.word, datetime.fromtimestamp(0, UTC))
+            LatestGoNoGoDecision(decision.word, datetime.fromtimestamp(0, UTC))
             if decision.blockers
             else None
         )
     if last.act is None:
-        return LatestDecision(decision.word, last.taken_at)
+        return LatestGoNoGoDecision(decision.word, last.taken_at)
     kind, _, node = last.act.partition(":")
     verdict = status.decide(PlannedOperation(kind=kind, node=node or None)).verdict
     if decision.verdict is last.verdict:  # that run also knew the node's undeclared guests
         verdict = last.verdict
-    return LatestDecision(decision.word, last.taken_at, {last.act: DECISION_WORDS[verdict]})
+    return LatestGoNoGoDecision(decision.word, last.taken_at, {last.act: DECISION_WORDS[verdict]})
 
 
 def metrics(
     inventory: Inventory,
     history: DrillHistory,
     book: FindingStore,
-    decided: LatestDecision | None,
+    decided: LatestGoNoGoDecision | None,
     today: date,
 ) -> str:
     """Return a site's metrics in the Prometheus text format, omitting those without a series."""
@@ -88,17 +88,17 @@ def metrics(
         *_drill_gauges(site, history.lines),
         *_service_gauges(site, history.lines),
         *_twin_drill_gauges(site, history.twins),
-        Gauge(
+        PrometheusGauge(
             "blackstart_findings_open",
             "The number of open findings, whose check has not passed since.",
             [(site, len(book.open_findings))],
         ),
-        Gauge(
+        PrometheusGauge(
             "blackstart_findings_overdue",
             "The number of findings that were overdue when this file was written.",
             [(site, len(late))],
         ),
-        Gauge(
+        PrometheusGauge(
             "blackstart_findings_next_due_timestamp_seconds",
             "When the finding with the earliest due date becomes or became overdue.",
             [(site, at) for at in _next_overdue_timestamp(book, inventory, today)],
@@ -107,7 +107,7 @@ def metrics(
     if decided is not None:
         by_act = {"any": decided.decision, **decided.by_act}
         gauges += [
-            Gauge(
+            PrometheusGauge(
                 "blackstart_verify_decision",
                 "1 for the present decision, from the last verify and the open findings.",
                 [
@@ -116,7 +116,7 @@ def metrics(
                     for it in DECISIONS
                 ],
             ),
-            Gauge(
+            PrometheusGauge(
                 "blackstart_verify_last_run_timestamp_seconds",
                 "When verify last ran.",
                 [({**site, "act": act}, decided.at.timestamp()) for act in by_act],
@@ -131,22 +131,22 @@ def watch_metrics(watch: WatchState | None) -> str:
         return ""
     site, decision = {"site": watch.site}, DECISION_WORDS[watch.verdict]
     gauges = (
-        Gauge(
+        PrometheusGauge(
             "blackstart_watch_decision",
             "1 for the decision of the nightly watch, which includes the latest twins.",
             [({**site, "decision": it}, float(it == decision)) for it in DECISIONS],
         ),
-        Gauge(
+        PrometheusGauge(
             "blackstart_watch_last_run_timestamp_seconds",
             "When the nightly watch last ran.",
             [(site, watch.last_run.timestamp())],
         ),
-        Gauge(
+        PrometheusGauge(
             "blackstart_watch_deadline_timestamp_seconds",
             "The time after which the next run of the nightly watch counts as missed.",
             [(site, watch.deadline.timestamp())] if watch.deadline else [],
         ),
-        Gauge(
+        PrometheusGauge(
             "blackstart_watch_undelivered_notifications",
             "The number of notifications that are waiting to be sent again.",
             [(site, len(watch.outbox))],
@@ -155,19 +155,21 @@ def watch_metrics(watch: WatchState | None) -> str:
     return "".join(str(gauge) for gauge in gauges if gauge.series)
 
 
-def _drill_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> tuple[Gauge, ...]:
-    verdict = Gauge("blackstart_drill_verdict", "1 for the verdict of the last drill.")
-    recovery = Gauge(
+def _drill_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> tuple[PrometheusGauge, ...]:
+    verdict = PrometheusGauge("blackstart_drill_verdict", "1 for the verdict of the last drill.")
+    recovery = PrometheusGauge(
         "blackstart_drill_recovery_seconds",
         "The time until everything had recovered in the last drill.",
     )
-    budget = Gauge("blackstart_drill_budget_seconds", "The time allowed for recovery.")
-    last = Gauge("blackstart_drill_last_run_timestamp_seconds", "When the last drill started.")
-    proven = Gauge(
+    budget = PrometheusGauge("blackstart_drill_budget_seconds", "The time allowed for recovery.")
+    last = PrometheusGauge(
+        "blackstart_drill_last_run_timestamp_seconds", "When the last drill started."
+    )
+    proven = PrometheusGauge(
         "blackstart_drill_last_pass_timestamp_seconds",
         "When the last drill that passed started; 0 if none has passed.",
     )
-    strength = Gauge(
+    strength = PrometheusGauge(
         "blackstart_drill_strength",
         "1 for the strength of the drill that has the verdict. A weaker pass replaces no failure.",
     )
@@ -193,12 +195,12 @@ def _drill_labels(site: Labels, line: ScenarioHistory) -> Labels:
     return {**site, "scenario": line.scenario, "fault": line.fault, "target": target}
 
 
-def _service_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> tuple[Gauge, ...]:
-    measure = Gauge(
+def _service_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> tuple[PrometheusGauge, ...]:
+    measure = PrometheusGauge(
         "blackstart_drill_recovery_measure",
         "1 for what the last drill's recovery time covers: probes, or services too.",
     )
-    recovery = Gauge(
+    recovery = PrometheusGauge(
         "blackstart_drill_service_recovery_seconds",
         "The time until a compared service had recovered in the last drill.",
     )
@@ -215,12 +217,12 @@ def _service_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> tuple[Gau
     return measure, recovery
 
 
-def _twin_drill_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> Iterator[Gauge]:
+def _twin_drill_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> Iterator[PrometheusGauge]:
     """Yield the gauges of twin drills: they have their own names, and no recovery times."""
     verdict, _, _, last, proven, _ = _drill_gauges(site, lines)
     for gauge in (verdict, last, proven):
         name = gauge.name.replace("_drill_", "_twin_drill_")
-        yield Gauge(name, gauge.about.replace("drill", "twin drill"), gauge.series)
+        yield PrometheusGauge(name, gauge.about.replace("drill", "twin drill"), gauge.series)
 
 
 def _next_overdue_timestamp(

@@ -36,7 +36,7 @@ UNKNOWN, MONITOR = "unknown", "heartbeat monitor"
 
 
 @dataclass(frozen=True, slots=True)
-class DeliveryResult:
+class NotificationResult:
     """The result of sending to one destination.
 
     Attributes:
@@ -84,7 +84,7 @@ def _record_deliveries(
     recorded: Sequence[RecordedDrill],
     sent: Notification,
     at: datetime,
-    deliveries: Sequence[DeliveryResult],
+    deliveries: Sequence[NotificationResult],
 ) -> None:
     """Append the deliveries to each drill's journal, without addresses or secrets."""
     to = [{"service": it.service, "arrived": not it.error, "why": it.error} for it in deliveries]
@@ -141,7 +141,7 @@ def _describe_slow_recoveries(
 
 def send_with_heartbeat(
     inventory: Inventory, notification: Notification
-) -> tuple[DeliveryResult, ...]:
+) -> tuple[NotificationResult, ...]:
     """Send a message to all destinations, then the heartbeat. Errors are printed, never raised."""
     if inventory.notify is None:
         return ()
@@ -151,7 +151,7 @@ def send_with_heartbeat(
 
 def send_message(
     references: Iterable[str], notification: Notification
-) -> dict[str, DeliveryResult]:
+) -> dict[str, NotificationResult]:
     """Send a message to the Apprise URL behind each reference, and return each one's result.
 
     Errors are printed, never raised.
@@ -165,7 +165,7 @@ def send_message(
     return _deliver_to_references(references, send_to, service_name)
 
 
-def send_heartbeat(reference: str | None) -> tuple[DeliveryResult, ...]:
+def send_heartbeat(reference: str | None) -> tuple[NotificationResult, ...]:
     """Request the URL of the heartbeat monitor, if there is one. Errors are printed."""
     from blackstart.drivers.notify import ping_monitors
 
@@ -177,7 +177,7 @@ def _deliver_to_references(
     references: Iterable[str],
     send_to: Callable[[Mapping[str, str]], Mapping[str, str]],
     service_name: Callable[[str], str],
-) -> dict[str, DeliveryResult]:
+) -> dict[str, NotificationResult]:
     urls: dict[str, str] = {}
     services: dict[str, str] = {}
     errors: dict[str, str] = {}
@@ -196,4 +196,4 @@ def _deliver_to_references(
         click.echo(f"could not notify {reference}: {reason}", err=True)
     # Deliveries end up in evidence packs, which should not name the user's secret files.
     errors |= dict.fromkeys(services.keys() - urls.keys(), "the notification URL could not be read")
-    return {it: DeliveryResult(service, errors.get(it, "")) for it, service in services.items()}
+    return {it: NotificationResult(service, errors.get(it, "")) for it, service in services.items()}

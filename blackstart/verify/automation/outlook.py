@@ -11,7 +11,7 @@ from pathlib import Path
 from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.results.schedule_outlook import RunPrecheck, RunRefusalReason
+from blackstart.model.results.schedule_outlook import DrillPrecheckResult, RunRefusalReason
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.redaction import mask
@@ -34,7 +34,7 @@ def next_drill_time(schedule: DrillSchedule) -> datetime | None:
     return due
 
 
-def read_outlook(schedule: DrillSchedule, due: datetime) -> RunPrecheck:
+def read_outlook(schedule: DrillSchedule, due: datetime) -> DrillPrecheckResult:
     """Run the guards for a schedule's run at ``due``. Raises ``Unproven`` if that is impossible."""
     try:
         inventory = load(Path(schedule.inventory))
@@ -65,13 +65,13 @@ def read_outlook(schedule: DrillSchedule, due: datetime) -> RunPrecheck:
         except OSError as error:
             return _cannot_start(str(error))
         if file.exists():
-            return RunPrecheck.model_validate_json(file.read_bytes())
+            return DrillPrecheckResult.model_validate_json(file.read_bytes())
     by_hand = blackstart_command(f"schedule run {schedule.name}")
     fallback = f"it ends with exit code {result.returncode}; to see why, run: {by_hand}"
     return _cannot_start(result.stderr.strip().removeprefix("blackstart: ") or fallback)
 
 
-def _cannot_start(error: str) -> RunPrecheck:
-    return RunPrecheck(
+def _cannot_start(error: str) -> DrillPrecheckResult:
+    return DrillPrecheckResult(
         obstacles=(RunRefusalReason(key="error", text=mask(" ".join(error.split()))),)
     )

@@ -32,7 +32,7 @@ from blackstart.secrets import resolve
 from blackstart.ui.output import write_atomically
 from blackstart.verify.automation.home_assistant import Payload, messages
 from blackstart.verify.automation.metrics import (
-    LatestDecision,
+    LatestGoNoGoDecision,
     current_decision,
     metrics,
     watch_metrics,
@@ -198,7 +198,8 @@ def render_mqtt_messages(inventory: Inventory, drills: Path) -> Mapping[str, Pay
 def _load_results(
     inventory: Inventory, drills: Path
 ) -> tuple[
-    tuple[Inventory, DrillHistory, FindingStore, LatestDecision | None, date], WatchState | None
+    tuple[Inventory, DrillHistory, FindingStore, LatestGoNoGoDecision | None, date],
+    WatchState | None,
 ]:
     """Return the site's results, and the watch's state with the decision as it is now."""
     status = read_site_status(inventory, drills)

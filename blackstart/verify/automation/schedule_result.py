@@ -14,7 +14,7 @@ from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.verify.automation.schedule import DrillSchedule
 
 
-class _LastRun(Record):
+class _LastScheduledRun(Record):
     written: AwareDatetime
     outcome: str
 
@@ -24,7 +24,9 @@ def save_outcome(schedule: DrillSchedule, outcome: str) -> None:
     file = _result_file(schedule)
     try:
         private_directory(file.parent)
-        write_private(file, _LastRun(written=datetime.now(UTC), outcome=outcome).model_dump_json())
+        write_private(
+            file, _LastScheduledRun(written=datetime.now(UTC), outcome=outcome).model_dump_json()
+        )
     except OSError as error:
         click.echo(f"could not save the result of schedule {schedule.name}: {error}", err=True)
 
@@ -32,7 +34,7 @@ def save_outcome(schedule: DrillSchedule, outcome: str) -> None:
 def outcome_since(schedule: DrillSchedule, triggered: datetime) -> str | None:
     """Return the stored result, or ``None`` if there is none or it is older than ``triggered``."""
     try:
-        record = _LastRun.model_validate_json(_result_file(schedule).read_bytes())
+        record = _LastScheduledRun.model_validate_json(_result_file(schedule).read_bytes())
     except (OSError, ValidationError):
         return None
     return record.outcome if record.written >= triggered else None

@@ -21,7 +21,7 @@ from blackstart.model.results.finding import (
     FINDINGS,
     Finding,
 )
-from blackstart.model.site.census import UndeclaredByHost, with_census_additions
+from blackstart.model.site.census import UndeclaredSiteWorkloads, with_census_additions
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import CLUSTERS, Cluster
 from blackstart.model.values.text import count, join_first
@@ -36,7 +36,7 @@ from blackstart.runtime.shipped import PACKAGE, is_source_copy
 from blackstart.runtime.signals import child_environment
 from blackstart.ui.progress import last_step, showing_progress
 from blackstart.verify.verification.named_hosts import AdHocInventory
-from blackstart.verify.verification.observation import HostObservations, ObservationRequest
+from blackstart.verify.verification.observation import HostObservationRequest, HostObservations
 from blackstart.verify.verification.observe import observation_timeout_s
 from blackstart.verify.verification.preconditions import NOT_EVALUATED, PROBLEMS, Problems
 
@@ -70,7 +70,7 @@ class CheckResults:
     hosts: Mapping[str, HostUpgradeFacts]
     due: Mapping[str, str]
     expected: ExplainedForecast | None
-    census: UndeclaredByHost
+    census: UndeclaredSiteWorkloads
     changed: result.ChangedServices
     observations: HostObservations
     preconditions: Problems = field(default_factory=dict)
@@ -145,7 +145,7 @@ def run_checks(  # noqa: PLR0913 - a keyword each
     act: PlannedOperation | None,
     drills: Path,
     only_own: bool,
-    observe: ObservationRequest | None = None,
+    observe: HostObservationRequest | None = None,
     planned: PlannedOperation | None = None,
     sends_requests: bool = True,
 ) -> CheckResults:
@@ -209,7 +209,7 @@ def run_checks(  # noqa: PLR0913 - a keyword each
             hosts = dict.fromkeys(hosts_with_login(site.inventory), unread)
         lines = json.loads(due.read_bytes()) if due.exists() else {}
         expected = None if ahead is None else _read_forecast(forecast)
-        census = UndeclaredByHost.model_validate_json(
+        census = UndeclaredSiteWorkloads.model_validate_json(
             listed.read_bytes() if listed.exists() else "{}"
         )
         findings = FINDINGS.validate_json(file.read_bytes())
@@ -247,7 +247,7 @@ def _pytest_settings(checks: Path, scratch: str) -> list[str]:
     return words
 
 
-def _observation_options(request: ObservationRequest, output: Path) -> list[str]:
+def _observation_options(request: HostObservationRequest, output: Path) -> list[str]:
     file = output.with_name("observe.json")
     file.write_text(request.model_dump_json(), "utf-8")
     return ["-p", "blackstart.plugin.observations", f"--observe={file}", f"--observations={output}"]

@@ -29,7 +29,7 @@ from blackstart.verify.verification.stored_states import (
 
 
 @dataclass(frozen=True)
-class DrilledHost:
+class DrilledHostStates:
     """A host during one drill. ``after`` is ``None`` unless the drill compared the two states."""
 
     inventory: Inventory
@@ -126,7 +126,7 @@ class DrilledHost:
 
 def drilled_hosts(
     inventory: Inventory, drills: Path, summary: DrillSummary
-) -> Iterator[DrilledHost]:
+) -> Iterator[DrilledHostStates]:
     """Yield each host with a login whose state a drill has stored."""
     if summary.marks.injected_at is None:
         return
@@ -140,7 +140,7 @@ def drilled_hosts(
         if after is not None and name in compared:
             update = {"varying": before.varying, "gaps": before.gaps | after.gaps, "restarting": ()}
             last = _snapshot(after.model_copy(update=update), ended)
-        yield DrilledHost(inventory, summary, name, first, last)
+        yield DrilledHostStates(inventory, summary, name, first, last)
 
 
 def _snapshot(state: HostState, at: datetime) -> HostStateSnapshot | None:

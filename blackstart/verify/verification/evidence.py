@@ -11,7 +11,7 @@ from pathlib import Path
 from blackstart.checking.fixes import join_fixes, with_shell_comment
 from blackstart.linux.systemd import quote_units
 from blackstart.model.faults.table import kind_of
-from blackstart.model.hosts.races import RACES, RaceTestResult, SurvivedDelays
+from blackstart.model.hosts.races import RACES, RaceTestResult, ToleratedBootDelays
 from blackstart.model.results import monitor_results
 from blackstart.model.results.applicability import DUE_CHECKS
 from blackstart.model.results.finding import (
@@ -42,7 +42,7 @@ from blackstart.reports.findings.tracked_finding import (
     apply_runs,
     run_of_verify,
 )
-from blackstart.verify.verification.observation import LostItemStatus
+from blackstart.verify.verification.observation import DrillRegressionStatus
 from blackstart.verify.verification.races import result_for_record
 
 MAX_BOOTS = 100
@@ -68,7 +68,7 @@ class VerifyEvidence:
     observed: Collection[str] = ()
     accepted: Mapping[str, Collection[str]] = field(default_factory=dict)
     races: Mapping[str, RaceTestResult] = field(default_factory=dict)
-    items: Mapping[str, LostItemStatus] = field(default_factory=dict)
+    items: Mapping[str, DrillRegressionStatus] = field(default_factory=dict)
     accepted_paths: Collection[str] = ()
     of_verify: bool = True
 
@@ -106,7 +106,7 @@ def apply_evidence(
     findings = apply_runs(findings, [replace(run, said=results)])
     boots = {(boot.host, boot.boot_id): boot for boot in (*book.boots, *evidence.boots.values())}
     survived = {
-        host: SurvivedDelays(at=evidence.at, services=test.survived_without_warning)
+        host: ToleratedBootDelays(at=evidence.at, services=test.survived_without_warning)
         for host, test in evidence.races.items()
         if (RACES, host) in results and (test.survived or test.confirmed)
     }
@@ -305,7 +305,9 @@ class _EvidenceEvaluator:
             return finding.closed_at(at, OWNER)
         return finding if reading is None else self._apply_reading(finding, reading)
 
-    def _apply_reading(self, finding: TrackedFinding, reading: LostItemStatus) -> TrackedFinding:
+    def _apply_reading(
+        self, finding: TrackedFinding, reading: DrillRegressionStatus
+    ) -> TrackedFinding:
         """Note a repair, or withdraw one whose cause is back or that a boot has disproved."""
         at = self.evidence.at
         finding = finding.with_details(works=reading.works).model_copy(update={"checked": at})

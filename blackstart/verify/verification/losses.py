@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 
 from blackstart.model.results.finding import CAME_BACK, Finding, GoNoGoDecision, Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import RecoveryAssessment, RootCauseProblems
+from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.verify.verification.observation import came_back_finding
@@ -57,7 +57,7 @@ def without_repairs(
     return replace(result, losses=tuple(losses))
 
 
-def _has_given_up(loss: RootCauseProblems, good: PreRebootBaseline, now: datetime) -> bool:
+def _has_given_up(loss: CauseWithRegressions, good: PreRebootBaseline, now: datetime) -> bool:
     """Return whether a service that had come back ended before its recovery was confirmed."""
     problem = loss.problem
     if good.confirm_at is None or problem.key not in good.returned:
@@ -70,7 +70,7 @@ def _has_given_up(loss: RootCauseProblems, good: PreRebootBaseline, now: datetim
     return problem.looping or now <= good.confirm_at + CONFIRMING_RUN
 
 
-def new_losses(result: RecoveryAssessment, good: PreRebootBaseline) -> list[RootCauseProblems]:
+def new_losses(result: RecoveryAssessment, good: PreRebootBaseline) -> list[CauseWithRegressions]:
     """Return the losses that no earlier run has reported."""
     missing = good.missing or ()
     return [

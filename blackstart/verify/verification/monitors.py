@@ -9,7 +9,7 @@ from datetime import timedelta
 from typing import Any
 
 from blackstart.drivers.base import SiteDrivers
-from blackstart.model.outages.impact import Disruption, impact
+from blackstart.model.outages.impact import SimpleDisruptiveOperation, impact
 from blackstart.model.outages.operation import UPGRADE
 from blackstart.model.results.finding import (
     CAME_BACK,
@@ -24,7 +24,7 @@ from blackstart.model.results.monitor_results import (
     NO_CRITICAL_ALERT,
     READABLE,
     STAYS_UP,
-    MonitorResults,
+    MonitoringComparison,
 )
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
@@ -42,7 +42,7 @@ from blackstart.observe.monitors.compare import (
 from blackstart.observe.monitors.model import MonitorSnapshot
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.observe.monitors.waiting import wait_for_monitors
-from blackstart.verify.verification.observation import HostObservations, ObservationRequest
+from blackstart.verify.verification.observation import HostObservationRequest, HostObservations
 from blackstart.verify.verification.reboots import STARTUP_S
 from blackstart.verify.verification.stops import excuse
 from blackstart.verify.verification.stored_states import MonitorBaseline, StoredHostRecord
@@ -61,7 +61,7 @@ _CLAIMS = {
 
 def with_monitors(
     site: SiteDrivers,
-    request: ObservationRequest,
+    request: HostObservationRequest,
     seen: HostObservations,
     report: Callable[[str], None],
 ) -> HostObservations:
@@ -71,7 +71,9 @@ def with_monitors(
         return seen
     reader.states = {host: observed.state for host, observed in seen.hosts.items()}
     reader.skipped = seen.errors.keys()
-    return _MonitorRun(site, reader, request, seen, report, reader.read(reader.servers())).run()
+    return _MonitoringVerifier(
+        site, reader, request, seen, report, reader.read(reader.servers())
+    ).run()
 
 
 def _finding(check: str, target: str, verdict: Verdict, problem: str = "", **more: Any) -> Finding:
@@ -89,15 +91,15 @@ def _finding(check: str, target: str, verdict: Verdict, problem: str = "", **mor
 
 
 @dataclass
-class _MonitorRun:
+class _MonitoringVerifier:
     site: SiteDrivers
     reader: MonitorReader
-    request: ObservationRequest
+    request: HostObservationRequest
     seen: HostObservations
     report: Callable[[str], None]
     snapshots: list[MonitorSnapshot]
     findings: list[Finding] = field(default_factory=list)
-    results: list[MonitorResults] = field(default_factory=list)
+    results: list[MonitoringComparison] = field(default_factory=list)
 
     def run(self) -> HostObservations:
         memories = {host: self._observe(host, own.memory) for host, own in self.seen.hosts.items()}
@@ -140,7 +142,7 @@ class _MonitorRun:
         if not self.snapshots:
             return memory.model_copy(update={"monitors": None, "monitors_before_upgrade": None})
         inventory = self.reader.inventory
-        affected = impact(Disruption((host,), (host,)), inventory).hosts
+        affected = impact(SimpleDisruptiveOperation((host,), (host,)), inventory).hosts
         baseline = take_baseline(self.snapshots, affected, inventory, self.reader.machine_states)
         update: dict[str, Any] = {"monitors": MonitorBaseline(boot_id=boot_id, baseline=baseline)}
         if is_upgrade:
@@ -168,7 +170,7 @@ class _MonitorRun:
 
     def _judge_boot(
         self, baseline: MonitoringBaseline, boot: ObservedBoot, *, was_planned: bool
-    ) -> MonitorResults | None:
+    ) -> MonitoringComparison | None:
         """Compare the monitors after a boot; ``None`` if a later run must do that."""
         booted_at, now, request = boot.at.timestamp(), self.site.clock.wall(), self.request
         times = [
@@ -226,7 +228,7 @@ class _MonitorRun:
 
     def _wait(
         self, baseline: MonitoringBaseline, outage: OutageTimes, origin: FindingOrigin
-    ) -> MonitorResults:
+    ) -> MonitoringComparison:
         results, snapshots = wait_for_monitors(
             self.reader,
             baseline,
@@ -309,7 +311,7 @@ class _MonitorRun:
             yield _finding(STAYS_UP, lost[0].machine, Verdict.FAIL, text, severity=Severity.WARNING)
 
 
-def _with_results(boot: ObservedBoot, results: MonitorResults) -> ObservedBoot:
+def _with_results(boot: ObservedBoot, results: MonitoringComparison) -> ObservedBoot:
     update: dict[str, Any] = {"monitors": results}
     if failed := [item.name for item in results.problems if item.verdict is Verdict.FAIL]:
         text = f"; your monitoring reports {join_with_and(dict.fromkeys(failed))}"

@@ -9,12 +9,12 @@ from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import HypervisorState
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import StateReader
-from blackstart.verify.verification.observation import ObservationRequest
+from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.verify.verification.observation import HostObservationRequest
 
 
 def with_former_guests(
-    inventory: Inventory, node: str, request: ObservationRequest | None
+    inventory: Inventory, node: str, request: HostObservationRequest | None
 ) -> Inventory:
     """Return the inventory with the guests on a node that are declared there, or ran there."""
     names = [name for name, guest in inventory.guests.items() if declared_node(guest) == node]
@@ -26,7 +26,9 @@ def with_former_guests(
     return with_placement(inventory, dict.fromkeys(names, node))
 
 
-def with_departed_guests(state: HostState, earlier: HostState, reader: StateReader) -> HostState:
+def with_departed_guests(
+    state: HostState, earlier: HostState, reader: HostStateReader
+) -> HostState:
     """Add to a state the guests that have moved away since an earlier one, as they were then.
 
     Otherwise a run between ``--before`` and the reboot would discard the only state of a guest from

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from blackstart.model.outages.operation import REBOOT
-from blackstart.model.results.cause import Cause, needs_root_cause
+from blackstart.model.results.cause import FindingRootCause, needs_root_cause
 from blackstart.model.results.finding import Finding
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.without_ssh import WITHOUT_SSH, ssh_none_cause
@@ -77,7 +77,7 @@ class AdHocInventory:
                 update["because"] = replace(item.because, fix=self._adapt_commands(fix))
             yield item.model_copy(update=update)
 
-    def _unnamed_causes(self) -> dict[Cause, Cause]:
+    def _unnamed_causes(self) -> dict[FindingRootCause, FindingRootCause]:
         """Replace the cause for each node that is known only through its cluster."""
         inventory = self.inventory
         nodes = [
@@ -95,7 +95,9 @@ class AdHocInventory:
         logins = shlex.join(f"{user}{at}{host}" for host in hosts)
         command = f"{program_command()} verify {self.typed} {logins} {self.operation}".rstrip()
         return {
-            ssh_none_cause(name): Cause(name, f"{name} was not named, so it is not read", command)
+            ssh_none_cause(name): FindingRootCause(
+                name, f"{name} was not named, so it is not read", command
+            )
             for name in nodes
         }
 

@@ -13,7 +13,7 @@ from blackstart.observe.hoststate.dns_losses import describe_symptoms, group_sym
 from blackstart.observe.hoststate.kubernetes.views import cluster_wide_item
 from blackstart.verify.verification.observation import (
     HostObservation,
-    ObservationRequest,
+    HostObservationRequest,
     came_back_finding,
 )
 from blackstart.verify.verification.stored_states import (
@@ -32,7 +32,7 @@ _ONE_RUN = timedelta(minutes=2)
 class NeighbourHosts:
     """The hosts of a site, once this run has judged those that have ``rebooted``."""
 
-    request: ObservationRequest
+    request: HostObservationRequest
     rebooted: Mapping[str, HostObservation]
     unreachable: Collection[str]
     without_login: Collection[str] = ()

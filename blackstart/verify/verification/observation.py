@@ -14,14 +14,14 @@ from blackstart.model.results.finding import CAME_BACK, Finding, FindingImpact, 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
 from blackstart.model.values.observed import Record
-from blackstart.observe.hoststate.dns_losses import DnsLoss
+from blackstart.observe.hoststate.dns_losses import DnsRegression
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.monitors.baseline import MonitoringBaseline
 from blackstart.reports.findings.tracked_finding import TrackedFinding
 from blackstart.verify.verification.stored_states import StoredHostRecord
 
 
-class ObservationRequest(Record):
+class HostObservationRequest(Record):
     """The hosts to observe.
 
     Attributes:
@@ -47,7 +47,7 @@ class ObservationRequest(Record):
     open_monitor_findings: tuple[Finding, ...] = ()
 
 
-class LostItemStatus(Record):
+class DrillRegressionStatus(Record):
     """The present state of what a drill has lost."""
 
     works: bool
@@ -68,7 +68,7 @@ class HostObservation(Record):
     """What came back on this host, by the neighbour whose reboot it was compared for."""
     moves: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     """What has moved away from this host, by the same neighbours."""
-    dns_losses: tuple[DnsLoss, ...] = ()
+    dns_losses: tuple[DnsRegression, ...] = ()
     lost_subjects: tuple[str, ...] = ()
     """The declared services that are down until one of this host's losses is repaired."""
 
@@ -79,7 +79,7 @@ class HostObservations(Record):
     hosts: dict[str, HostObservation] = Field(default_factory=dict)
     errors: dict[str, str] = Field(default_factory=dict)
     findings: tuple[Finding, ...] = ()
-    items: dict[str, LostItemStatus] = Field(default_factory=dict)
+    items: dict[str, DrillRegressionStatus] = Field(default_factory=dict)
     """The items of the expected findings, by ID."""
     views: dict[str, MachineClusterReport] | None = Field(default=None, exclude=True)
     """What each machine reports about its clusters, if that was read."""

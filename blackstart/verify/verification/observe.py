@@ -26,8 +26,8 @@ from blackstart.verify.verification.monitors import with_monitors
 from blackstart.verify.verification.neighbours import NeighbourHosts, without_repeated_losses
 from blackstart.verify.verification.observation import (
     HostObservation,
+    HostObservationRequest,
     HostObservations,
-    ObservationRequest,
     came_back_finding,
 )
 from blackstart.verify.verification.reboots import HostObserver, startup_s
@@ -64,7 +64,7 @@ def _raise_if_down(site: SiteDrivers, host: str) -> None:
 
 def observe_site(
     site: SiteDrivers,
-    request: ObservationRequest,
+    request: HostObservationRequest,
     states: Mapping[str, HostState],
     report: Callable[[str], None],
 ) -> HostObservations:
@@ -154,7 +154,7 @@ def _with_missing_item(seen: HostObservation, finding: TrackedFinding) -> HostOb
 
 
 def _with_clusters(
-    site: SiteDrivers, request: ObservationRequest, seen: HostObservations
+    site: SiteDrivers, request: HostObservationRequest, seen: HostObservations
 ) -> HostObservations:
     """Merge the hosts' views of their clusters, and keep the result with each host's state."""
     if site.cluster_views is None or not seen.hosts:
@@ -198,7 +198,7 @@ def _unread_findings(
 
 
 def _startup_left_s(
-    request: ObservationRequest, seen: Mapping[str, HostObservation]
+    request: HostObservationRequest, seen: Mapping[str, HostObservation]
 ) -> dict[str, float]:
     """Return how much longer the services of each rebooted host may take to answer."""
     now, allowed_s = datetime.now(UTC), startup_s(is_unattended=request.is_unattended)

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from blackstart.drills.safety.open_faults import (
-    OpenFault,
+    UnrevertedFault,
     find_open_faults,
     open_faults_of_other_sites,
 )
@@ -142,7 +142,7 @@ def _endpoints(inventory: Inventory) -> set[tuple[str, int]]:
     }
 
 
-def _fault_finding(fault: OpenFault, site: str, recover: str) -> Finding:
+def _fault_finding(fault: UnrevertedFault, site: str, recover: str) -> Finding:
     return Finding(
         check=OPEN_FAULT,
         target=fault.plan.target,

@@ -11,7 +11,7 @@ from functools import partial
 from blackstart.drivers.known_addresses import look_up
 from blackstart.drivers.timeouts import in_background
 from blackstart.model.network.address_map import ServerRole
-from blackstart.model.results.cause import NO_QUORUM, Cause
+from blackstart.model.results.cause import NO_QUORUM, FindingRootCause
 from blackstart.model.results.finding import (
     CAME_BACK,
     SERVICE_ANSWERS,
@@ -22,7 +22,7 @@ from blackstart.model.results.finding import (
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import Cluster
-from blackstart.observe.clusters.quorum import QuorumWait, find_quorum_wait
+from blackstart.observe.clusters.quorum import QuorumWaitStatus, find_quorum_wait
 from blackstart.observe.hoststate.clients.site import site_resolvers
 from blackstart.observe.hoststate.machines import site_map
 from blackstart.observe.hoststate.model import HostState
@@ -49,8 +49,8 @@ _NEED_QUORUM = frozenset(
 class QuorumOutage:
     """A wait for quorum, with the nodes, guests and services that are ``down`` until it ends."""
 
-    wait: QuorumWait
-    cause: Cause
+    wait: QuorumWaitStatus
+    cause: FindingRootCause
     down: frozenset[str]
 
     def attribute(self, finding: Finding) -> Finding:
@@ -87,7 +87,7 @@ def find_outages(
 
 
 def _build_outage(
-    waiting: QuorumWait, inventory: Inventory, memories: Mapping[str, StoredHostRecord]
+    waiting: QuorumWaitStatus, inventory: Inventory, memories: Mapping[str, StoredHostRecord]
 ) -> QuorumOutage:
     absent = {member.machine for member in waiting.absent}
     nodes = {*absent, *(member.machine for member in waiting.waiting)}
@@ -101,7 +101,9 @@ def _build_outage(
         if snapshot
     }
     problem = waiting.describe(with_dns=_is_dns_in_guests(inventory, states, nodes))
-    return QuorumOutage(waiting, Cause("quorum", problem, waiting.fix, NO_QUORUM), frozenset(down))
+    return QuorumOutage(
+        waiting, FindingRootCause("quorum", problem, waiting.fix, NO_QUORUM), frozenset(down)
+    )
 
 
 def _is_dns_in_guests(
@@ -142,5 +144,7 @@ def unresolved_name_findings(named: AdHocInventory, *, is_after: bool) -> Iterat
             breaks=FindingImpact.ADDRESS,
             claim="The name of every host on the command line resolves.",
             problem=problem,
-            because=Cause("host names", problem, shlex.join(["getent", "hosts", *names])),
+            because=FindingRootCause(
+                "host names", problem, shlex.join(["getent", "hosts", *names])
+            ),
         )

@@ -31,7 +31,7 @@ _OF_USER = "user:"
 TARGET_DELAY_S = 5.0
 """How long after the start of a shutdown systemd may log that it stopped the default target."""
 _STOP_CODES = ("0", "137", "143")
-_SH = sections.ShellFile(__file__)
+_SH = sections.ShellScriptFile(__file__)
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +74,7 @@ def _unit_of(problem: StateRegression) -> str:
     return problem.subject if problem.part == "units" else problem.owner
 
 
-class LostItems(NamedTuple):
+class LostUnitsAndContainers(NamedTuple):
     """The lost units, each with those that it requires, and the lost containers.
 
     They ran at the Unix time ``since``. See ``read_previous_boot`` for ``settled_at``.
@@ -143,7 +143,7 @@ def read_previous_boot(
     if containers:
         scripts["docker"] = _SH("docker")
         scripts["scopes"] = _SH("scopes", **since, MATCHES=shlex.join(events))
-    items = LostItems(before.taken_at, settled_at, requires, containers)
+    items = LostUnitsAndContainers(before.taken_at, settled_at, requires, containers)
     output = _run(runner, host, **scripts, **removal_scripts(before, lost))
     previous, removals = parse_previous_boot(output, items), find_removals(output, before, lost)
     # The package manager stops a unit as the owner would, even if it was not asked to.
@@ -151,7 +151,9 @@ def read_previous_boot(
     return replace(previous, units=stopped, removals=removals)
 
 
-def parse_previous_boot(output: Mapping[str, Sequence[str]], items: LostItems) -> PreviousBoot:
+def parse_previous_boot(
+    output: Mapping[str, Sequence[str]], items: LostUnitsAndContainers
+) -> PreviousBoot:
     """Interpret the script's output. Without a persistent journal, no earlier stop is known."""
     entries = [*_parse_entries(output["shutdown"])]
     last = next((entry for entry in entries if not entry.message), None)
@@ -195,7 +197,7 @@ class _ManualStopWindows:
 
 
 def _stopped_units(
-    entries: list[_ShutdownJournalEntry], items: LostItems, times: _ManualStopWindows
+    entries: list[_ShutdownJournalEntry], items: LostUnitsAndContainers, times: _ManualStopWindows
 ) -> Iterator[str]:
     """Yield the units whose last event is a stop that did not follow another unit's end."""
     stops = [entry for entry in entries if entry.message == STOPPED]

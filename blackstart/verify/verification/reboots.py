@@ -22,10 +22,10 @@ from blackstart.observe.hoststate.compare import without_variation
 from blackstart.observe.hoststate.comparison import rules_for
 from blackstart.observe.hoststate.consequences import lost_subjects
 from blackstart.observe.hoststate.diagnosis import read_causes
-from blackstart.observe.hoststate.dns_losses import DnsLoss, dns_losses
+from blackstart.observe.hoststate.dns_losses import DnsRegression, dns_losses
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, HostState
 from blackstart.observe.hoststate.outages import TimedHostRead, time_boot
-from blackstart.observe.hoststate.read import PAUSE_S, StateReader
+from blackstart.observe.hoststate.read import PAUSE_S, HostStateReader
 from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s
 from blackstart.pace import paced
@@ -116,7 +116,7 @@ class _BaselineComparer:
 
 
 @dataclass
-class _ComparisonResults:
+class _BaselineComparisons:
     """What the comparisons with a host's good states have shown so far."""
 
     boot: ObservedBoot | None
@@ -126,7 +126,7 @@ class _ComparisonResults:
     accepted: list[StateRegression] = field(default_factory=list)
     beside: dict[str, ComparisonCoverage] = field(default_factory=dict)
     moves: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    dns_losses: list[DnsLoss] = field(default_factory=list)
+    dns_losses: list[DnsRegression] = field(default_factory=list)
     lost_subjects: list[str] = field(default_factory=list)
 
     def add(self, findings: Iterable[Finding]) -> None:
@@ -146,7 +146,7 @@ class HostObserver:
     """
 
     inventory: Inventory
-    reader: StateReader
+    reader: HostStateReader
     is_awaited: bool = False
     is_unattended: bool = False
     report: Callable[[str], None] = lambda _: None
@@ -171,7 +171,7 @@ class HostObserver:
         if not self.boot.is_root:
             return None
         memory = memory.in_boot(self.boot.id)
-        judged = _ComparisonResults(memory.boot, memory.drill)
+        judged = _BaselineComparisons(memory.boot, memory.drill)
         open_states = [good for good in memory.good if good.missing != ()]
         for index, good in enumerate(open_states):
             self._judge(good, judged, older=open_states[:index])
@@ -215,7 +215,7 @@ class HostObserver:
     def _judge(
         self,
         good: PreRebootBaseline,
-        judged: _ComparisonResults,
+        judged: _BaselineComparisons,
         state: HostState | None = None,
         older: Collection[PreRebootBaseline] = (),
     ) -> None:
@@ -255,7 +255,7 @@ class HostObserver:
         return is_same and bool(good.missing) and not result.changes.unread
 
     def _summarise(
-        self, result: RecoveryAssessment, comparer: _BaselineComparer, judged: _ComparisonResults
+        self, result: RecoveryAssessment, comparer: _BaselineComparer, judged: _BaselineComparisons
     ) -> None:
         """Record the verdict on a reboot, or correct it for a service that has given up since."""
         good = comparer.good

@@ -1,6 +1,7 @@
 """Add observations to the record of a site, or of hosts without an inventory.
 
-``verify``, the watch, twins and drills all add theirs to a ``SiteRecord``, as ``VerifyEvidence``.
+``verify``, the watch, twins and drills all add theirs to a ``SiteStateStore``, as
+``VerifyEvidence``.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ from blackstart.verify.verification import open_failures
 from blackstart.verify.verification.drilled_hosts import drilled_hosts
 from blackstart.verify.verification.evidence import VerifyEvidence, apply_evidence
 from blackstart.verify.verification.losses import path_of_key
-from blackstart.verify.verification.observation import LostItemStatus
+from blackstart.verify.verification.observation import DrillRegressionStatus
 from blackstart.verify.verification.rereading import of_real_drills, read_items
 from blackstart.verify.verification.stored_states import (
     StoredHostRecord,
@@ -53,7 +54,7 @@ MAX_NEW_DRILLS = 10
 
 
 @dataclass
-class SiteRecord:
+class SiteStateStore:
     """The stored findings and host states of a site, during one run.
 
     Attributes:
@@ -126,7 +127,7 @@ class SiteRecord:
                 results += (result for finding in own for result in finding.results)
         return tuple(results)
 
-    def reread(self, site: SiteDrivers) -> Mapping[str, LostItemStatus]:
+    def reread(self, site: SiteDrivers) -> Mapping[str, DrillRegressionStatus]:
         """Read the expected items again, add their states to the record, and return them."""
         began = datetime.now(UTC)
         if items := read_items(site, self.drills, self.expected_items()):

@@ -13,12 +13,12 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 
 from blackstart.drivers import sections
-from blackstart.observe.hoststate.assessment import RecoveryAssessment, RootCauseProblems
+from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.model import HostState
 
 _REMOVING = {"remove", "purge", "autoremove", "autopurge"}
-_SH = sections.ShellFile(__file__)
+_SH = sections.ShellScriptFile(__file__)
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,7 +130,7 @@ def with_side_effects(
 ) -> RecoveryAssessment:
     """Name the package of each loss that the package manager has caused, and end its wait."""
 
-    def explained(loss: RootCauseProblems) -> RootCauseProblems:
+    def explained(loss: CauseWithRegressions) -> CauseWithRegressions:
         removal = removals.get(loss.problem.key) or removals.get(f"units/{loss.problem.owner}")
         if removal is None or removal.is_named or loss.is_pending:
             return loss

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState, SystemdState
 
 _RESTARTED_AT_BOOT = ("always", "unless-stopped")
@@ -22,7 +22,7 @@ def is_cause_gone(
     states = (before, after, now)
     if loss.guest_names:
         return _is_guest_repaired(loss, states)
-    if not StateChangesBuilder(before, after).rebooted:
+    if not HostStateChangesBuilder(before, after).rebooted:
         return False
     if loss.part == "units":
         return _is_unit_repaired(loss.subject, *(state.units.value for state in states))
@@ -71,6 +71,10 @@ def _is_guest_repaired(loss: StateRegression, states: tuple[HostState, ...]) -> 
     if loss.inner is not None:
         inside = [state.guest_states[key] for state in states if key in state.guest_states]
         return len(inside) == len(states) and is_cause_gone(loss.inner, *inside)
-    if key not in after or key not in now or not StateChangesBuilder(states[0], states[1]).rebooted:
+    if (
+        key not in after
+        or key not in now
+        or not HostStateChangesBuilder(states[0], states[1]).rebooted
+    ):
         return False
     return (after[key].status, after[key].autostart, now[key].autostart) == ("stopped", False, True)

@@ -16,12 +16,12 @@ from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.comparison import (
-    ComparisonOptions,
-    StateChangesBuilder,
+    HostStateChangesBuilder,
+    StateComparisonOptions,
     rules_for,
 )
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import READ_S, StateReader
+from blackstart.observe.hoststate.read import READ_S, HostStateReader
 from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.observe.monitors.compare import works_now
 from blackstart.observe.probes.base import ProbeResult
@@ -29,7 +29,7 @@ from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.reports.findings.drill_losses import concerns_any, lost_paths, stored_states
 from blackstart.reports.findings.tracked_finding import VERIFY, TrackedFinding
 from blackstart.verify.verification.evidence import running_items
-from blackstart.verify.verification.observation import LostItemStatus
+from blackstart.verify.verification.observation import DrillRegressionStatus
 from blackstart.verify.verification.repairs import has_gained_restart_policy, is_cause_gone
 
 _PROBED = {
@@ -50,7 +50,7 @@ def of_real_drills(findings: Iterable[TrackedFinding]) -> tuple[TrackedFinding, 
 
 def read_items(
     site: SiteDrivers, drills: Path, findings: Sequence[TrackedFinding]
-) -> dict[str, LostItemStatus]:
+) -> dict[str, DrillRegressionStatus]:
     """Return the present state of each finding's item by ID, without those that cannot be read."""
     if not findings or not site.state_readers:
         return {}
@@ -73,16 +73,23 @@ def read_items(
 
 def _read_monitors(
     site: SiteDrivers, findings: Sequence[TrackedFinding]
-) -> dict[str, LostItemStatus]:
+) -> dict[str, DrillRegressionStatus]:
     reader = site.monitors if findings else None
     snapshots = reader.read(reader.servers()) if reader else ()
     results = {finding.id: works_now(finding.item, snapshots) for finding in findings}
-    return {key: LostItemStatus(works=works) for key, works in results.items() if works is not None}
+    return {
+        key: DrillRegressionStatus(works=works)
+        for key, works in results.items()
+        if works is not None
+    }
 
 
 def _read_host(
-    reader: StateReader, rules: ComparisonOptions, drills: Path, findings: Sequence[TrackedFinding]
-) -> dict[str, LostItemStatus]:
+    reader: HostStateReader,
+    rules: StateComparisonOptions,
+    drills: Path,
+    findings: Sequence[TrackedFinding],
+) -> dict[str, DrillRegressionStatus]:
     """Repeat each drill's own requests, because a plain read would not ask for what is gone."""
     readings = {}
     for drill in dict.fromkeys(finding.details.drill for finding in findings):
@@ -101,14 +108,14 @@ def judge_item(
     before: HostState,
     after: HostState | None,
     now: HostState,
-    rules: ComparisonOptions,
-) -> LostItemStatus | None:
+    rules: StateComparisonOptions,
+) -> DrillRegressionStatus | None:
     """Return what a host's present state shows about a loss, or ``None`` if it shows nothing."""
     if finding.claim == EngineVerdictReason.NOT_HEALED:
         return _judge_side_effect(finding.item, before, now)
     host, paths = finding.target, lost_paths(finding, before, after)
     changes = compare(before, now, rules)
-    if StateChangesBuilder(before, now).booting:
+    if HostStateChangesBuilder(before, now).booting:
         return None
     works = not concerns_any((*changes.lost, *changes.pending), host, paths)
     parts = (getattr(now, path.split("/")[2], None) for path in paths)
@@ -119,15 +126,17 @@ def judge_item(
         path_of(host, loss) == finding.item and is_cause_gone(loss, before, after, now)
         for loss in compare(before, after, rules).lost
     )
-    return LostItemStatus(works=works, is_cause_gone=is_repaired)
+    return DrillRegressionStatus(works=works, is_cause_gone=is_repaired)
 
 
-def _judge_side_effect(path: str, before: HostState, now: HostState) -> LostItemStatus | None:
+def _judge_side_effect(
+    path: str, before: HostState, now: HostState
+) -> DrillRegressionStatus | None:
     """Judge a service that went down with a fault's target, and did not return with it."""
     *_, part, name = path.split("/", 3)
     if not getattr(now, part).known:
         return None
-    return LostItemStatus(
+    return DrillRegressionStatus(
         works=name in {*running_items(now), *(now.podman.value or ())},
         is_cause_gone=part == "containers" and has_gained_restart_policy(name, before, now),
     )
@@ -135,7 +144,7 @@ def _judge_side_effect(path: str, before: HostState, now: HostState) -> LostItem
 
 def _probe_items(
     site: SiteDrivers, findings: Sequence[TrackedFinding]
-) -> dict[str, LostItemStatus]:
+) -> dict[str, DrillRegressionStatus]:
     declared = {subject.name for subject in subjects_of(site.inventory)}
     subjects = {
         finding.id: name
@@ -148,7 +157,7 @@ def _probe_items(
         return {}
     answers = probes.ask_once({*subjects.values()}) if isinstance(probes, ProbeRunner) else {}
     return {
-        finding_id: LostItemStatus(works=answer.ok)
+        finding_id: DrillRegressionStatus(works=answer.ok)
         for finding_id, name in subjects.items()
         if isinstance(answer := answers.get(name), ProbeResult)
     }

@@ -77,11 +77,11 @@ from blackstart.verify.verification.maintenance import (
 )
 from blackstart.verify.verification.moved_guests import with_former_guests
 from blackstart.verify.verification.named_hosts import AdHocInventory
-from blackstart.verify.verification.observation import HostObservations, ObservationRequest
+from blackstart.verify.verification.observation import HostObservationRequest, HostObservations
 from blackstart.verify.verification.outage import find_outages, unresolved_name_findings
 from blackstart.verify.verification.preconditions import precondition_findings
 from blackstart.verify.verification.races import as_stored, race_findings, with_blocking_races
-from blackstart.verify.verification.record import SiteRecord
+from blackstart.verify.verification.record import SiteStateStore
 from blackstart.verify.verification.request import TwinResults, VerifyRequest
 from blackstart.verify.verification.results import (
     log_verification,
@@ -127,9 +127,9 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     """Verify a site, and add the findings to its record. Raises ``UsageError`` or ``Unproven``."""
     site, act, when, only_own = request.target, request.act, request.upgrade_stage, request.only_own
     named, began = site.named, datetime.now(UTC)
-    record = SiteRecord(site.inventory, request.drills, named.typed if named else "")
+    record = SiteStateStore(site.inventory, request.drills, named.typed if named else "")
     observe = _what_to_observe(request, record, began)
-    known = observe or ObservationRequest()
+    known = observe or HostObservationRequest()
     paths = [finding.item for finding in known.expected]
     paths += (finding.path or "" for finding in known.open_monitor_findings)
     check_accepted(request.accepted, known.memories, paths)
@@ -224,7 +224,7 @@ def _decide(
     request: VerifyRequest,
     found: list[Finding],
     inventory: Inventory,
-    observe: ObservationRequest | None,
+    observe: HostObservationRequest | None,
     today: date,
 ) -> tuple[list[Finding], GoNoGoDecision]:
     """Return the findings without those that repeat a reboot's loss, and the decision."""
@@ -254,7 +254,7 @@ def save_result(request: VerifyRequest, run: VerifyRun, output: Path | None = No
 
 
 def _check(
-    request: VerifyRequest, observe: ObservationRequest | None
+    request: VerifyRequest, observe: HostObservationRequest | None
 ) -> tuple[CheckResults, UpgradeVerifier]:
     """Run the checks, and save or compare the hosts' states for an upgrade."""
     site, when = request.target, request.upgrade_stage
@@ -299,8 +299,8 @@ def _file_of(request: VerifyRequest) -> Path:
 
 
 def _what_to_observe(
-    request: VerifyRequest, record: SiteRecord, began: datetime
-) -> ObservationRequest | None:
+    request: VerifyRequest, record: SiteStateStore, began: datetime
+) -> HostObservationRequest | None:
     """Choose the hosts whose state is kept. ``--after upgrade`` makes a comparison of its own."""
     inventory, nodes = record.inventory, request.returned_nodes
     if request.engine or request.only_own or inventory.rack is not None:
@@ -308,7 +308,7 @@ def _what_to_observe(
     keeps_state = request.keeps_state and request.upgrade_stage != AFTER
     memories = record.read_memories() if keeps_state else {}
     upgraded = record.read_memories().values() if request.upgrade_stage == AFTER else ()
-    return ObservationRequest(
+    return HostObservationRequest(
         memories=memories,
         awaited=(*nodes, *(guest for node in nodes for guest in inventory.guests_of(node))),
         is_unattended=request.is_unattended,
@@ -354,7 +354,7 @@ def _describe_clients(
 
 def _add_to_record(  # noqa: PLR0913
     request: VerifyRequest,
-    record: SiteRecord,
+    record: SiteStateStore,
     found: list[Finding],
     read: CheckResults,
     began: datetime,
@@ -432,7 +432,7 @@ def _is_of_one_run(finding: Finding) -> bool:
 
 
 def _boots_to_show(
-    request: VerifyRequest, observe: ObservationRequest | None, seen: HostObservations
+    request: VerifyRequest, observe: HostObservationRequest | None, seen: HostObservations
 ) -> tuple[ObservedBoot, ...]:
     """Return the reboots that this run has judged, and those that it was asked about."""
     return tuple(

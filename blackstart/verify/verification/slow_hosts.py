@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.text import join_first
@@ -27,7 +27,7 @@ def with_timeout_cause(findings: Sequence[Finding], command: str) -> list[Findin
     targets = sorted({finding.target for finding in findings if _needs_more_time(finding)})
     if not targets:
         return [*findings]
-    cause = Cause(
+    cause = FindingRootCause(
         "timeouts",
         f"{join_first(targets, _MAX_NAMES)} could not be read in time; a host or this computer "
         "may be overloaded",

@@ -13,7 +13,7 @@ from itertools import groupby
 
 import pytest
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import Found, Unproven
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.host import boot
@@ -42,7 +42,7 @@ MACHINES = {"storage_answers_its_clients": "nas"}
 class Reading:
     """The output of the scripts for one login."""
 
-    answers: Mapping[str, SectionOutput]
+    answers: Mapping[str, ScriptSectionOutput]
 
     @cached_property
     def _fixtures(self) -> dict[str, object]:
@@ -55,7 +55,8 @@ class Reading:
     @cached_property
     def _without(self) -> dict[str, Reading]:
         return {
-            name: Reading({**self.answers, name: SectionOutput(error="-")}) for name in self.answers
+            name: Reading({**self.answers, name: ScriptSectionOutput(error="-")})
+            for name in self.answers
         }
 
     def can_judge(self, check: str) -> bool:

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.sections import ScriptSection, SectionOutput, ShellFile, run
+from blackstart.drivers.sections import ScriptSection, ScriptSectionOutput, ShellScriptFile, run
 from blackstart.observe.collect.host import boot
 from blackstart.predict.upgrades import collect as due
 from tests import programs
@@ -22,7 +22,7 @@ START = Path(__file__).with_name("start.sh")
 TIMEOUT_S = 240.0
 PROGRAMS = ("dash", "dbus-daemon", "ip", "mkfs.ext4", "nft", "ssh-keygen", "sshd")
 _TIMEOUT = re.compile(r"timeout -k 1 \d+")
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 @dataclass(frozen=True)
@@ -79,7 +79,9 @@ class Host:
         assert done.ok, f"{text[:200]}\n{done.stdout}{done.stderr}"
         return done.stdout
 
-    def collect(self, user: str, sections: Iterable[ScriptSection]) -> Mapping[str, SectionOutput]:
+    def collect(
+        self, user: str, sections: Iterable[ScriptSection]
+    ) -> Mapping[str, ScriptSectionOutput]:
         """Run sections of the product's scripts as this user, with tenfold timeouts.
 
         Nothing hangs on these hosts, and the verdicts must not depend on the computer's load.

@@ -11,8 +11,12 @@ import pytest
 from blackstart.errors import Unreachable
 from blackstart.practice.rack.standins.k3s import cluster as module
 from blackstart.practice.rack.standins.k3s import members as views
-from blackstart.practice.rack.standins.k3s.cluster import K3sServerConfig, NotStarted, await_address
-from blackstart.practice.rack.standins.k3s.members import MembershipTracker
+from blackstart.practice.rack.standins.k3s.cluster import (
+    FakeK3sServerConfig,
+    NotStarted,
+    await_address,
+)
+from blackstart.practice.rack.standins.k3s.members import K3sMembershipTracker
 from tests.support.servers.tls_server import Authority
 from tests.support.vendors.k3s_cluster import (
     CONVERGES_S,
@@ -153,9 +157,9 @@ def test_k3s_stand_in_refuses_to_start_at_a_changed_address(three: Cluster) -> N
     assert "Traceback" not in said
 
 
-def read(three: Cluster, name: str, address: str) -> K3sServerConfig:
+def read(three: Cluster, name: str, address: str) -> FakeK3sServerConfig:
     three.members[name] = address
-    return K3sServerConfig.read(three.configure(name))
+    return FakeK3sServerConfig.read(three.configure(name))
 
 
 @pytest.fixture
@@ -186,7 +190,7 @@ def test_k3s_server_that_lost_its_address_has_no_quorum(
     alone: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its peers would answer it, and refuse what comes from an address they do not know."""
-    members = MembershipTracker(read(alone, "k3s3", "127.0.1.3"))
+    members = K3sMembershipTracker(read(alone, "k3s3", "127.0.1.3"))
     for peer in members._peers:
         peer.record_check_result(answers=True)
     assert members.quorate()

@@ -11,10 +11,10 @@ import pytest
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.practice.rack.standins.maas.client import Refusal
 from blackstart.practice.rack.standins.maas.dhcpd import SNIPPET
-from blackstart.practice.rack.standins.maas.monitor import ServiceMonitor
+from blackstart.practice.rack.standins.maas.monitor import MaasServiceMonitor
 from blackstart.practice.rack.standins.maas.oauth import OAuthVerifier
 from blackstart.practice.rack.standins.maas.server import MaasApiDispatcher
-from blackstart.practice.rack.standins.maas.store import MaasDatabase
+from blackstart.practice.rack.standins.maas.store import FakeMaasDatabase
 from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, RACKD
 from blackstart.practice.rack.topology import PVE
 from tests.support.vendors.maas_rack import racks_state
@@ -99,7 +99,7 @@ def test_maas_stand_in_refuses_to_start_with_a_damaged_state_file(site: StandIn)
     text = site.layout.state.read_text()
     site.layout.state.write_text(text[: len(text) // 2])
     with pytest.raises(ValueError):
-        MaasDatabase(site.layout.state)
+        FakeMaasDatabase(site.layout.state)
 
 
 def test_internal_maas_error_returns_500_and_the_next_request_succeeds(
@@ -114,12 +114,12 @@ def test_internal_maas_error_returns_500_and_the_next_request_succeeds(
 
 def test_maas_service_monitor_starts_named_but_not_dhcpd(site: StandIn) -> None:
     site.units.states_of |= {NAMED: STOPPED, DHCPD: STOPPED}
-    ServiceMonitor(site.maas).check()
+    MaasServiceMonitor(site.maas).check()
     assert site.units.restarted == [NAMED]
 
 
 def test_manual_dhcpd_edit_lasts_until_a_maas_controller_restarts(site: StandIn) -> None:
-    monitor, conf = ServiceMonitor(site.maas), site.layout.dhcpd_conf
+    monitor, conf = MaasServiceMonitor(site.maas), site.layout.dhcpd_conf
     monitor.check()
     conf.write_text(f"host x {{ hardware ethernet {MAC}; fixed-address {ADDRESS}; }}\n")
     monitor.check()
@@ -133,14 +133,14 @@ def test_manual_dhcpd_edit_lasts_until_a_maas_controller_restarts(site: StandIn)
 def test_dhcpd_is_not_configured_while_rackd_is_stopped(site: StandIn) -> None:
     site.units.states_of[RACKD] = STOPPED
     site.layout.dhcpd_conf.unlink()
-    ServiceMonitor(site.maas).check()
+    MaasServiceMonitor(site.maas).check()
     assert not site.layout.dhcpd_conf.exists()
 
 
 def test_dhcpd_configuration_includes_the_snippet_file(site: StandIn) -> None:
     snippet = site.layout.dhcpd_conf.with_name(SNIPPET)
     snippet.touch()
-    ServiceMonitor(site.maas).check()
+    MaasServiceMonitor(site.maas).check()
     assert f'include "{snippet}";' in site.layout.dhcpd_conf.read_text()
 
 

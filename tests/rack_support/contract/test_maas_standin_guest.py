@@ -22,7 +22,13 @@ from blackstart.practice.rack.standins.maas.shipping import (
     files_to_install,
     initial_snap_files,
 )
-from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND, UnitState
+from blackstart.practice.rack.standins.maas.units import (
+    DHCPD,
+    NAMED,
+    RACKD,
+    REGIOND,
+    SystemdUnitStatus,
+)
 from tests.support.rack.standin_files import laid_out, python
 from tests.support.vendors.maas_rack import ADMINISTRATOR, ONLOOKER, SETTINGS, racks_state
 from tests.support.vendors.maas_recorded import CONTRACT
@@ -153,7 +159,7 @@ class TestStatus:
 
     NOW = time.mktime((2026, 11, 20, 15, 0, 0, 0, 0, -1))
 
-    def lines(self, **states: UnitState) -> list[list[str]]:
+    def lines(self, **states: SystemdUnitStatus) -> list[list[str]]:
         found = FakeUnits()
         names = {"dhcpd": DHCPD, "named": NAMED}
         found.states_of |= {names[key]: state for key, state in states.items()}
@@ -172,12 +178,12 @@ class TestStatus:
         ("state", "current"),
         [
             (STOPPED, "inactive"),
-            (UnitState("failed", "failed"), "error"),
-            (UnitState("activating", "auto-restart"), "backoff"),
+            (SystemdUnitStatus("failed", "failed"), "error"),
+            (SystemdUnitStatus("activating", "auto-restart"), "backoff"),
         ],
     )
     def test_maas_status_shows_the_state_of_an_unhealthy_service(
-        self, state: UnitState, current: str
+        self, state: SystemdUnitStatus, current: str
     ) -> None:
         (row,) = (row for row in self.lines(dhcpd=state) if row[0] == "dhcpd")
         assert row == ["dhcpd", "enabled", current, "-"]
@@ -195,7 +201,7 @@ class TestStatus:
     ) -> None:
         row = next(
             row
-            for row in self.lines(named=UnitState("active", "running", since))
+            for row in self.lines(named=SystemdUnitStatus("active", "running", since))
             if row[0] == "bind9"
         )
         assert " ".join(row[3:]) == said
@@ -232,7 +238,9 @@ def test_systemctl_wrapper_returns_unit_states_and_the_error_of_a_failed_restart
         return real([str(program), *words[1:]], **options)  # type: ignore[call-overload,no-any-return]
 
     monkeypatch.setattr(units.subprocess, "run", run)
-    assert units.SystemdUnitControl().states(DHCPD) == {DHCPD: UnitState("active", "running", "")}
+    assert units.SystemdUnitControl().states(DHCPD) == {
+        DHCPD: SystemdUnitStatus("active", "running", "")
+    }
     assert units.SystemdUnitControl().restart(DHCPD) == f"Job for {DHCPD} failed."
     program.unlink()
     assert units.SystemdUnitControl().states(DHCPD) == {}

@@ -21,7 +21,7 @@ from blackstart.practice.rack.standins.maas.imagesync import (
     ImageImportSettings,
     load_parameters,
 )
-from blackstart.practice.rack.standins.maas.importer import GuestMemory, MemoryBallast, run
+from blackstart.practice.rack.standins.maas.importer import CgroupMemoryReader, MemoryBallast, run
 from blackstart.practice.rack.topology import PVE
 from tests.support.vendors.maas_rack import racks_state
 from tests.support.vendors.maas_standin import QUICK, StandIn, image_sets, standing_in, write_images
@@ -32,10 +32,11 @@ SLOW = ImageImportSettings(
 RUN = """
 import sys
 from pathlib import Path
-from blackstart.practice.rack.standins.maas.importer import MemoryBallast, GuestMemory
+from blackstart.practice.rack.standins.maas.importer import MemoryBallast, CgroupMemoryReader
 from blackstart.practice.rack.standins.maas.imagesync import ImageImportJob
 from blackstart.practice.rack.standins.maas.importer import run
-run(ImageImportJob.parse(sys.stdin.readline()), GuestMemory(Path(sys.argv[1])), MemoryBallast())
+job = ImageImportJob.parse(sys.stdin.readline())
+run(job, CgroupMemoryReader(Path(sys.argv[1])), MemoryBallast())
 """
 
 
@@ -185,7 +186,7 @@ def cgroup(directory: Path, limit: str, held: int, cached: int) -> Path:
 
 
 def test_guest_memory_is_read_as_the_cgroup_limit_and_unreclaimable_usage(tmp_path: Path) -> None:
-    memory = GuestMemory(cgroup(tmp_path / "cgroup", str(384 * MIB), 90 * MIB, 50 * MIB))
+    memory = CgroupMemoryReader(cgroup(tmp_path / "cgroup", str(384 * MIB), 90 * MIB, 50 * MIB))
     assert (memory.limit_bytes(), memory.used_bytes()) == (384 * MIB, 90 * MIB)
 
 
@@ -195,7 +196,7 @@ def test_image_import_allocates_no_memory_without_a_cgroup_limit(tmp_path: Path)
         resources=1, concurrency=1, mib_each=1, memory_share=0.9, sync_s=0.1, hold_s=0
     )
     for directory in (cgroup(tmp_path / "open", "max", 0, 0), tmp_path / "none"):
-        memory = GuestMemory(directory)
+        memory = CgroupMemoryReader(directory)
         assert memory.limit_bytes() == 0
         grown = MemoryBallast()
         run(ImageImportJob(str(tmp_path), ("a",), MIB, wanted), memory, grown)

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.practice.rack.standins.pve import allguests
 from blackstart.practice.rack.standins.pve.allguests import start_all, stop_all
-from blackstart.practice.rack.standins.pve.tasks import FinishedTask
+from blackstart.practice.rack.standins.pve.tasks import FinishedPveTask
 from tests.support.vendors.pve_schema import ABSENT, CAPTURES
 from tests.support.vendors.pve_site import SiteNode, members_file
 
@@ -39,7 +39,7 @@ def _run(site: SiteNode, verb: str, said: list[str] | None = None) -> tuple[str,
     return status, said
 
 
-def _tasks(site: SiteNode) -> dict[str, FinishedTask]:
+def _tasks(site: SiteNode) -> dict[str, FinishedPveTask]:
     return {f"{t.upid.kind}:{t.upid.subject}": t for t in site.node.tasks.finished()}
 
 

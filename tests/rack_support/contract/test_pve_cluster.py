@@ -15,7 +15,7 @@ from cryptography import x509
 
 from blackstart.practice.rack.standins.pve import broadcast
 from blackstart.practice.rack.standins.pve.errors import Died
-from blackstart.practice.rack.standins.pve.server import RequestForwarder, make_app, unreachable
+from blackstart.practice.rack.standins.pve.server import PveRequestForwarder, make_app, unreachable
 from tests.support.servers.app_server import Served, served
 from tests.support.vendors.pve_captures import read_capture
 from tests.support.vendors.pve_client import Api, client
@@ -127,7 +127,7 @@ def test_a_node_with_a_certificate_of_another_ca_is_not_trusted(pair: Pair, tmp_
     strange = make_secrets(tmp_path)
     port = int(pair.api.base_url.rpartition(":")[2])
     impostor = Served(
-        lambda chosen: make_app(pair.second.node, RequestForwarder(strange / "ca.crt", chosen)),
+        lambda chosen: make_app(pair.second.node, PveRequestForwarder(strange / "ca.crt", chosen)),
         LOOPBACK["pve2"],
         (strange / "pve2.crt", strange / "pve2.key"),
         port,

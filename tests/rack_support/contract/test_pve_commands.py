@@ -10,9 +10,9 @@ import pytest
 
 from blackstart.practice.rack.standins.pve.commands import guestcommand, pct, pvecm, pvesm, qm
 from blackstart.practice.rack.standins.pve.errors import Died
-from blackstart.practice.rack.standins.pve.layout import NodePaths
+from blackstart.practice.rack.standins.pve.layout import PveNodePaths
 from blackstart.practice.rack.standins.pve.mounts import FilesystemUsage
-from blackstart.practice.rack.standins.pve.storage import StorageManager
+from blackstart.practice.rack.standins.pve.storage import PveStorageManager
 from tests.support.vendors.pve_schema import ABSENT, CAPTURES
 from tests.support.vendors.pve_site import SiteNode
 
@@ -56,7 +56,7 @@ def run(site: SiteNode, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureF
     site.disk("116/vm-116-disk-0.raw", 540672)
     site.disk("116/vm-116-disk-1.raw", 2**30)
     monkeypatch.setattr(guestcommand, "this_node", lambda: site.node)
-    monkeypatch.setattr(NodePaths, "for_this_machine", lambda: site.node.layout)
+    monkeypatch.setattr(PveNodePaths, "for_this_machine", lambda: site.node.layout)
 
     def run(line: str) -> tuple[int, str, str]:
         program, *arguments = line.split()
@@ -140,7 +140,7 @@ def test_pvesm_output_for_unmounted_and_disabled_storage_matches_real_proxmox(
     srv = "dir: srv\n\tpath /srv/local\n\tcontent backup,images\n\tis_mountpoint yes\n"
     local = (site.etc_pve / "storage.cfg").read_text()
     site.put("storage.cfg", local + srv)
-    monkeypatch.setattr(StorageManager, "usage", _recorded_usage)
+    monkeypatch.setattr(PveStorageManager, "usage", _recorded_usage)
 
     code, out, err = run(command)
     recorded = _recorded(recording, command, 3).splitlines(keepends=True)
@@ -156,7 +156,7 @@ def test_pvesm_output_for_unmounted_and_disabled_storage_matches_real_proxmox(
     assert (code, err) == (255, "storage 'srv' is disabled\n")
 
 
-def _recorded_usage(storage: StorageManager, section: object) -> FilesystemUsage | None:
+def _recorded_usage(storage: PveStorageManager, section: object) -> FilesystemUsage | None:
     if section != storage.declaration("local"):
         return None
     kib = {"total": 264212084, "used": 31789136, "available": 74601776}
@@ -181,5 +181,5 @@ def test_storage_restricted_to_another_node_is_unavailable(site: SiteNode) -> No
     site.put("storage.cfg", "dir: far\n\tpath /far\n\tcontent images\n\tnodes pve2\n")
     with pytest.raises(Died, match="storage 'far' is not available on node 'pve1'"):
         site.node.storage.require_usable("far")
-    elsewhere = StorageManager(replace(site.node.layout, node="pve2"))
+    elsewhere = PveStorageManager(replace(site.node.layout, node="pve2"))
     assert elsewhere.declaration("far").name == "far"

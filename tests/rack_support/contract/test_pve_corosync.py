@@ -7,7 +7,7 @@ from pathlib import Path
 
 from blackstart.practice.rack.standins.pve.replication.corosync import (
     NO_QUORUM,
-    ClusterNode,
+    CorosyncNode,
     QuorumState,
     membership,
     parse_quorum,
@@ -93,7 +93,7 @@ def test_cluster_members_combine_the_corosync_configuration_with_quorum_state(
     assert configuration is not None
     assert (configuration.name, configuration.version) == ("rack", 3)
     assert configuration.node_id("pve2") == 2
-    assert configuration.peers("pve1") == (ClusterNode("pve2", 2, "10.77.0.12"),)
+    assert configuration.peers("pve1") == (CorosyncNode("pve2", 2, "10.77.0.12"),)
 
     seen = membership("pve1", configuration, parse_quorum(ALONE))
     assert {name: member.online for name, member in seen.members.items()} == {

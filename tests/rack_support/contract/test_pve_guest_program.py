@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.practice.rack.standins.pve import runtime
 from blackstart.practice.rack.standins.pve.errors import Died
-from blackstart.practice.rack.standins.pve.runtime import GuestStatus, HelperProgramRuntime
+from blackstart.practice.rack.standins.pve.runtime import GuestStatus, SubprocessGuestRuntime
 
 PROGRAM = """\
 #!/bin/sh
@@ -27,12 +27,12 @@ RUNNING = '{"100": {"status": "running", "pid": 7, "uptime": 3, "mem": 4096}}'
 STOPPED = '{"100": {"status": "stopped", "pid": null, "uptime": 0, "mem": 0}}'
 
 
-def _program(home: Path, start: str = "true", status: str = STOPPED) -> HelperProgramRuntime:
+def _program(home: Path, start: str = "true", status: str = STOPPED) -> SubprocessGuestRuntime:
     (home / "status").write_text(status)
     path = home / "guest"
     path.write_text(PROGRAM.format(home=home, start=start))
     path.chmod(0o755)
-    return HelperProgramRuntime(path)
+    return SubprocessGuestRuntime(path)
 
 
 def test_status_of_all_guests_is_read_in_one_call(tmp_path: Path) -> None:
@@ -85,4 +85,4 @@ def test_hung_or_missing_guest_runtime_program_raises_an_error(
     with pytest.raises(Died, match="got timeout"):
         program.vitals()
     with pytest.raises(Died, match="No such file or directory"):
-        HelperProgramRuntime(tmp_path / "none").vitals()
+        SubprocessGuestRuntime(tmp_path / "none").vitals()

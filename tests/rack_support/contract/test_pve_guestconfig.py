@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from blackstart.practice.rack.standins.pve.guestconfig import (
-    GuestConfig,
+    PveGuestConfig,
     format_config,
     parse_config,
 )
@@ -80,7 +80,7 @@ def test_guest_config_survives_a_write_and_read_round_trip() -> None:
 @given(st.lists(words, min_size=1, max_size=3))
 def test_any_guest_description_survives_a_write_and_read_round_trip(lines: list[str]) -> None:
     text = "\n".join(lines).strip("\n")
-    config = GuestConfig("qemu", {"description": text, "memory": "1"})
+    config = PveGuestConfig("qemu", {"description": text, "memory": "1"})
     again = parse_config("qemu", format_config(config))
     assert again.values.get("description", "") == text
 

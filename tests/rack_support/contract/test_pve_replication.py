@@ -12,24 +12,27 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.practice.rack.standins.pve.broadcast import StatusBroadcast
-from blackstart.practice.rack.standins.pve.layout import NodePaths
+from blackstart.practice.rack.standins.pve.broadcast import ClusterStatusBroadcaster
+from blackstart.practice.rack.standins.pve.layout import PveNodePaths
 from blackstart.practice.rack.standins.pve.replication import daemon
 from blackstart.practice.rack.standins.pve.replication.corosync import (
-    ClusterNode,
     CorosyncConfig,
+    CorosyncNode,
     QuorumState,
 )
 from blackstart.practice.rack.standins.pve.replication.mount import BindMount
-from blackstart.practice.rack.standins.pve.replication.peers import PeerConnections, PeerCredentials
-from blackstart.practice.rack.standins.pve.replication.replica import Replica
+from blackstart.practice.rack.standins.pve.replication.peers import (
+    ClusterPeerConnections,
+    ClusterPeerCredentials,
+)
+from blackstart.practice.rack.standins.pve.replication.replica import EtcPveReplica
 from blackstart.practice.rack.standins.pve.replication.service import (
     LOOK_S,
     ClusterFsDependencies,
     ClusterFsService,
     watch_quorum,
 )
-from blackstart.practice.rack.standins.pve.replication.tree import ReplicaDirectory
+from blackstart.practice.rack.standins.pve.replication.tree import EtcPveReplicaDirectory
 from tests.support.vendors.pve_cluster_fs import (
     ARRIVES_S,
     CONVERGES_S,
@@ -166,15 +169,17 @@ def test_members_file_shows_lost_quorum_before_the_mount_turns_read_only(tmp_pat
             return True
 
     nowhere = Path("/nonexistent")
-    nodes = tuple(ClusterNode(name, at, "127.0.0.1") for at, name in enumerate(NODES, start=1))
+    nodes = tuple(CorosyncNode(name, at, "127.0.0.1") for at, name in enumerate(NODES, start=1))
     configuration = CorosyncConfig("lab", 2, nodes)
     mount = Watched(nowhere, nowhere)
     replica = daemon.prepare("pve1", configuration, tmp_path, mount)
-    credentials = PeerCredentials("pve1", nowhere, nowhere, nowhere, nowhere)
+    credentials = ClusterPeerCredentials("pve1", nowhere, nowhere, nowhere, nowhere)
     setting = ClusterFsDependencies(
         configuration, credentials, mount, watch_quorum, ("127.0.0.1", 0), patience_s=-1.0
     )
-    service = ClusterFsService(setting, replica, StatusBroadcast(NodePaths("pve1", *[nowhere] * 6)))
+    service = ClusterFsService(
+        setting, replica, ClusterStatusBroadcaster(PveNodePaths("pve1", *[nowhere] * 6))
+    )
     service.apply_quorum_state(QuorumState(True, frozenset({1, 2})))
     service.apply_quorum_state(QuorumState(False, frozenset()))
     assert told == [(True, 1), (False, 0)]
@@ -234,12 +239,14 @@ async def test_replication_task_can_be_cancelled_while_its_connection_fails(
 
     monkeypatch.setattr(asyncio, "open_connection", fails)
     keys = [pve_secrets / name for name in ("pve1.crt", "pve1.key", "ca.crt", "corosync-authkey")]
-    replica = Replica(ReplicaDirectory(tmp_path, "pve1", NODES), tmp_path / "versions.json", 1)
+    replica = EtcPveReplica(
+        EtcPveReplicaDirectory(tmp_path, "pve1", NODES), tmp_path / "versions.json", 1
+    )
     nowhere = Path("/nonexistent")
-    broadcast = StatusBroadcast(NodePaths("pve1", *[nowhere] * 6))
-    peers = PeerConnections(PeerCredentials("pve1", *keys), replica, broadcast, print)
+    broadcast = ClusterStatusBroadcaster(PveNodePaths("pve1", *[nowhere] * 6))
+    peers = ClusterPeerConnections(ClusterPeerCredentials("pve1", *keys), replica, broadcast, print)
     calling.append(
-        asyncio.create_task(peers.keep_peer_in_sync(ClusterNode("pve2", 2, "127.0.0.2"), 1))
+        asyncio.create_task(peers.keep_peer_in_sync(CorosyncNode("pve2", 2, "127.0.0.2"), 1))
     )
     done, _ = await asyncio.wait(calling, timeout=0.5)
     calling[0].cancel()
@@ -250,11 +257,11 @@ def test_guest_statistics_replicate_to_the_other_node(cluster: Cluster) -> None:
     _start(cluster)
     first, second = cluster
 
-    def broadcast(node: FileSystemNode) -> StatusBroadcast:
+    def broadcast(node: FileSystemNode) -> ClusterStatusBroadcaster:
         nowhere = Path("/nonexistent")
         status = node.directory / "status"
-        return StatusBroadcast(
-            NodePaths(node.name, nowhere, nowhere, status, nowhere, nowhere, nowhere)
+        return ClusterStatusBroadcaster(
+            PveNodePaths(node.name, nowhere, nowhere, status, nowhere, nowhere, nowhere)
         )
 
     broadcast(first).publish("stats", {"guests": {"100": {"status": "running"}}})

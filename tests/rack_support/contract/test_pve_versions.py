@@ -8,8 +8,8 @@ from pathlib import Path
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from blackstart.practice.rack.standins.pve.replication.replica import Replica
-from blackstart.practice.rack.standins.pve.replication.tree import ReplicaDirectory
+from blackstart.practice.rack.standins.pve.replication.replica import EtcPveReplica
+from blackstart.practice.rack.standins.pve.replication.tree import EtcPveReplicaDirectory
 
 FILES = ("a.cfg", "priv/b.cfg")
 NODES = ("pve1", "pve2")
@@ -29,8 +29,8 @@ class Machine:
 
     def boot(self) -> None:
         """Come up after a power cut (or for the first time)."""
-        tree = ReplicaDirectory(self.directory / "config", NODES[self.number], NODES)
-        self.replica = Replica(tree, self.directory / "versions.json", self.number + 1)
+        tree = EtcPveReplicaDirectory(self.directory / "config", NODES[self.number], NODES)
+        self.replica = EtcPveReplica(tree, self.directory / "versions.json", self.number + 1)
         self.replica.load_saved_state()
 
     def write(self, name: str, text: str | None) -> None:

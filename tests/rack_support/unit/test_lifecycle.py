@@ -14,7 +14,7 @@ from blackstart.practice.rack import disks, host, image, lifecycle, network, rec
 from blackstart.practice.rack.cli import rack
 from blackstart.practice.rack.directories import CLONE
 from blackstart.practice.rack.errors import HostError, RackError
-from blackstart.practice.rack.phases import PhaseProgress
+from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.record import ProcessIdentity, RunningRackRecord
 from blackstart.practice.rack.topology import TOPOLOGIES
 from tests.support.rack.small_topology import SMALL
@@ -57,7 +57,7 @@ def controller() -> Iterator[ProcessIdentity]:
 
 @pytest.fixture
 def up() -> Up:
-    phases = PhaseProgress(Console(quiet=True))
+    phases = PhaseProgressDisplay(Console(quiet=True))
 
     def bring_up(*, take_over: bool = False, fresh: bool = False) -> str:
         return lifecycle.up(SMALL, phases, take_over=take_over, fresh=fresh)
@@ -149,11 +149,11 @@ def test_reset_is_refused_when_the_rack_was_started_from_another_git_checkout(
 ) -> None:
     running(controller)
     with pytest.raises(HostError, match="/other"):
-        lifecycle.reset(SMALL, PhaseProgress(Console(quiet=True)))
+        lifecycle.reset(SMALL, PhaseProgressDisplay(Console(quiet=True)))
 
 
 def test_reset_without_a_rack_or_saved_state_says_so(controller: ProcessIdentity) -> None:
-    phases = PhaseProgress(Console(quiet=True))
+    phases = PhaseProgressDisplay(Console(quiet=True))
     with pytest.raises(HostError, match="no rack is up"):
         lifecycle.reset(SMALL, phases)
     running(controller, clone=str(CLONE))

@@ -8,7 +8,7 @@ import time
 import pytest
 from rich.console import Console
 
-from blackstart.practice.rack.phases import PhaseProgress
+from blackstart.practice.rack.phases import PhaseProgressDisplay
 from tests.support.copies.twin_host import wait_until
 
 
@@ -18,7 +18,7 @@ def test_progress_log_shows_the_duration_of_long_phases_only(
     clock = [0.0]
     monkeypatch.setattr(time, "monotonic", lambda: clock[0])
     written = io.StringIO()
-    phases = PhaseProgress(Console(file=written, highlight=False, width=200))
+    phases = PhaseProgressDisplay(Console(file=written, highlight=False, width=200))
     with phases.phase("disks", "Making disks"):
         clock[0] += 1
     with phases.phase("boot", "Starting") as say:
@@ -37,7 +37,7 @@ def test_progress_log_repeats_the_latest_detail_during_a_silent_phase(
 ) -> None:
     monkeypatch.setattr("blackstart.practice.rack.phases.DETAIL_S", 0.01)
     written = io.StringIO()
-    with PhaseProgress(Console(file=written, width=200)).phase("boot", "Starting") as say:
+    with PhaseProgressDisplay(Console(file=written, width=200)).phase("boot", "Starting") as say:
         wait_until(lambda: "Starting (" in written.getvalue())
         say("[/one] answers")
         wait_until(lambda: written.getvalue().count("Starting: [/one] answers (") > 1)

@@ -12,7 +12,7 @@ from blackstart.practice.rack import power
 from blackstart.practice.rack.directories import RackDirectory
 from blackstart.practice.rack.errors import MachineError
 from blackstart.practice.rack.image import RackImage
-from blackstart.practice.rack.power import MachinePower
+from blackstart.practice.rack.power import RackMachinePowerControl
 from blackstart.practice.rack.qemu_command import QemuBootFiles
 from tests.support.rack.small_topology import SMALL
 
@@ -67,16 +67,16 @@ def started(monkeypatch: pytest.MonkeyPatch) -> list[MadeUpQemu]:
 
 
 @pytest.fixture
-def machine(started: list[MadeUpQemu]) -> MachinePower:
+def machine(started: list[MadeUpQemu]) -> RackMachinePowerControl:
     nowhere = Path("/nonexistent")
-    return MachinePower(
+    return RackMachinePowerControl(
         SMALL.machines[0],
         QemuBootFiles(RackImage(nowhere), RackDirectory(nowhere), "hash", kvm=False),
     )
 
 
 async def test_concurrent_power_on_calls_start_only_one_qemu_process(
-    machine: MachinePower, started: list[MadeUpQemu]
+    machine: RackMachinePowerControl, started: list[MadeUpQemu]
 ) -> None:
     await asyncio.gather(machine.on(), machine.on())
     assert len(started) == 1
@@ -84,7 +84,7 @@ async def test_concurrent_power_on_calls_start_only_one_qemu_process(
 
 
 async def test_power_off_ends_the_qemu_process(
-    machine: MachinePower, started: list[MadeUpQemu]
+    machine: RackMachinePowerControl, started: list[MadeUpQemu]
 ) -> None:
     await machine.on()
     await machine.off()
@@ -93,7 +93,7 @@ async def test_power_off_ends_the_qemu_process(
 
 
 async def test_a_machine_that_powered_itself_off_is_off_and_can_be_switched_on(
-    machine: MachinePower, started: list[MadeUpQemu]
+    machine: RackMachinePowerControl, started: list[MadeUpQemu]
 ) -> None:
     await machine.on()
     started[0].alive = False
@@ -104,7 +104,7 @@ async def test_a_machine_that_powered_itself_off_is_off_and_can_be_switched_on(
 
 
 async def test_power_cycle_replaces_the_qemu_process(
-    machine: MachinePower, started: list[MadeUpQemu]
+    machine: RackMachinePowerControl, started: list[MadeUpQemu]
 ) -> None:
     await machine.on()
     await machine.cycle()
@@ -112,7 +112,7 @@ async def test_power_cycle_replaces_the_qemu_process(
 
 
 async def test_reset_and_power_button_are_sent_to_the_running_qemu_process(
-    machine: MachinePower, started: list[MadeUpQemu]
+    machine: RackMachinePowerControl, started: list[MadeUpQemu]
 ) -> None:
     await machine.on()
     await machine.reset()
@@ -122,7 +122,7 @@ async def test_reset_and_power_button_are_sent_to_the_running_qemu_process(
 
 
 async def test_emulated_machine_reboots_in_a_new_process_and_stays_on(
-    machine: MachinePower, started: list[MadeUpQemu]
+    machine: RackMachinePowerControl, started: list[MadeUpQemu]
 ) -> None:
     await machine.on(load=True)
     for _reboot in range(2):
@@ -135,7 +135,7 @@ async def test_emulated_machine_reboots_in_a_new_process_and_stays_on(
 
 
 async def test_reset_just_before_a_power_cut_leaves_the_machine_off(
-    machine: MachinePower, started: list[MadeUpQemu]
+    machine: RackMachinePowerControl, started: list[MadeUpQemu]
 ) -> None:
     await machine.on()
     started[0].has_reset.set()
@@ -145,7 +145,7 @@ async def test_reset_just_before_a_power_cut_leaves_the_machine_off(
 
 
 async def test_timed_power_off_ends_with_an_automatic_cold_boot(
-    machine: MachinePower, started: list[MadeUpQemu]
+    machine: RackMachinePowerControl, started: list[MadeUpQemu]
 ) -> None:
     await machine.on(load=True)
     await machine.off_for(0.05)
@@ -157,7 +157,7 @@ async def test_timed_power_off_ends_with_an_automatic_cold_boot(
 
 
 async def test_power_off_cancels_a_scheduled_power_on(
-    machine: MachinePower, started: list[MadeUpQemu]
+    machine: RackMachinePowerControl, started: list[MadeUpQemu]
 ) -> None:
     await machine.on()
     await machine.off_for(0.05)
@@ -167,7 +167,7 @@ async def test_power_off_cancels_a_scheduled_power_on(
 
 
 async def test_reset_power_button_and_save_raise_when_the_machine_is_off(
-    machine: MachinePower,
+    machine: RackMachinePowerControl,
 ) -> None:
     for act in (machine.reset, machine.press_power_button, machine.save):
         with pytest.raises(MachineError, match="one is off"):
@@ -175,7 +175,7 @@ async def test_reset_power_button_and_save_raise_when_the_machine_is_off(
 
 
 async def test_machine_is_cold_booted_after_a_qemu_crash_at_most_three_times(
-    machine: MachinePower, started: list[MadeUpQemu]
+    machine: RackMachinePowerControl, started: list[MadeUpQemu]
 ) -> None:
     await machine.on(load=True)
     for crashes in range(1, 5):
@@ -187,7 +187,7 @@ async def test_machine_is_cold_booted_after_a_qemu_crash_at_most_three_times(
 
 
 async def test_machine_is_not_restarted_after_a_clean_exit_or_a_power_cut(
-    machine: MachinePower, started: list[MadeUpQemu]
+    machine: RackMachinePowerControl, started: list[MadeUpQemu]
 ) -> None:
     await machine.on()
     started[-1].end(None)

@@ -125,7 +125,7 @@ def test_cpu_demand_of_a_machine_includes_time_spent_waiting_for_a_cpu(
     monkeypatch.setattr(readiness, "_demanded_cpu_seconds", lambda _: next(wanted))
     moments = iter([100.0, 104.0])
     monkeypatch.setattr(time, "monotonic", lambda: next(moments))
-    watch = readiness._StartProgress(home, SMALL, 1.0, began=0.0)
+    watch = readiness._RackStartupTracker(home, SMALL, 1.0, began=0.0)
     assert watch.peak_cpu_demand() == 1.0, "not known yet, so it may be at work"
     assert watch.peak_cpu_demand() == 0.5
 

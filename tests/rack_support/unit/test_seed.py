@@ -21,8 +21,8 @@ from blackstart.practice.rack.seed import base, corosync, datacenter, files, maa
 from blackstart.practice.rack.seed import dns as zones
 from blackstart.practice.rack.seed import maas as dhcp
 from blackstart.practice.rack.standins import k3s
-from blackstart.practice.rack.standins.k3s.cluster import K3sServerConfig
-from blackstart.practice.rack.standins.k3s.server import TokenAccounts
+from blackstart.practice.rack.standins.k3s.cluster import FakeK3sServerConfig
+from blackstart.practice.rack.standins.k3s.server import K3sTokenAccounts
 from blackstart.practice.rack.standins.maas.dhcpd import render_dhcpd_conf as configuration_of
 from blackstart.practice.rack.standins.maas.first_state import first_state
 from blackstart.practice.rack.standins.pve import shipping
@@ -224,7 +224,7 @@ def test_k3s_guest_is_seeded_with_the_member_list_and_tokens(
     server = "var/lib/rancher/k3s/server"
     path = tmp_path / "cluster.json"
     path.write_text(on_disk(composed, guest, "etc/rancher/k3s/cluster.json"))
-    told = K3sServerConfig.read(path)
+    told = FakeK3sServerConfig.read(path)
     assert (told.name, told.address, told.port, told.bind) == (
         "k3s2",
         "10.77.0.72",
@@ -234,7 +234,7 @@ def test_k3s_guest_is_seeded_with_the_member_list_and_tokens(
     assert set(told.peers) == {"k3s1", "k3s3"}
     assert str(told.tokens) == f"/{server}/cred/tokens.csv"
     (tmp_path / "tokens.csv").write_text(on_disk(composed, guest, str(told.tokens)[1:]))
-    accounts = TokenAccounts.read(told._replace(tokens=tmp_path / "tokens.csv"))
+    accounts = K3sTokenAccounts.read(told._replace(tokens=tmp_path / "tokens.csv"))
     for name, may in (("k3s-token", True), ("k3s-blind-token", False)):
         user = accounts.user_for_token(f"Bearer {(secrets / name).read_text()}")
         assert user is not None

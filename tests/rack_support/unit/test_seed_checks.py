@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.hosts.boot import EmergencyShell, HostBootFacts
+from blackstart.model.hosts.boot import EmergencyShellFacts, HostBootFacts
 from blackstart.model.hosts.network import Nic, ResolvedHostname
 from blackstart.practice.rack import seed
 from blackstart.practice.rack.seed.base import NIC
@@ -64,7 +64,7 @@ def composed(secrets: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[st
             nics=nics(machine),
             hostname_resolution=ResolvedHostname(name=name, addresses=(str(machine.address),)),
             # The image's root has no password.
-            emergency_shell=EmergencyShell(root_locked=True, forced=forced),
+            emergency_shell=EmergencyShellFacts(root_locked=True, forced=forced),
         ).model_copy(update=written)
     return found
 

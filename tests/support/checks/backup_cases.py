@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.hypervisors.proxmox_facts import Volume
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxVolume
 from blackstart.model.site.inventory import Attestation, Inventory
 from tests.support.checks.proxmox_cases import Given, controller, copied, saved, site, stores
 from tests.support.invariants.drill_evidence import seen
@@ -37,13 +37,13 @@ def snapshot(**changes: Any) -> Given:
     return site(saved(BACKUPS[0].model_copy(update=changes)))
 
 
-def backup(age_s: float, **changes: Any) -> Volume:
+def backup(age_s: float, **changes: Any) -> ProxmoxVolume:
     """A backup of the guest of that age."""
     made = {"volid": f"pbs:backup/vm/101/{age_s:.0f}", "made_at": NOW - age_s, "size": 4 * GIB}
     return BACKUPS[0].model_copy(update=made | changes)
 
 
-def promising(rpo: str, *volumes: Volume) -> Given:
+def promising(rpo: str, *volumes: ProxmoxVolume) -> Given:
     """The guest has a recovery point objective of its own."""
     whole = document()
     whole["guests"]["box"]["rpo"] = rpo

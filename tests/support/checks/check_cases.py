@@ -16,10 +16,10 @@ import pytest
 
 from blackstart.errors import Found, Unproven
 from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
-from blackstart.model.network.dhcp_facts import AddressRange
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig
+from blackstart.model.network.dhcp_facts import DhcpAddressRange
 from blackstart.model.network.maas_facts import DnsRecord, MaasFacts
-from blackstart.model.snapshots.cluster import MachineClusterReport, MemberHealth
+from blackstart.model.snapshots.cluster import ClusterMemberHealth, MachineClusterReport
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.plugin import fact_fixtures as pytest_facts
 from blackstart.predict.graph.builder import BootGraphInputs
@@ -177,7 +177,7 @@ def named(**answers: Any) -> Given:
 def before_its_store() -> BootGraphInputs:
     """A guest whose store is found through a guest that starts after it."""
     well = graph_sites.inputs(3)
-    store = StorageDefinition(name="nfs", kind="nfs", servers=("nas1.lab.test",))
+    store = ProxmoxStorageConfig(name="nfs", kind="nfs", servers=("nas1.lab.test",))
     given = graph_sites.with_guest(well, "docker1", scsi0="nfs:1/x.raw", startup="order=0")
     own = replace(well.names["pve1"], resolvers=seen(("10.0.0.50",), "ssh pve1: resolv.conf"))
     stores = seen((store, *graph_sites.STORES), "api GET storage")
@@ -202,7 +202,7 @@ def clustered(*members: Any) -> Given:
     }
 
 
-DEGRADED = clustered("a1", "a2", cluster_member("far", MemberHealth.UNHEALTHY))
+DEGRADED = clustered("a1", "a2", cluster_member("far", ClusterMemberHealth.UNHEALTHY))
 HERE: Mapping[str, Sequence[Given]] = {
     "clusters_can_lose_the_host": (DEGRADED,),
     "clusters_are_healthy": (DEGRADED,),
@@ -236,7 +236,7 @@ HERE: Mapping[str, Sequence[Given]] = {
         ),
     ),
     "no_declared_address_is_in_a_dynamic_range": (
-        served(ranges=seen((AddressRange(first=addresses.BOX_AT, last=addresses.BOX_AT),))),
+        served(ranges=seen((DhcpAddressRange(first=addresses.BOX_AT, last=addresses.BOX_AT),))),
     ),
     "no_record_is_left_over": (
         served(leases=seen((addresses.lease(addresses.STRANGER, "192.0.2.90"),))),

@@ -6,13 +6,13 @@ from typing import Any
 
 from blackstart.model.hypervisors.proxmox_facts import (
     ClusterVotes,
+    LvmThinPool,
     NodeCertificate,
     NodeMemory,
-    NodeService,
     ProxmoxFacts,
+    ProxmoxNodeService,
     QuorumDevice,
     ReplicationJob,
-    ThinPool,
     ZfsPool,
 )
 from tests.support.checks.proxmox_cases import (
@@ -75,13 +75,13 @@ def replicated(**changes: Any) -> ProxmoxFacts:
 
 
 def thin(used: float, metadata_used: float) -> ProxmoxFacts:
-    pool = ThinPool(name="pve/data", used=used, metadata_used=metadata_used)
+    pool = LvmThinPool(name="pve/data", used=used, metadata_used=metadata_used)
     return node(thin_pools=seen((pool,), "api lvmthin"))
 
 
 def units(**states: tuple[str, str]) -> ProxmoxFacts:
     found = [
-        NodeService(name=it.name, enabled=states[it.name][0], active=states[it.name][1])
+        ProxmoxNodeService(name=it.name, enabled=states[it.name][0], active=states[it.name][1])
         if it.name in states
         else it
         for it in SERVICES

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from blackstart.model.hypervisors.proxmox_facts import (
     GuestNextStartConfig,
-    PendingChange,
-    ResourceMapping,
+    PendingGuestConfigChange,
+    ProxmoxResourceMapping,
 )
-from blackstart.model.snapshots.readiness import HostFiles
+from blackstart.model.snapshots.readiness import HostPathFacts
 from blackstart.model.values.observed import Observed
 from tests.support.checks.proxmox_cases import (
     Given,
@@ -25,7 +25,7 @@ from tests.support.sites.proxmox_site import CONFIG, GIB, cluster, readiness, ro
 
 WAITING = GuestNextStartConfig(
     config=seen(CONFIG, "api config"),
-    pending=seen((PendingChange(key="memory", now="4096", then="8192"),), "api pending"),
+    pending=seen((PendingGuestConfigChange(key="memory", now="4096", then="8192"),), "api pending"),
 )
 STORE = "every_store_of_the_guest_is_usable"
 VOLUME = "every_volume_is_on_its_store"
@@ -167,7 +167,7 @@ RED: list[tuple[str, Given, str]] = [
         "host_paths_of_the_guest_are_there",
         site(
             hypervisor_and_bmc_facts=readiness(
-                host_paths_of_guests={"a1": seen(HostFiles(exists={}, arc_least=0), "ssh a1")}
+                host_paths_of_guests={"a1": seen(HostPathFacts(exists={}, arc_least=0), "ssh a1")}
             )
         ),
         "scsi1 /dev/disk/by-id/ata-X is not on a1",
@@ -190,7 +190,7 @@ RED: list[tuple[str, Given, str]] = [
         site(
             node(
                 mapped_devices=seen(
-                    {"pci": (ResourceMapping(id="gpu", problems=("id changed",)),)}, "api"
+                    {"pci": (ProxmoxResourceMapping(id="gpu", problems=("id changed",)),)}, "api"
                 )
             )
         ),

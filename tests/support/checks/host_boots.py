@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import Found, Unproven
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.site.inventory import Inventory
@@ -37,19 +37,19 @@ SUBJECTS = tuple(
 """The files of ``checks/`` that need nothing but what one host says."""
 
 
-def answers(name: str = "healthy") -> dict[str, SectionOutput]:
+def answers(name: str = "healthy") -> dict[str, ScriptSectionOutput]:
     """The answers in a data file: ``== SECTION``, then its lines. Other sections have none."""
     return dict(_answers(name))
 
 
 @cache
-def _answers(name: str) -> Mapping[str, SectionOutput]:
-    found: dict[str, SectionOutput] = {item.name: SectionOutput() for item in SECTIONS}
+def _answers(name: str) -> Mapping[str, ScriptSectionOutput]:
+    found: dict[str, ScriptSectionOutput] = {item.name: ScriptSectionOutput() for item in SECTIONS}
     for part in (BOOTS / f"{name}.txt").read_text().removeprefix("== ").split("\n== "):
         section, _, text = part.partition("\n")
         assert section in found, section
         lines = text.removesuffix("\n").split("\n") if text else []
-        found[section] = SectionOutput(lines=tuple(lines))
+        found[section] = ScriptSectionOutput(lines=tuple(lines))
     return found
 
 
@@ -72,7 +72,7 @@ def but(**changes: Any) -> HostBootFacts:
 
 def saying(section: str, *lines: str) -> HostBootFacts:
     """The same, but for what one section of the script answers."""
-    return parse_boot_facts("a1", {**answers(), section: SectionOutput(lines=lines)})
+    return parse_boot_facts("a1", {**answers(), section: ScriptSectionOutput(lines=lines)})
 
 
 def rewritten(section: str, old: str, new: str) -> HostBootFacts:

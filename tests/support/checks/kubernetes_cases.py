@@ -1,12 +1,12 @@
 """Cases for the checks of Kubernetes nodes."""
 
 from blackstart.observe.hoststate.behaviour.model import (
-    HostBehaviour,
+    HostServiceBehaviour,
     OpenFile,
     RunningProgram,
     ServiceBehaviour,
 )
-from blackstart.observe.hoststate.kubernetes.model import ManifestDrift
+from blackstart.observe.hoststate.kubernetes.model import K3sManifestDrift
 from blackstart.observe.hoststate.model import DatabaseServer, HostState
 from tests.support.checks.check_runner import checks_in
 from tests.support.checks.host_boots import but, well
@@ -30,7 +30,7 @@ def node_state(
     files = {writes: OpenFile(mode="append")} if writes else {}
     service = ServiceBehaviour(start=0, files=files, processes={program: RunningProgram(id=1)})
     parts = state(
-        behaviour=HostBehaviour(services={OWNER: service}, now=0),
+        behaviour=HostServiceBehaviour(services={OWNER: service}, now=0),
         databases={"a": DatabaseServer(owner=OWNER, engine="Redis")} if is_database else {},
         kubernetes=host.kubernetes.value.model_copy(update={"edits": edits}),
     )
@@ -79,7 +79,7 @@ RED = [
         "k3s_keeps_edits",
         {
             "edits": (
-                ManifestDrift(item="data of the ConfigMap coredns", manifest="/m/coredns.yaml"),
+                K3sManifestDrift(item="data of the ConfigMap coredns", manifest="/m/coredns.yaml"),
             )
         },
         "k3s reverts the edit of data of the ConfigMap coredns",

@@ -6,17 +6,17 @@ from typing import Any
 
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hosts.network import BridgePortVlans, Nic
-from blackstart.model.hypervisors.domain_needs import DomainRequirement
+from blackstart.model.hypervisors.domain_needs import LibvirtDomainRequirement
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import Mount
 from blackstart.model.snapshots.readiness import (
-    DomainDisk,
-    DomainLogEvent,
-    DomainLogEvents,
-    DomainNic,
     LibvirtDomain,
+    LibvirtDomainDisk,
+    LibvirtDomainNic,
     LibvirtFacts,
     LibvirtHook,
+    LibvirtLogEvent,
+    LibvirtLogEvents,
     LibvirtResource,
 )
 from blackstart.model.values.observed import unknown_record
@@ -35,8 +35,8 @@ def domain(name: str = "box", uuid: str = UUID, **changes: Any) -> LibvirtDomain
     return well.model_copy(update=changes)
 
 
-def disk(path: str = "/var/lib/libvirt/images/box.qcow2", **changes: Any) -> DomainDisk:
-    well = DomainDisk(domain=UUID, kind="file", device="disk", target="vda", path=path)
+def disk(path: str = "/var/lib/libvirt/images/box.qcow2", **changes: Any) -> LibvirtDomainDisk:
+    well = LibvirtDomainDisk(domain=UUID, kind="file", device="disk", target="vda", path=path)
     return well.model_copy(update=changes)
 
 
@@ -54,8 +54,8 @@ def network(name: str = "lan", **changes: Any) -> LibvirtResource:
     return well.model_copy(update=changes)
 
 
-def need(name: str = "/boot/guest", **changes: Any) -> DomainRequirement:
-    well = DomainRequirement(
+def need(name: str = "/boot/guest", **changes: Any) -> LibvirtDomainRequirement:
+    well = LibvirtDomainRequirement(
         domain=UUID, kind="path", name=name, real=name, role="kernel", exists=True
     )
     return well.model_copy(update=changes)
@@ -71,9 +71,9 @@ TAP = "fe:54:00:aa:bb:cc"
 
 def guest_card(
     *vlans: int, untagged: int | None = None, network: str = "", port: str = ""
-) -> DomainNic:
+) -> LibvirtDomainNic:
     well = {"untagged": untagged, "network": network, "port": port}
-    return DomainNic(domain=UUID, mac="52:54:00:aa:bb:cc", vlans=vlans, **well)
+    return LibvirtDomainNic(domain=UUID, mac="52:54:00:aa:bb:cc", vlans=vlans, **well)
 
 
 def boots(
@@ -110,10 +110,10 @@ def boots(
 BOOTED, WENT_DOWN = 1_800_000_000.0, 1_799_990_000.0
 
 
-def ended(reason: str, at: float, *, before: float | None = WENT_DOWN) -> DomainLogEvents:
+def ended(reason: str, at: float, *, before: float | None = WENT_DOWN) -> LibvirtLogEvents:
     """A host that was off for hours, and the last line of the guest's log."""
-    end = DomainLogEvent(at=at, reason=reason, line=f"shutting down, reason={reason}")
-    return DomainLogEvents(booted_at=BOOTED, before=before, guests={"box": end})
+    end = LibvirtLogEvent(at=at, reason=reason, line=f"shutting down, reason={reason}")
+    return LibvirtLogEvents(booted_at=BOOTED, before=before, guests={"box": end})
 
 
 RUNS_ON = ended("", BOOTED + 60)
@@ -121,13 +121,13 @@ RUNS_ON = ended("", BOOTED + 60)
 
 def given(
     *domains: LibvirtDomain,
-    disks: tuple[DomainDisk, ...] = (disk(),),
+    disks: tuple[LibvirtDomainDisk, ...] = (disk(),),
     needed: tuple[LibvirtResource, ...] = (network(),),
     hooks: tuple[LibvirtHook, ...] = (hook(),),
-    cards: tuple[DomainNic, ...] = (guest_card(),),
+    cards: tuple[LibvirtDomainNic, ...] = (guest_card(),),
     scripts: tuple[str, ...] = (),
-    ends: DomainLogEvents = RUNS_ON,
-    needs: tuple[DomainRequirement, ...] = (need(),),
+    ends: LibvirtLogEvents = RUNS_ON,
+    needs: tuple[LibvirtDomainRequirement, ...] = (need(),),
     **changes: Any,
 ) -> Given:
     """A host with these domains, one that is well by default."""

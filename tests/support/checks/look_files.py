@@ -21,7 +21,7 @@ libvirt.NAME       what a libvirt host says of its domains (``look_libvirt.py``)
 incus.NAME         what an Incus host says (``look_incus.py``)
 nut primary ...    a host with a UPS, and its site (``look_power.py``)
 due ...            packages that are due (``look_upgrades.py``)
-directories        the directories that services use, each a ``ServiceDirectory`` in JSON
+directories        the directories that services use, each a ``ServiceDirectoryState`` in JSON
 dhcpd.conf         for the reader of ISC dhcpd's configuration
 dhcp server        a DHCP server and its files (``look_dhcp.py``)
 docker ps|inspect  what a stand-in for docker(1) answers; ``docker compose``: its script. ``@`` is
@@ -49,14 +49,14 @@ import yaml
 
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.proxmox.responses import parse_storage_definition
-from blackstart.drivers.sections import SectionOutput, run
+from blackstart.drivers.sections import ScriptSectionOutput, run
 from blackstart.errors import Found, Malformed, Unproven
 from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.snapshots.readiness import BmcFacts, HostFiles, HypervisorAndBmcFacts
+from blackstart.model.snapshots.readiness import BmcFacts, HostPathFacts, HypervisorAndBmcFacts
 from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.observe.collect.host.capture import WHOLE
 from blackstart.observe.collect.host.subject import HIDDEN_FILE
-from blackstart.observe.hoststate.model import HostState, ServiceDirectory
+from blackstart.observe.hoststate.model import HostState, ServiceDirectoryState
 from tests.support.checks import (
     look_dhcp,
     look_incus,
@@ -112,7 +112,8 @@ class Look:
         if "host_states" in fixtures:
             rows = self.parts.get("directories", "").splitlines()
             found = {
-                it: ServiceDirectory(role="", kind="directory", **json.loads(it)) for it in rows
+                it: ServiceDirectoryState(role="", kind="directory", **json.loads(it))
+                for it in rows
             }
             states = {"a1": HostState(directories=seen(found, "python3"))}
             return {
@@ -184,13 +185,13 @@ READ = ("files", "acts", "hooks")
 DIRECTORIES = ("/etc/", "/usr/local/", "/usr/lib/", "/run/", "/var/", "/home/")
 
 
-def shown(files: Parts) -> Mapping[str, SectionOutput]:
+def shown(files: Parts) -> Mapping[str, ScriptSectionOutput]:
     """What the boot script says of these very files."""
     return _shown(tuple(files.items()))
 
 
 @cache
-def _shown(files: tuple[tuple[str, str], ...]) -> Mapping[str, SectionOutput]:
+def _shown(files: tuple[tuple[str, str], ...]) -> Mapping[str, ScriptSectionOutput]:
     with tempfile.TemporaryDirectory() as top:
         Path(top, "etc").mkdir()
         for name, text in files:
@@ -236,7 +237,7 @@ esac""",
     return type(facts).model_validate_json(facts.model_dump_json().replace(str(top), "/opt/web"))
 
 
-def _in_full(parts: Parts, said: Mapping[str, SectionOutput]) -> Iterator[tuple[str, str]]:
+def _in_full(parts: Parts, said: Mapping[str, ScriptSectionOutput]) -> Iterator[tuple[str, str]]:
     """The parts, with short tables (``look_tables.py``) replaced by what a host says."""
     for title, text in parts.items():
         name, _, how = title.partition(" ")
@@ -252,7 +253,7 @@ def _in_full(parts: Parts, said: Mapping[str, SectionOutput]) -> Iterator[tuple[
                 yield f"{section} {how}".strip(), f"\n{told}" if section == "units" else told
 
 
-def tell(parts: Parts, files: dict[str, str], said: dict[str, SectionOutput]) -> None:
+def tell(parts: Parts, files: dict[str, str], said: dict[str, ScriptSectionOutput]) -> None:
     """Change a host's files and answers as these parts say."""
     for title, text in _in_full(parts, said):
         name, _, how = title.partition(" ")
@@ -267,12 +268,12 @@ def tell(parts: Parts, files: dict[str, str], said: dict[str, SectionOutput]) ->
             files[path] = "".join(kept) + text + "\n"
         elif name in said:
             if how == "!":
-                said[name] = SectionOutput(error=text)
+                said[name] = ScriptSectionOutput(error=text)
                 continue
             lines = said[name].lines if how else ()
             if how.startswith("-"):
                 lines = tuple(line for line in lines if how[1:] not in line)
-            said[name] = SectionOutput(lines=(*lines, *(text.split("\n") if text else ())))
+            said[name] = ScriptSectionOutput(lines=(*lines, *(text.split("\n") if text else ())))
 
 
 def _host(parts: Parts) -> HostBootFacts:
@@ -284,7 +285,7 @@ def _understood(items: tuple[tuple[str, str], ...]) -> HostBootFacts:
     parts = dict(items)
     files, said = {**_healthy(), **look_power.files_of(parts)}, answers()
     if WHOLE in parts:  # written by `blackstart look`
-        files, said = {}, {name: SectionOutput(error="not asked") for name in said}
+        files, said = {}, {name: ScriptSectionOutput(error="not asked") for name in said}
     tell(parts, files, said)
     recorded = {title.partition(" ")[0] for title in parts} if WHOLE in parts else set()
     if look_power.applies(parts) and WHOLE not in parts:
@@ -292,7 +293,7 @@ def _understood(items: tuple[tuple[str, str], ...]) -> HostBootFacts:
     else:
         said |= {name: answer for name, answer in shown(files).items() if name not in recorded}
     if closed := [it[5:-2] for it in parts if it.startswith("file ") and it.endswith(" !")]:
-        said["files"] = SectionOutput(
+        said["files"] = ScriptSectionOutput(
             lines=(*said["files"].lines, *(HIDDEN_FILE + it for it in closed))
         )
     facts = parse_boot_facts("a1", said)
@@ -351,7 +352,7 @@ def _site(parts: Parts) -> dict[str, Any]:
         changes["facts"] = proxmox_cases.mounted(*mounts)
     given: dict[str, Any] = dict(proxmox_cases.site(cluster, **changes))
     there = dict.fromkeys(parts.get("there", "").split("\n"), True)
-    files = {"a1": seen(HostFiles(exists=there, arc_least=1 << 30), "ssh a1")}
+    files = {"a1": seen(HostPathFacts(exists=there, arc_least=1 << 30), "ssh a1")}
     given["hypervisor_and_bmc_facts"] = given["hypervisor_and_bmc_facts"].model_copy(
         update={"host_paths_of_guests": files}
     )

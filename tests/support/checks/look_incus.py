@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.drivers.incus.host import parse_facts
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.model.hypervisors.proxmox_facts import unknown_proxmox_facts
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
@@ -34,11 +34,15 @@ HEALTHY = {
 def site(parts: Mapping[str, str]) -> dict[str, Any]:
     """What the checks of Incus ask for."""
     own = {key.removeprefix("incus."): it for key, it in parts.items() if key.startswith("incus.")}
-    answers: dict[str, SectionOutput] = defaultdict(lambda: SectionOutput(error="not asked"))
+    answers: dict[str, ScriptSectionOutput] = defaultdict(
+        lambda: ScriptSectionOutput(error="not asked")
+    )
     for title, text in (own if WHOLE in parts else HEALTHY | own).items():
         name, _, how = title.partition(" ")
         answers[name] = (
-            SectionOutput(error=text) if how == "!" else SectionOutput(tuple(text.splitlines()))
+            ScriptSectionOutput(error=text)
+            if how == "!"
+            else ScriptSectionOutput(tuple(text.splitlines()))
         )
     guests = {
         f"guest{number}": {

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.drivers.libvirt.domains import parse_domain_facts
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hypervisors.libvirt_guests import LXC, QEMU
 from blackstart.model.site.inventory import Inventory
@@ -27,16 +27,18 @@ LIBVIRT = "libvirt."
 def site(parts: Mapping[str, str], boot: HostBootFacts) -> dict[str, Any]:
     """What the checks of libvirt ask for."""
     own = {key.removeprefix(LIBVIRT): it for key, it in parts.items() if key.startswith(LIBVIRT)}
-    nothing = SectionOutput(error="not asked")
+    nothing = ScriptSectionOutput(error="not asked")
     if WHOLE not in parts:
         devices, networks = own.get("devices", ""), own.get("networks", "")
         xml = f"<domain><uuid>{UUID}</uuid><devices>{devices}</devices>\n</domain>\n{networks}"
-        own, nothing = {"domains": INFO, "domain_xml": xml, **own}, SectionOutput()
-    said: dict[str, SectionOutput] = defaultdict(lambda: nothing)
+        own, nothing = {"domains": INFO, "domain_xml": xml, **own}, ScriptSectionOutput()
+    said: dict[str, ScriptSectionOutput] = defaultdict(lambda: nothing)
     for title, text in own.items():
         name, _, how = title.partition(" ")
         said[name] = (
-            SectionOutput(error=text) if how == "!" else SectionOutput(tuple(text.splitlines()))
+            ScriptSectionOutput(error=text)
+            if how == "!"
+            else ScriptSectionOutput(tuple(text.splitlines()))
         )
     connection = LXC if '<domain type="lxc"' in own.get("domain_xml", "") else QEMU
     node = {"address": "192.0.2.11", "api": "libvirt", "libvirt_uri": connection.uri}

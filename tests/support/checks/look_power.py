@@ -25,7 +25,7 @@ from dataclasses import replace
 from functools import cache
 from pathlib import Path
 
-from blackstart.drivers.sections import SectionOutput, run
+from blackstart.drivers.sections import ScriptSectionOutput, run
 from blackstart.observe.collect.host.boot import SECTIONS
 from tests.support.hosts.boot_script import move_access_checks
 from tests.support.hosts.local_runner import LocalRunner, tool
@@ -117,7 +117,7 @@ def _answering(healthy: str, changes: str) -> str:
     return "cat <<'END'\n" + "\n".join(filter(None, lines.values())) + "\nEND"
 
 
-def shown(files: Parts, parts: Parts) -> Mapping[str, SectionOutput]:
+def shown(files: Parts, parts: Parts) -> Mapping[str, ScriptSectionOutput]:
     """What the script says of a host with these files, and of its UPS."""
     version = f"Network UPS Tools upsc {parts.get('nut version', '2.8.1')}"
     commands = parts.get("upscmd", "load.off shutdown.return").split()
@@ -141,7 +141,7 @@ def shown(files: Parts, parts: Parts) -> Mapping[str, SectionOutput]:
 @cache
 def _shown(
     files: tuple[tuple[str, str], ...], tools: tuple[tuple[str, str], ...]
-) -> Mapping[str, SectionOutput]:
+) -> Mapping[str, ScriptSectionOutput]:
     card = "/sys/class/net/eno1"
     machine = {
         "/run/systemd/system/.keep": "",

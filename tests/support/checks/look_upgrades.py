@@ -15,7 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from blackstart.drivers.sections import SectionOutput, run
+from blackstart.drivers.sections import ScriptSectionOutput, run
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hosts.docker import DockerContainer, DockerFacts
 from blackstart.observe.collect.host.capture import WHOLE
@@ -52,12 +52,12 @@ maker initramfs-tools""",
 }
 
 
-def answers() -> dict[str, SectionOutput]:
+def answers() -> dict[str, ScriptSectionOutput]:
     """What the healthy host says."""
-    return {name: SectionOutput(tuple(text.splitlines())) for name, text in HEALTHY.items()}
+    return {name: ScriptSectionOutput(tuple(text.splitlines())) for name, text in HEALTHY.items()}
 
 
-def _rules(parts: Mapping[str, str]) -> Mapping[str, SectionOutput]:
+def _rules(parts: Mapping[str, str]) -> Mapping[str, ScriptSectionOutput]:
     """Run the section about routing policy rules on the files of a case."""
     files = {title[5:]: text for title, text in parts.items() if title.startswith("file /")}
     if WHOLE in parts or not (files or "policy rules" in parts):
@@ -73,7 +73,9 @@ def _rules(parts: Mapping[str, str]) -> Mapping[str, SectionOutput]:
         return run(LocalRunner(Path(top)), "a1", [section], timeout_s=60)
 
 
-def given(parts: Mapping[str, str], said: Mapping[str, SectionOutput], boot: HostBootFacts) -> Any:
+def given(
+    parts: Mapping[str, str], said: Mapping[str, ScriptSectionOutput], boot: HostBootFacts
+) -> Any:
     """The arguments of a check."""
     if "running" in parts:
         units = boot.units.value

@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.model.hosts.boot import CrypttabLine, HostBootFacts
 from blackstart.observe.collect.host.boot import parse_boot_facts
 from tests.support.checks.host_boots import answers, but, rewritten, saying
@@ -87,7 +87,10 @@ def engine(
     }
     return parse_boot_facts(
         "a1",
-        {**answers(), **{name: SectionOutput(lines=tuple(text)) for name, text in said.items()}},
+        {
+            **answers(),
+            **{name: ScriptSectionOutput(lines=tuple(text)) for name, text in said.items()},
+        },
     )
 
 

@@ -8,10 +8,10 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.copies.rehearsal import copy_state
-from blackstart.copies.rehearsal.copy_facts import CopyComparison
+from blackstart.copies.rehearsal.copy_facts import RestoredGuestDiff
 from blackstart.errors import Rejected
 from blackstart.observe.hoststate.model import HostState
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.sites.simulated import site_of
 
@@ -74,7 +74,7 @@ def state(parts) -> HostState:
 def compared(monkeypatch):
     """Return a function that polls a day-old copy, which shows the given states in turn."""
 
-    def run(original, *reads, log="", left_out=(), arp="192.0.2.53") -> CopyComparison:
+    def run(original, *reads, log="", left_out=(), arp="192.0.2.53") -> RestoredGuestDiff:
         def read(parts):
             if isinstance(parts, Exception):
                 raise parts
@@ -82,11 +82,11 @@ def compared(monkeypatch):
 
         remaining = iter(reads)
         reader = SimpleNamespace(latest_baseline=None, read_baseline=lambda: read(original))
-        site = replace(site_of(World(shared_site())), state_readers={"box": reader})
+        site = replace(site_of(SimulatedSiteState(shared_site())), state_readers={"box": reader})
         inside = SimpleNamespace(
             runner=None, read=lambda *_, **__: read(next(remaining, reads[-1]))
         )
-        monkeypatch.setattr(copy_state, "StateReader", lambda *_: inside)
+        monkeypatch.setattr(copy_state, "HostStateReader", lambda *_: inside)
         monkeypatch.setattr(copy_state, "read_logs", lambda *_: {"app.service": [log]})
         (copy,) = copies("box")
         update = {"made_at": site.clock.wall() - DAY_S, "left_out": left_out, "kind": "lxc"}
@@ -95,7 +95,7 @@ def compared(monkeypatch):
             guest_runner=None,
             run=lambda _: SimpleNamespace(stdout=ARP.format(arp)),
         )
-        comparison = copy_state.OriginalComparison(site, shell)
+        comparison = copy_state.RestoredGuestComparer(site, shell)
         while not comparison.is_done:
             comparison.poll("")
             site.clock.sleep(10)
@@ -104,7 +104,7 @@ def compared(monkeypatch):
     return run
 
 
-def verdict(result: CopyComparison) -> str:
+def verdict(result: RestoredGuestDiff) -> str:
     return "fail" if result.failed else "unproven" if result.unproven else "pass"
 
 

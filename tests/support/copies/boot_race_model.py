@@ -3,24 +3,24 @@
 from dataclasses import dataclass, field
 
 from blackstart.copies.twin.races.model import (
-    ConsumerFailure,
-    DelayableProvider,
+    DelayableDependency,
     DelayedBootResult,
-    ProviderKind,
+    DependencyProviderKind,
+    DependentServiceFailure,
     ServiceDependencyGraph,
 )
-from blackstart.copies.twin.races.search import RaceSearch
+from blackstart.copies.twin.races.search import StartupRaceSearch
 from blackstart.model.hosts.races import NETWORK
 
 DNS, VPN, DISK = "unbound.service", "wg-quick@wg0.service", "mnt-data.mount"
 REDIS, POSTGRES, APP = "redis.service", "postgres.service", "app.service"
 KINDS = {
-    NETWORK: ProviderKind.NETWORK,
-    DNS: ProviderKind.DNS,
-    VPN: ProviderKind.ADDRESS,
-    DISK: ProviderKind.MOUNT,
-    REDIS: ProviderKind.DATABASE,
-    POSTGRES: ProviderKind.DATABASE,
+    NETWORK: DependencyProviderKind.NETWORK,
+    DNS: DependencyProviderKind.DNS,
+    VPN: DependencyProviderKind.ADDRESS,
+    DISK: DependencyProviderKind.MOUNT,
+    REDIS: DependencyProviderKind.DATABASE,
+    POSTGRES: DependencyProviderKind.DATABASE,
 }
 AFTER = {
     DNS: (NETWORK,),
@@ -36,8 +36,8 @@ AFTER = {
 def home(after=None, uses=(), **fields):
     """Return the topology of a home server, with further services and dependencies."""
     after = AFTER | (after or {})
-    kinds = {provider: ProviderKind.SERVICE for _, provider in uses} | KINDS
-    providers = {name: DelayableProvider(kind) for name, kind in kinds.items()}
+    kinds = {provider: DependencyProviderKind.SERVICE for _, provider in uses} | KINDS
+    providers = {name: DelayableDependency(kind) for name, kind in kinds.items()}
     consumers = tuple(name for name in after if not name.endswith(".target"))
     return ServiceDependencyGraph(providers, consumers, frozenset(uses), after, **fields)
 
@@ -56,14 +56,14 @@ class World:
         early = {name for name in topology.consumers if not topology.blockers(name) & plan.held}
         restarts = "".join(fix.command for fix in plan.fixes if not fix.orderings)
         failures = {
-            consumer: ConsumerFailure(f"{consumer} has failed", gave_up_s=self.gave_up_s)
+            consumer: DependentServiceFailure(f"{consumer} has failed", gave_up_s=self.gave_up_s)
             for consumer, provider in self.needs
             if consumer in early and provider in late and consumer not in restarts
         }
         return DelayedBootResult(late, frozenset(early), failures=failures)
 
     def search(self, alter=lambda _plan, boot: boot):
-        search = RaceSearch(self.topology)
+        search = StartupRaceSearch(self.topology)
         while (plan := search.next_round()) is not None:
             search.record(alter(plan, self.boot(plan)))
         return search

@@ -6,7 +6,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from blackstart.copies.rehearsal.steps import StartCopy
+from blackstart.copies.rehearsal.steps import StartRestoredGuestStep
 from blackstart.copies.rehearsal.undo import CLAIMS
 
 MARK, BRIDGE = "blackstart-copy-x1-9000", "bsrx1"
@@ -46,7 +46,7 @@ while :; do case $1 in --*) shift ;; *) break ;; esac; done
 exec "$@"
 """
 IDLE = "#!/bin/sh\nexit 3\n"
-START = StartCopy(vmid=9000, mark=MARK, bridge=BRIDGE)
+START = StartRestoredGuestStep(vmid=9000, mark=MARK, bridge=BRIDGE)
 
 
 class Node:

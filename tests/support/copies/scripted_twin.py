@@ -13,7 +13,7 @@ from blackstart.copies.twin.resources import TwinResourceLimiter
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.read import HostStateReader
 from tests.support.copies import twin_host, twin_states
 from tests.support.copies.server_states import site
 from tests.support.copies.twin_states import snapshot
@@ -91,8 +91,12 @@ def run(monkeypatch, tmp_path):
             (trial, "boot_order", lambda _: [0]),
             (trial.stored, "save_order", lambda *_: None),
             (trial.TwinTrial, "_open_disks", lambda *_: cache),
-            (StateReader, "read_baseline", lambda _: host() if callable(host) else host),
-            (StateReader, "read", lambda it, base=None, last=False: twin.read(it, base, last=last)),
+            (HostStateReader, "read_baseline", lambda _: host() if callable(host) else host),
+            (
+                HostStateReader,
+                "read",
+                lambda it, base=None, last=False: twin.read(it, base, last=last),
+            ),
             (socket, "create_connection", lambda *_: pytest.fail("it connects to the real host")),
         ):
             monkeypatch.setattr(owner, name, value)

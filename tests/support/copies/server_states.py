@@ -3,22 +3,22 @@
 from blackstart.observe.hoststate.model import (
     DatabaseContents,
     DatabaseServer,
-    RequestAndReply,
-    ServiceReply,
-    ServiceRequest,
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
 )
 
 
 def site(status, upstreams=(), name="photos.lan"):
     key = f"80/tcp http {name} /"
     about = {"protocol": "http", "endpoint": "80/tcp", "owner": "nginx.service", "port": 80}
-    question = ServiceRequest(id=key, name=name, path="/", upstreams=upstreams, **about)
+    question = ServiceProbeRequest(id=key, name=name, path="/", upstreams=upstreams, **about)
     answer = (
-        ServiceReply(error=status)
+        ServiceProbeReply(error=status)
         if isinstance(status, str)
-        else ServiceReply(status=status, final=status)
+        else ServiceProbeReply(status=status, final=status)
     )
-    return {key: RequestAndReply(question=question, answer=answer)}
+    return {key: ServiceProbeExchange(question=question, answer=answer)}
 
 
 def server(engine, path, **database):

@@ -10,8 +10,8 @@ from ipaddress import ip_interface
 from types import SimpleNamespace
 
 from blackstart.copies.twin import hardware
-from blackstart.copies.twin.blocks import BlockCache
-from blackstart.copies.twin.host import HostDisk, HostNic, HostProfile, SshEndpoints
+from blackstart.copies.twin.blocks import DiskBlockCache
+from blackstart.copies.twin.host import HostDisk, HostHardwareProfile, HostNic, SshEndpoints
 from blackstart.copies.twin.machine import TwinVmSpec
 from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.copies.twin.segments import NetworkSegment, NicVlan
@@ -39,7 +39,7 @@ def host(size=1 << 20, **changes):
         "login": SshEndpoints(CLIENT, ADDRESS, 22),
         "name_servers": ("127.0.0.53", "192.0.2.53"),
     }
-    return HostProfile(**fields | changes)
+    return HostHardwareProfile(**fields | changes)
 
 
 def link(*unanswered):
@@ -74,7 +74,7 @@ class LocalStreams:
 def cache_of(image, streams=None, limit=1 << 30, **disk):
     disks = [HostDisk("vda", image.stat().st_size, "virtio_blk", **disk)]
     reader = RemoteDiskReader(streams or LocalStreams(), [str(image)])
-    with closing(BlockCache(reader, disks, limit)) as cache:
+    with closing(DiskBlockCache(reader, disks, limit)) as cache:
         yield cache
 
 

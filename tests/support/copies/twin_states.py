@@ -4,10 +4,10 @@ from blackstart.copies.twin.comparison import MachineBaseline
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
+    AddressInterfaceInfo,
     HostState,
     KernelModules,
-    Listener,
+    ListeningPort,
     ListeningPorts,
     MountedFilesystemState,
     OsVersion,
@@ -20,7 +20,7 @@ RUNNING = SystemdUnit(active="active", sub="running", file="enabled", age_s=500)
 FAILED = SystemdUnit(active="failed", sub="failed", file="enabled")
 DEAD = SystemdUnit(active="inactive", sub="dead", file="enabled")
 UNITS = {"nginx.service": RUNNING, "cron.service": RUNNING}
-LISTENERS = {"80/tcp": Listener(program="nginx", unit="nginx.service")}
+LISTENERS = {"80/tcp": ListeningPort(program="nginx", unit="nginx.service")}
 MOUNTS = {"/": MountedFilesystemState(source="/dev/vda1", type="ext4")}
 SITE = {"site": "home", "domain": "lan", "nodes": {"nas": {"address": twin_host.ADDRESS}}}
 
@@ -33,7 +33,7 @@ def snapshot(units=UNITS, listeners=LISTENERS, state="running", boot_id="host", 
         "units": None if units is None else SystemdState(state=state, units=units, age_s=5000),
         "ports": ListeningPorts(listeners=listeners),
         "containers": {},
-        "addresses": {"192.0.2.10/24": AddressInterface(name="eth0")},
+        "addresses": {"192.0.2.10/24": AddressInterfaceInfo(name="eth0")},
         "routes": {"default via 192.0.2.1": "eth0"},
         "mounts": MOUNTS,
         "podman": {},

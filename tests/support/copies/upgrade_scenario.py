@@ -25,9 +25,9 @@ from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.observe.hoststate.model import HostState
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.predict.upgrades.jobs import SHELL
-from blackstart.predict.upgrades.model import GuestUpgrade, Package
+from blackstart.predict.upgrades.model import DebianPackage, PendingGuestUpgrade
 from blackstart.reports.drill.directory import read_directory
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.drills.guest_copies import LiesOfCopies
@@ -37,7 +37,7 @@ from tests.support.paths import ROOT
 SCENARIO = runpy.run_path(str(ROOT / "scenarios/test_upgrade.py"))
 BOOT_S, UPGRADE_S = 60.0, 100.0
 OLD, NEW = (f"sha256:{digit * 64}" for digit in "12")
-APP = Package(
+APP = DebianPackage(
     name="app",
     version="2",
     architecture="all",
@@ -141,7 +141,7 @@ def tried(
 ) -> Callable[..., dict[str, GuestUpgradeOutcome]]:
     """Upgrades ``box`` and, if it is told, ``dns1``; ``drilled``: in a whole drill."""
     monkeypatch.setattr(RestoredGuestMonitor, "_mark_check_prefix", lambda *_: "")
-    monkeypatch.setattr(upgrade_inspection, "StateReader", lambda told, *_: told)
+    monkeypatch.setattr(upgrade_inspection, "HostStateReader", lambda told, *_: told)
     monkeypatch.setattr(upgrade_inspection, "read_logs", Told.read_logs)
     monkeypatch.setattr(upgrade_transfer, "fetch_package", lambda _: io.BytesIO(b"deb"))
     monkeypatch.setattr(upgrade_transfer, "fetch_image", lambda _: io.BytesIO(b"tar"))
@@ -158,7 +158,7 @@ def tried(
         site = shared_site()
         budgets = {"boot_budget": BOOT_S, "upgrade_budget": UPGRADE_S}
         site = site.model_copy(update={"rehearse": site.rehearse.model_copy(update=budgets)})
-        harness = Harness(tmp_path, World(site, LiesOfCopies(**lies or {})))
+        harness = Harness(tmp_path, SimulatedSiteState(site, LiesOfCopies(**lies or {})))
         told = {"box": box} | ({"dns1": dns1} if dns1 else {})
         for inside in told.values():
             inside.world = harness.world
@@ -166,7 +166,7 @@ def tried(
             upgrade_session, "RestoredGuestShell", lambda *it: told[it[2].point.guest]
         )
         given = {"packages": (APP,), "installed": HAD} | due
-        upgrades = {guest: GuestUpgrade(guest=guest, **given) for guest in told}
+        upgrades = {guest: PendingGuestUpgrade(guest=guest, **given) for guest in told}
         first, second = (
             it.model_copy(update={"upgrade": upgrades.get(it.point.guest)})
             for it in copies("box", "dns1")

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from blackstart.drills.engine import Drill
-from blackstart.drills.faults.reboot import Reboot
+from blackstart.drills.faults.reboot import RebootFault
 from blackstart.drills.invariants import (
     addresses_stable,
     containers_run,
@@ -14,10 +14,10 @@ from blackstart.drills.invariants import (
     names_resolve,
     services_answer,
 )
-from blackstart.drills.safety.journal import ParsedJournal, read
+from blackstart.drills.safety.journal import ParsedDrillJournal, read
 from blackstart.drills.safety.open_faults import open_faults
 from blackstart.drills.safety.options import DrillOptions
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.harness import Watcher
 from tests.support.sites.simulated import site_of
 
@@ -27,7 +27,7 @@ class Bench:
     """A drill on a simulated site, and what it left."""
 
     root: Path
-    world: World
+    world: SimulatedSiteState
     plan_only: bool = False
     armed: str | None = "lab"
     blind: frozenset[str] = frozenset()
@@ -45,7 +45,7 @@ class Bench:
         )
         return Drill(site_of(self.world, blind=self.blind), terms, self.watcher)
 
-    def run(self, fault: Reboot) -> None:
+    def run(self, fault: RebootFault) -> None:
         drill = self.drill()
         with drill.fault(fault):
             drill.recovers(
@@ -57,7 +57,7 @@ class Bench:
             )
 
     @property
-    def journal(self) -> ParsedJournal:
+    def journal(self) -> ParsedDrillJournal:
         return read(self.root / "drills" / "one" / "journal.jsonl")
 
     @property

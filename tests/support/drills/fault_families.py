@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import cache
 
-from blackstart.copies.rehearsal.faults import RestoreRehearsal
+from blackstart.copies.rehearsal.faults import RestoreRehearsalFault
 from blackstart.copies.rehearsal.file_restore import restore_files
 from blackstart.copies.rehearsal.model import Copy, RestoreBatch, RestorePoint
 from blackstart.drills.faults.base import Fault
@@ -133,7 +133,7 @@ FAMILIES: Mapping[str, tuple[str, Callable[[str], Fault]]] = {
     "mark": ("box", mark),
     "rehearsal": (
         "a1",
-        lambda node: RestoreRehearsal(
+        lambda node: RestoreRehearsalFault(
             node, RestoreBatch(host=node, copies=copies("box", "dns1")), "x1"
         ),
     ),

@@ -19,13 +19,13 @@ from blackstart.copies.rehearsal.copy_inspection import (
 )
 from blackstart.copies.rehearsal.steps import (
     NOT_RESTORED,
-    IsolateNetwork,
-    RestoreCopy,
-    StartCopy,
+    IsolateNetworkStep,
+    RestoreGuestStep,
+    StartRestoredGuestStep,
     failure_log_command,
     isolation_status_command,
 )
-from blackstart.copies.rehearsal.undo import DestroyCopy, RemoveNetwork
+from blackstart.copies.rehearsal.undo import DestroyRestoredGuestStep, RemoveIsolatedBridgeStep
 from blackstart.drivers.base import CommandResult
 from blackstart.practice.simulation.command_patterns import (
     PATH,
@@ -39,7 +39,7 @@ from blackstart.practice.simulation.command_patterns import (
 )
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.shell import SimulatedShell
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 
 RESTORE_S, BOOTS_S, ENDS_S = 5.0, 10.0, 5.0
 FIRST, COPIED = 9000, ("box", "dns1")
@@ -86,11 +86,11 @@ def patterns() -> Patterns:
     copy: dict[str, Any] = {"vmid": VMID, "mark": MARK}
     archive: dict[str, Any] = {"archive": "pbs:backup/vm/101/x", "store": "local"}
     steps = (
-        IsolateNetwork(bridge=BRIDGE, copies=(COPY,)),
-        RemoveNetwork(bridge=BRIDGE),
-        DestroyCopy(**copy),
-        RestoreCopy(**copy, **archive, bridge=BRIDGE, cards={"net0": CARD}),
-        StartCopy(**copy, bridge=BRIDGE),
+        IsolateNetworkStep(bridge=BRIDGE, copies=(COPY,)),
+        RemoveIsolatedBridgeStep(bridge=BRIDGE),
+        DestroyRestoredGuestStep(**copy),
+        RestoreGuestStep(**copy, **archive, bridge=BRIDGE, cards={"net0": CARD}),
+        StartRestoredGuestStep(**copy, bridge=BRIDGE),
     )
     questions = {
         "interfaces": interfaces_command(VMID),
@@ -127,17 +127,17 @@ class ShellWithCopies(SimulatedShell):
         return super().simulate_builtin_step(host, step, role, values)
 
 
-def _lies(world: World) -> LiesOfCopies:
+def _lies(world: SimulatedSiteState) -> LiesOfCopies:
     return world.lies if isinstance(world.lies, LiesOfCopies) else LiesOfCopies()
 
 
-def _copies(world: World, host: str) -> dict[str, Copy]:
+def _copies(world: SimulatedSiteState, host: str) -> dict[str, Copy]:
     """By their marks."""
     made = world.hosts[host].others.items()
     return {name.removeprefix("copy "): it for name, it in made if isinstance(it, Copy)}
 
 
-def _is_on(world: World, host: str, copy: Copy) -> bool:
+def _is_on(world: SimulatedSiteState, host: str, copy: Copy) -> bool:
     return copy.started == world.boot_counter(host)
 
 
@@ -148,42 +148,42 @@ def _whether(held: bool) -> CommandResult:
     return OK if held else NO
 
 
-def _isolate(world: World, host: str, values: Values) -> CommandResult:
+def _isolate(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     world.hosts[host].in_memory.add(f"bridge {values['bridge']}")
     return OK
 
 
-def _isolated(world: World, host: str, values: Values) -> CommandResult:
+def _isolated(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     return _whether(f"bridge {values['bridge']}" in world.hosts[host].in_memory)
 
 
-def _remove(world: World, host: str, values: Values) -> CommandResult:
+def _remove(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     world.hosts[host].in_memory.discard(f"bridge {values['bridge']}")
     return OK
 
 
-def _removed(world: World, host: str, values: Values) -> CommandResult:
+def _removed(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     return _whether(not _isolated(world, host, values).ok)
 
 
-def _restore(world: World, host: str, values: Values) -> CommandResult:
+def _restore(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     copy = Copy(values["vmid"], values["bridge"], world.clock.now + RESTORE_S)
     world.hosts[host].others[f"copy {values['mark']}"] = copy
     return OK
 
 
-def _restoring(world: World, host: str, values: Values) -> CommandResult:
+def _restoring(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     copy = _copies(world, host).get(values["mark"])
     return _whether(copy is not None and world.clock.now < copy.whole_at)
 
 
-def _failure(world: World, host: str, values: Values) -> CommandResult:
+def _failure(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     copy = _copies(world, host).get(values["mark"])
     broken = copy is not None and COPIED[int(copy.vmid) - FIRST] in _lies(world).cut_off
     return CommandResult(0, f"{CUT_OFF}\n{NOT_RESTORED}\n", "") if broken else NO
 
 
-def _start(world: World, host: str, values: Values) -> CommandResult:
+def _start(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     copy = _copies(world, host).get(values["mark"])
     if copy is None or world.clock.now < copy.whole_at or _failure(world, host, values).ok:
         return CommandResult(1, "", f"the copy {values['vmid']} is locked")
@@ -192,26 +192,26 @@ def _start(world: World, host: str, values: Values) -> CommandResult:
     return _whether(_is_on(world, host, copy))
 
 
-def _runs(world: World, host: str, values: Values) -> CommandResult:
+def _runs(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     copy = _copies(world, host).get(values["mark"])
     return _whether(copy is not None and _is_on(world, host, copy))
 
 
-def _destroy(world: World, host: str, values: Values) -> CommandResult:
+def _destroy(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     world.hosts[host].others.pop(f"copy {values['mark']}", None)
     return OK
 
 
-def _destroyed(world: World, host: str, values: Values) -> CommandResult:
+def _destroyed(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     return _whether(values["mark"] not in _copies(world, host))
 
 
-def _free(world: World, host: str, values: Values) -> CommandResult:
+def _free(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     taken = {copy.vmid for copy in _copies(world, host).values()}
     return _whether(values["vmid"] not in taken)
 
 
-def _asked(world: World, host: str, values: Values) -> tuple[str, Copy] | None:
+def _asked(world: SimulatedSiteState, host: str, values: Values) -> tuple[str, Copy] | None:
     """The guest whose copy has this id, once the copy has booted."""
     for copy in _copies(world, host).values():
         if copy.vmid == values["vmid"] and _is_on(world, host, copy):
@@ -219,7 +219,7 @@ def _asked(world: World, host: str, values: Values) -> tuple[str, Copy] | None:
     return None
 
 
-def _interfaces(world: World, host: str, values: Values) -> CommandResult:
+def _interfaces(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     asked = _asked(world, host, values)
     if asked is None or world.clock.now < asked[1].whole_at + BOOTS_S:
         return CommandResult(255, "", "QEMU guest agent is not running")
@@ -237,7 +237,7 @@ def _interfaces(world: World, host: str, values: Values) -> CommandResult:
     return CommandResult(0, json.dumps([card]), "")
 
 
-def _sockets(world: World, host: str, values: Values) -> CommandResult:
+def _sockets(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     asked = _asked(world, host, values)
     ports = declared_ports(world.inventory, asked[0]).values() if asked else ()
     lines = [
@@ -249,7 +249,7 @@ def _sockets(world: World, host: str, values: Values) -> CommandResult:
     return CommandResult(0, json.dumps({"exitcode": 0, "exited": 1, "out-data": table}), "")
 
 
-def _network(world: World, host: str, values: Values) -> CommandResult:
+def _network(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     if not _isolated(world, host, values).ok:
         return CommandResult(2, "", f"ls: cannot access '/sys/class/net/{values['bridge']}/brif'")
     ports = [
@@ -263,7 +263,7 @@ def _network(world: World, host: str, values: Values) -> CommandResult:
     return CommandResult(0, "\n".join([*ports, *_lies(world).on_their_bridge, table]), "")
 
 
-def _digest(world: World, host: str, values: Values) -> CommandResult:
+def _digest(world: SimulatedSiteState, host: str, values: Values) -> CommandResult:
     asked = _asked(world, host, values)
     if asked is None or asked[0] in _lies(world).emptied:
         answer = {
@@ -276,7 +276,7 @@ def _digest(world: World, host: str, values: Values) -> CommandResult:
     return CommandResult(0, json.dumps(answer), "")
 
 
-COPYING: Mapping[tuple[str, str], Callable[[World, str, Values], CommandResult]] = {
+COPYING: Mapping[tuple[str, str], Callable[[SimulatedSiteState, str, Values], CommandResult]] = {
     ("isolate-network", "command"): _isolate,
     ("isolate-network", "possible"): _removed,
     ("remove-network", "command"): _remove,

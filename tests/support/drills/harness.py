@@ -9,15 +9,15 @@ from functools import cached_property
 from pathlib import Path
 
 from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
-from blackstart.drills.engine.forecasting import Forecaster
-from blackstart.drills.engine.recover import FaultRevertResult, OpenFaultReverter
+from blackstart.drills.engine.forecasting import RecoveryForecaster
+from blackstart.drills.engine.recover import FaultRevertResult, LeftoverFaultReverter
 from blackstart.drills.faults.base import Fault
-from blackstart.drills.safety.journal import ParsedJournal, read
-from blackstart.drills.safety.open_faults import OpenFault, open_faults
+from blackstart.drills.safety.journal import ParsedDrillJournal, read
+from blackstart.drills.safety.open_faults import UnrevertedFault, open_faults
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.table import kind_of
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.previous_times import past_drills
 from tests.support.drills.fault_families import promises
 from tests.support.sites.simulated import site_of
@@ -48,10 +48,10 @@ class Harness:
     """``root`` keeps its drills and leases, as the home of one machine does."""
 
     root: Path
-    world: World
+    world: SimulatedSiteState
     given: SiteDrivers | None = None
     watcher: Watcher = field(default_factory=Watcher)
-    forecaster: Forecaster | None = None
+    forecaster: RecoveryForecaster | None = None
 
     @cached_property
     def site(self) -> SiteDrivers:
@@ -108,17 +108,17 @@ class Harness:
     def verdict(self, name: str = "one") -> str:
         return str(self.journal(name).of("drill.end")[-1].data["verdict"])
 
-    def journal(self, name: str = "one") -> ParsedJournal:
+    def journal(self, name: str = "one") -> ParsedDrillJournal:
         return read(self.drills / name / "journal.jsonl")
 
     def steps(self, name: str = "one") -> list[str]:
         return [entry.step for entry in self.journal(name).entries]
 
-    def open(self) -> tuple[OpenFault, ...]:
+    def open(self) -> tuple[UnrevertedFault, ...]:
         return open_faults(self.drills, self.world.inventory.site, self.leases)
 
-    def recovering(self) -> OpenFaultReverter:
-        return OpenFaultReverter(self.site, self.drills, self.leases, self.watcher.note)
+    def recovering(self) -> LeftoverFaultReverter:
+        return LeftoverFaultReverter(self.site, self.drills, self.leases, self.watcher.note)
 
     def recover(self) -> tuple[FaultRevertResult, ...]:
         return self.recovering().run()

@@ -12,7 +12,7 @@ from blackstart.errors import DriverError
 from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.hosts.memory_output import kernel
 from tests.support.hosts.scripted_runner import Rule, Scripted
 from tests.support.sites.inventories import small_site
@@ -103,7 +103,7 @@ class Bench:
 def bench(*mib: int | DriverError | None, **changes: Rule) -> Bench:
     shell, images, memory = Scripted(rules(**changes)), Images(), Memory(iter(mib))
     site = replace(
-        site_of(World(inventory())),
+        site_of(SimulatedSiteState(inventory())),
         runner=shell,
         guests=memory,  # type: ignore[arg-type]
         images=images,

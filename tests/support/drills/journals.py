@@ -3,7 +3,7 @@
 from contextlib import closing
 from types import SimpleNamespace
 
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.open_faults import PLANNED
 
 CLOCK = SimpleNamespace(wall=lambda: 100.12345, monotonic=lambda: 1.12345)
@@ -15,7 +15,7 @@ def planned(fault="reboot", target="a1", **more):
 
 
 def write(directory, *steps):
-    with closing(Journal(directory, CLOCK)) as journal:
+    with closing(DrillJournal(directory, CLOCK)) as journal:
         for step, data in steps:
             journal.write(step, **data)
     return journal.path

@@ -25,9 +25,9 @@ from typing import Any
 from unittest.mock import patch
 
 from blackstart.drills.safety import journal as journals
-from blackstart.drills.safety.journal import Journal, JournalEntry
+from blackstart.drills.safety.journal import DrillJournal, DrillJournalEntry
 from blackstart.drivers.base import SiteDrivers
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.harness import Watcher
 from tests.support.sites.simulated import site_of
 
@@ -63,7 +63,7 @@ class Kill:
     """One death: where, and copies of the world and of the files that it left."""
 
     point: str
-    world: World
+    world: SimulatedSiteState
     root: Path
 
 
@@ -71,7 +71,7 @@ _parse = lru_cache(1000)(journals._parse_entry)
 """What a line says after another: each death reads the same ones again."""
 
 
-def twin(world: World) -> World:
+def twin(world: SimulatedSiteState) -> SimulatedSiteState:
     """The same world once more, without the harness that watches it.
 
     What could still lead back to the original, such as a closure, cannot be pickled and raises.
@@ -99,7 +99,7 @@ def fork() -> int:
         return os.fork()
 
 
-Act = Callable[[Path, World, SiteDrivers], None]
+Act = Callable[[Path, SimulatedSiteState, SiteDrivers], None]
 """What the harness does, in its directory."""
 Aftermath = Callable[[Kill], Swept | None]
 """Judges what became of the world. Raises ``AssertionError``; may sweep on."""
@@ -114,7 +114,7 @@ class Reaper:
     in ``torn``, which many sweeps may share.
     """
 
-    world: World
+    world: SimulatedSiteState
     root: Path
     aftermath: Aftermath
     twice: frozenset[str] = frozenset()
@@ -181,11 +181,11 @@ class Reaper:
 
     @contextmanager
     def _journal(self) -> Iterator[None]:
-        original = Journal.write
+        original = DrillJournal.write
 
         last = ""
 
-        def write(journal: Journal, step: str, **data: Any) -> JournalEntry:
+        def write(journal: DrillJournal, step: str, **data: Any) -> DrillJournalEntry:
             nonlocal last
             if step == last:  # the nineteenth guard's answer leaves what the first one left
                 judged = self._left_as() == self._judged
@@ -202,7 +202,7 @@ class Reaper:
                 self.kill_at(f"{AGAIN} {step}")
             return entry
 
-        with patch.object(Journal, "write", write):
+        with patch.object(DrillJournal, "write", write):
             yield
 
     @contextmanager
@@ -270,7 +270,7 @@ def _sizes(root: Path | str) -> list[int]:
     return [size for it in found for size in (_sizes(it) if it.is_dir() else [it.stat().st_size])]
 
 
-def fingerprint(world: World) -> str:
+def fingerprint(world: SimulatedSiteState) -> str:
     """The whole state of a world, without its time."""
     imports = (world.image_import.began_at, world.image_import.whole)
     return repr((world.hosts, world.nodes, world.guests, world.deadmen, imports, world.outage))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from blackstart.drills.faults.base import PLAN
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.model.faults.deadman import DeadManTimer
 from tests.support.drills.fault_families import fault_of
 from tests.support.drills.harness import Harness
@@ -19,7 +19,7 @@ def broken(harness: Harness, family: str, name: str, *, site: str = "lab") -> No
         plan = replace(plan, deadman=DeadManTimer(name, plan.undo_host or plan.target, 12))
         assert plan.deadman is not None
         harness.site.deadmen.arm(plan.deadman, plan.undo)
-    journal = Journal(harness.drills / name, harness.world.clock)
+    journal = DrillJournal(harness.drills / name, harness.world.clock)
     journal.write("drill.begin", site=site)
     journal.write("fault.planned", plan=PLAN.dump_python(plan, mode="json"))
     fault.inject(harness.site, plan)

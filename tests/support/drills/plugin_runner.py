@@ -14,11 +14,11 @@ from tests.support.sites.inventories import small_site
 CONFTEST = """
 import pytest
 from tests.support.sites.simulated import site_of
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 
 @pytest.fixture(scope="session")
 def site(inventory):
-    return site_of(World(inventory, SimulatedFailures({lies})))
+    return site_of(SimulatedSiteState(inventory, SimulatedFailures({lies})))
 
 @pytest.fixture(scope="session", autouse=True)
 def no_pictures():  # they have tests of their own, and take seconds

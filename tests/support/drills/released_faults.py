@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from contextlib import closing
 
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.open_faults import PLANNED
 
 
 def leave_open(harness, plan):
-    with closing(Journal(harness.drills / "killed", harness.site.clock)) as journal:
+    with closing(DrillJournal(harness.drills / "killed", harness.site.clock)) as journal:
         journal.write("drill.begin", site=harness.world.inventory.site)
         journal.write(PLANNED, plan=plan)

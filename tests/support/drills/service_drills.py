@@ -8,7 +8,7 @@ from blackstart import default_invariants
 from blackstart.drills.faults.base import PLAN, adapt_to_target
 from blackstart.loader.inventory import load
 from blackstart.model.faults.deadman import DeadManTimer
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.harness import Harness
 from tests.support.drills.released_faults import leave_open
 from tests.support.paths import ROOT
@@ -17,7 +17,7 @@ FILE = ROOT / "tests/simulation/plain-host.yaml"
 
 
 def drill(tmp_path, fault, lies=None, *, inventory=None, **terms):
-    harness = Harness(tmp_path, World(inventory or load(FILE), lies))
+    harness = Harness(tmp_path, SimulatedSiteState(inventory or load(FILE), lies))
     made = harness.drill()
     made.options = replace(made.options, **terms)
     return harness, made, made.fault(fault)

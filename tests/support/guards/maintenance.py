@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from blackstart.model.snapshots.precondition_facts import RunningTask
+from blackstart.model.snapshots.precondition_facts import RunningProxmoxTask
 
 
-def task(kind: str, subject: str = "101") -> RunningTask:
-    return RunningTask(kind=kind, node="a2", subject=subject, user="root@pam")
+def task(kind: str, subject: str = "101") -> RunningProxmoxTask:
+    return RunningProxmoxTask(kind=kind, node="a2", subject=subject, user="root@pam")

@@ -5,12 +5,12 @@ from __future__ import annotations
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
-from blackstart.model.snapshots.precondition_facts import LocalMachine, LocalMount, LocalRoute
+from blackstart.model.snapshots.precondition_facts import LocalMachineFacts, LocalMount, LocalRoute
 from blackstart.practice.simulation.snapshot import observed
 
 LAN = IPv4Network("10.0.0.0/24")
 ANYWHERE = IPv4Network("0.0.0.0/0")
-HERE = LocalMachine(
+HERE = LocalMachineFacts(
     boot_id="the harness",
     addresses=(IPv4Address("10.0.0.200"),),
     routes=(

@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from blackstart.drills.safety.guard import GuardContext
+from blackstart.drills.safety.guard import SafetyGuardContext
 from blackstart.model.faults.strength import KEY, FaultStrength
-from blackstart.model.hosts.open_writes import FileOpenForWriting, HostWrites, ShareMount
+from blackstart.model.hosts.open_writes import FileOpenForWriting, HostShareWrites, ShareMount
 from blackstart.model.snapshots.facts import Observed
 from tests.support.drills.guard_inputs import at, planned, request_for, under
 from tests.support.sites.inventories import small_site
@@ -26,8 +26,8 @@ def outage(
     drills: Path,
     fault: str = "nas-stop",
     strength: FaultStrength | None = None,
-    **writes: Observed[HostWrites],
-) -> GuardContext:
+    **writes: Observed[HostShareWrites],
+) -> SafetyGuardContext:
     """Return the request for an outage of a2's shares, of 10 s by default."""
     request = planned(
         at(request_for(drills), inventory=SITE),
@@ -43,11 +43,11 @@ def lasting(seconds: float, **values: Any) -> FaultStrength:
     return FaultStrength(values={"duration": seconds, **values}, defaults={"duration": 20.0})
 
 
-def writing(mount: ShareMount, content: Any = "guest disk", **changes: str) -> HostWrites:
+def writing(mount: ShareMount, content: Any = "guest disk", **changes: str) -> HostShareWrites:
     """Return a host on which one file is open for writing on ``mount``."""
     mount = mount.model_copy(update=changes)
     path = f"{mount.path}/disk.raw"
     file = FileOpenForWriting(
         path=path, mount=mount, holder="kvm (pid 7)", content=content, inode=12
     )
-    return HostWrites(mounts=(mount,), files=(file,))
+    return HostShareWrites(mounts=(mount,), files=(file,))

@@ -11,16 +11,16 @@ from typing import Any
 from blackstart.drills.faults.cold_start import cold_start
 from blackstart.drills.faults.guest_reboot import reboot_guest
 from blackstart.drills.safety import halt
-from blackstart.drills.safety.guard import GuardContext
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.guard import SafetyGuardContext
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport, MemberHealth
+from blackstart.model.snapshots.cluster import Cluster, ClusterMemberHealth, MachineClusterReport
 from blackstart.model.snapshots.precondition_facts import NewestFile, StorageHealth
 from blackstart.observe.monitors.model import Alert, MonitoringServer, MonitorSnapshot
-from blackstart.practice.simulation.drivers import SimulatedDeadManTimers, SimulatedPower
+from blackstart.practice.simulation.drivers import SimulatedDeadManTimers, SimulatedPowerDriver
 from blackstart.practice.simulation.snapshot import DAY_S, observed
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.guard_inputs import (
     at,
     cluster,
@@ -40,7 +40,7 @@ from tests.support.sites.inventories import small_site
 from tests.support.sites.power_outage_site import Bench
 from tests.support.states import cluster_views
 
-Asked = Callable[[Path], GuardContext]
+Asked = Callable[[Path], SafetyGuardContext]
 WITH_UPS = small_site(ups={"host": "a2", "name": "rack-ups"})
 PAIR = small_site(never_down={"names": {"any_of": ["dns/dns1"]}})
 
@@ -52,14 +52,14 @@ class Left(SimulatedDeadManTimers):
         return ("old-drill",)
 
 
-class Dead(SimulatedPower):
+class Dead(SimulatedPowerDriver):
     """No controller answers."""
 
     def state(self, host: str) -> Any:
         raise Unreachable("connection refused")
 
 
-def halted(drills: Path, text: str | None = None) -> GuardContext:
+def halted(drills: Path, text: str | None = None) -> SafetyGuardContext:
     """A site whose drills somebody has stopped; ``text``: what is left of who that was."""
     halt.halt(drills / "leases", "lab", "guests are coming")
     if text is not None:
@@ -68,14 +68,14 @@ def halted(drills: Path, text: str | None = None) -> GuardContext:
     return request_for(drills)
 
 
-def dark(drills: Path) -> GuardContext:
+def dark(drills: Path) -> SafetyGuardContext:
     """A cold start of a site, one controller of which has no timer, and nobody attends."""
     bench = Bench(drills, SimulatedFailures(back_on_by={"a2": "command"}))
     plan = cold_start("lab").plan(bench.site)
-    return GuardContext(bench.site, bench.terms, plan, bench.site.facts())
+    return SafetyGuardContext(bench.site, bench.terms, plan, bench.site.facts())
 
 
-def of_a_guest(drills: Path, lies: SimulatedFailures | None = None) -> GuardContext:
+def of_a_guest(drills: Path, lies: SimulatedFailures | None = None) -> SafetyGuardContext:
     """A reboot of one guest."""
     return request_for(drills, lies=lies, fault=reboot_guest("box"))
 
@@ -91,11 +91,13 @@ def among(**circumstances: Any) -> Asked:
 MOVES = managing("vm:101")
 
 
-def alone(drills: Path, *, passed: int = 2, damaged: int = 0, **begun: object) -> GuardContext:
+def alone(
+    drills: Path, *, passed: int = 2, damaged: int = 0, **begun: object
+) -> SafetyGuardContext:
     """A drill that nobody watches, after some that passed."""
     request = request_for(drills)
     for number in range(passed + damaged):
-        journal = Journal(drills / f"earlier-{number}", request.site.clock)
+        journal = DrillJournal(drills / f"earlier-{number}", request.site.clock)
         journal.write("drill.begin", **{"site": "lab", "scenario": "test", **begun})
         journal.write("drill.end", verdict="pass")
         journal.close()
@@ -104,7 +106,7 @@ def alone(drills: Path, *, passed: int = 2, damaged: int = 0, **begun: object) -
     return replace(request, terms=replace(request.terms, unattended=True))
 
 
-def with_blocker(drills: Path) -> GuardContext:
+def with_blocker(drills: Path) -> SafetyGuardContext:
     request = request_for(drills)
     terms = replace(request.terms, blockers=lambda _: ["nginx is off"], refuse_blockers=True)
     return replace(request, terms=terms)
@@ -113,7 +115,7 @@ def with_blocker(drills: Path) -> GuardContext:
 def clustered(reported: Cluster) -> Asked:
     """Return a request in which every machine reports this cluster."""
 
-    def ask(drills: Path) -> GuardContext:
+    def ask(drills: Path) -> SafetyGuardContext:
         request = request_for(drills)
         reader = SimpleNamespace(
             inventory=request.site.inventory,
@@ -148,7 +150,9 @@ REFUSED: Mapping[str, Asked] = {
     "alerts": monitored(alerts=[DISK]),
     "quorum": lambda drills: request_for(drills, lies=SimulatedFailures(votes=2)),
     "redundancy": clustered(
-        cluster_views.cluster("a1", "a2", cluster_views.member("far", MemberHealth.UNHEALTHY))
+        cluster_views.cluster(
+            "a1", "a2", cluster_views.member("far", ClusterMemberHealth.UNHEALTHY)
+        )
     ),
     "survivor-memory": told(high_availability=MOVES, memory=observed(memory(3, vm101=4))),
     "etc-pve-backup": among(backup=observed(NewestFile(path="./x.tar", age_s=9 * DAY_S))),
@@ -160,7 +164,9 @@ REFUSED: Mapping[str, Asked] = {
     "guest-locks": lambda drills: request_for(
         drills, lies=SimulatedFailures(config={"lock": "backup"})
     ),
-    "leftovers": lambda drills: at(request_for(drills), deadmen=Left(World(small_site()))),
+    "leftovers": lambda drills: at(
+        request_for(drills), deadmen=Left(SimulatedSiteState(small_site()))
+    ),
     "out-of-band": lambda drills: request_for(
         drills, lies=SimulatedFailures(controller_state="off")
     ),

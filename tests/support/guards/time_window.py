@@ -6,8 +6,8 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from blackstart.drills.safety.guard import GuardContext
-from blackstart.practice.simulation.world import World
+from blackstart.drills.safety.guard import SafetyGuardContext
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.guard_inputs import request_for
 from tests.support.sites.inventories import small_site
 
@@ -18,8 +18,8 @@ def wall(text: str) -> float:
     return datetime.fromisoformat(text).timestamp()
 
 
-def asked_at(tmp_path: Path, text: str, declared: dict[str, Any]) -> GuardContext:
-    def then(world: World) -> None:
+def asked_at(tmp_path: Path, text: str, declared: dict[str, Any]) -> SafetyGuardContext:
+    def then(world: SimulatedSiteState) -> None:
         world.clock.epoch = wall(text) - world.clock.now
 
     return request_for(tmp_path, inventory=small_site(window=declared), spoil=then)

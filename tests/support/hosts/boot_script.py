@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 
-from blackstart.drivers.sections import SectionOutput, run
+from blackstart.drivers.sections import ScriptSectionOutput, run
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
 from tests.support.hosts.local_runner import LocalRunner
@@ -37,7 +37,7 @@ def asked(
                 line = line.replace(f"/{path}/", f"{real}/")
             line = move_access_checks(line, "/nonexistent", keep=places.values())
             sections.append(replace(section, line=line))
-    answers = {item.name: SectionOutput(error="not asked") for item in SECTIONS}
+    answers = {item.name: ScriptSectionOutput(error="not asked") for item in SECTIONS}
     for name, answer in run(LocalRunner(tools), "here", sections, timeout_s=60).items():
         said = answer.lines
         for path, real in places.items():
@@ -52,7 +52,7 @@ def told(name: str, tools: Path, **places: Path) -> HostBootFacts:
     line = section.line
     for real, path in places.items():
         line = line.replace(f"/{real.replace('_', '/')}", str(path))
-    answers = {item.name: SectionOutput(error="not asked") for item in SECTIONS}
+    answers = {item.name: ScriptSectionOutput(error="not asked") for item in SECTIONS}
     said = run(LocalRunner(tools), "here", [replace(section, line=line)], timeout_s=60)
     lines = said[name].lines
     for real, path in places.items():

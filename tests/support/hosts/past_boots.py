@@ -8,7 +8,7 @@ from dataclasses import replace
 from blackstart.drivers.base import CommandRunner
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.predict.forecast.past_boots import PastBoots
 from blackstart.predict.forecast.read_boots import past_boots
 from tests.support.sites.inventories import small_site
@@ -40,7 +40,7 @@ def declared() -> Inventory:
 
 
 def read(runner: CommandRunner, *hosts: str) -> Mapping[str, Observed[PastBoots]]:
-    site = replace(site_of(World(small_site())), inventory=declared(), runner=runner)
+    site = replace(site_of(SimulatedSiteState(small_site())), inventory=declared(), runner=runner)
     return past_boots(site, hosts)
 
 

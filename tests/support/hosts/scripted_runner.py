@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.errors import DriverError
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 
@@ -49,4 +49,4 @@ class Scripted:
 def scripted(rules: dict[str, Rule]) -> tuple[SiteDrivers, Scripted]:
     """The small site with a scripted shell, and that shell."""
     runner = Scripted(rules)
-    return replace(site_of(World(small_site())), runner=runner), runner
+    return replace(site_of(SimulatedSiteState(small_site())), runner=runner), runner

@@ -10,17 +10,17 @@ from types import MappingProxyType, SimpleNamespace
 from typing import Any
 
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
-from blackstart.copies.rehearsal.faults import RestoreRehearsal
+from blackstart.copies.rehearsal.faults import RestoreRehearsalFault
 from blackstart.copies.rehearsal.invariants import restored_guests_healthy, restored_guests_isolated
 from blackstart.copies.rehearsal.model import Copy, RestoreBatch, RestorePoint
-from blackstart.drills.safety.deadman import DeadManTimers
+from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import SystemClock
 from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import ComposeFacts
 from blackstart.pace import paced
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.copies.archives import archived_guest
 from tests.support.machines.machine import Machine
 from tests.support.paths import ROOT
@@ -40,7 +40,7 @@ systemctl list-units --all --no-legend 'blackstart-copy-*'"""
 
 def site_on(host: Machine, inventory: Inventory) -> SiteDrivers:
     """One with this hypervisor alone."""
-    whole = site_of(World(small_site()))
+    whole = site_of(SimulatedSiteState(small_site()))
     return replace(whole, runner=host, clock=SystemClock(), inventory=inventory)
 
 
@@ -75,7 +75,7 @@ def turn(host: Machine, *guests: str) -> RestoreBatch:
 
 def judged(
     site: SiteDrivers,
-    rehearsal: RestoreRehearsal,
+    rehearsal: RestoreRehearsalFault,
     during: str = "true",
     *,
     last: str = "",
@@ -88,7 +88,7 @@ def judged(
     ``last``: the address with which all is known, where not all will be well. ``compose`` are the
     projects of the running guests, ``cut_off`` the verdict on the network of the copies.
     """
-    men = DeadManTimers(site.runner)
+    men = DeadManTimerDriver(site.runner)
     plan = rehearsal.plan(site)
     guard = DeadManTimer("rehearsal", "pve1", 600)
     men.arm(guard, plan.undo)

@@ -35,7 +35,7 @@ def rack(monkeypatch: pytest.MonkeyPatch) -> Rack:
     monkeypatch.setattr(enter, "nsenter_prefix", list)
     monkeypatch.setattr(readiness, "POLL_S", 0.01)
     monkeypatch.setattr(readiness, "REST_S", 0.3)
-    monkeypatch.setattr(readiness._StartProgress, "peak_cpu_demand", lambda _: made.wants)
+    monkeypatch.setattr(readiness._RackStartupTracker, "peak_cpu_demand", lambda _: made.wants)
     return made
 
 

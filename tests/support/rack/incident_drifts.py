@@ -7,7 +7,7 @@ from typing import Any
 from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.practice.replay.known_names import ValidIncidentNames
-from blackstart.practice.replay.loading import ReplayCase
+from blackstart.practice.replay.loading import IncidentReplayCase
 from blackstart.practice.replay.model import ConfigDrift
 from blackstart.practice.replay.records import ReplayDrillResult, ReplayRecord, ReplayVerifyResult
 from tests.support.paths import ROOT
@@ -45,8 +45,8 @@ def document(**changes: Any) -> dict[str, Any]:
     return {key: value for key, value in {**whole, **changes}.items() if value is not None}
 
 
-def case(**changes: Any) -> ReplayCase:
-    return ReplayCase("gone", "efi", ConfigDrift.model_validate(document(**changes)))
+def case(**changes: Any) -> IncidentReplayCase:
+    return IncidentReplayCase("gone", "efi", ConfigDrift.model_validate(document(**changes)))
 
 
 HARMLESS = {"red": None, "drill": None, "fix": None, "decision": "go"}

@@ -14,17 +14,17 @@ import re
 import signal
 from typing import Any
 
-from blackstart.drills.safety.journal import Journal, JournalEntry
+from blackstart.drills.safety.journal import DrillJournal, DrillJournalEntry
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.ssh.runner import SshRunner
 
 VARIABLE = "BLACKSTART_KILL_AT"
 AFTER = "BLACKSTART_KILL_AFTER"
-_write, _run = Journal.write, SshRunner.run
+_write, _run = DrillJournal.write, SshRunner.run
 _awaited = os.environ.get(AFTER, "").splitlines()
 
 
-def _write_and_die(journal: Journal, step: str, **data: Any) -> JournalEntry:
+def _write_and_die(journal: DrillJournal, step: str, **data: Any) -> DrillJournalEntry:
     entry = _write(journal, step, **data)
     if step == os.environ.get(VARIABLE):
         os.killpg(os.getpgrp(), signal.SIGKILL)
@@ -43,4 +43,4 @@ def _run_and_die(runner: SshRunner, host: str, command: str, **options: Any) -> 
 def pytest_configure() -> None:
     """From here on every journal kills, and every connection."""
     SshRunner.run = _run_and_die  # type: ignore[method-assign,assignment]
-    Journal.write = _write_and_die  # type: ignore[method-assign,assignment]
+    DrillJournal.write = _write_and_die  # type: ignore[method-assign,assignment]

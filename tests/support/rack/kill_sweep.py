@@ -15,13 +15,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from blackstart.copies.rehearsal.undo import DestroyCopy
-from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
+from blackstart.copies.rehearsal.undo import DestroyRestoredGuestStep
+from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
 from blackstart.drills.faults.reboot import LOOK
 from blackstart.drills.safety.journal import journals, read
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.loader.inventory import load
-from blackstart.model.faults.undo import RedeployComposeProject, StartGuest, StartUnit
+from blackstart.model.faults.undo import RedeployComposeProjectStep, StartGuestStep, StartUnitStep
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.rack import record
 from blackstart.practice.replay.records import digest
@@ -252,16 +252,16 @@ def allowed_s(plan: FaultPlan, inventory: Inventory) -> float:
     running = record.read()
     slowness = running.slowness if running is not None else 1.0
     allowed = 0.0 if plan.deadman is None else plan.deadman.lease_s + slowness * GRACE_S
-    starts = sum(isinstance(action, StartGuest) for action in plan.undo)
+    starts = sum(isinstance(action, StartGuestStep) for action in plan.undo)
     allowed += slowness * GUEST_START_S * starts
-    units = sum(isinstance(it, StartUnit | DestroyCopy) for it in plan.undo)
+    units = sum(isinstance(it, StartUnitStep | DestroyRestoredGuestStep) for it in plan.undo)
     allowed += slowness * UNIT_START_S * units
     for action in plan.undo:
-        if isinstance(action, RedeployComposeProject):
+        if isinstance(action, RedeployComposeProjectStep):
             allowed += inventory.guests[action.guest].budget
     if plan.fault in WITHOUT_UNDO:
         allowed += inventory.guests[plan.target].budget
-    if plan.reversibility is Reversibility.SELF_HEALING and plan.nodes_down:
+    if plan.reversibility is FaultReversibility.SELF_HEALING and plan.nodes_down:
         boots = (inventory.nodes[name].boot_budget for name in plan.nodes_down)
         allowed += (
             max(boots) + plan.planned_downtime_s + max(plan.extra_downtime_s.values(), default=0.0)

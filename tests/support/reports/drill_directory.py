@@ -1,6 +1,6 @@
 """Directories of drills that never ran, as the engine would leave them behind.
 
-The journal goes through the real ``Journal``; the clock is set by hand, so that the same
+The journal goes through the real ``DrillJournal``; the clock is set by hand, so that the same
 story gives the same bytes.
 """
 
@@ -11,13 +11,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from blackstart.drills.faults.base import Reversibility
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.faults.base import FaultReversibility
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.model.faults import strength
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.outages.samples import ProbeSample, ProbeSeries
 from blackstart.model.outages.service_outages import STEP, HostOutages, ServiceOutage
-from blackstart.model.outages.subjects import ProbeTargetNode, subject
+from blackstart.model.outages.subjects import ProbeTargetTreeNode, subject
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.snapshots.differences import FactDifference
 
@@ -113,7 +113,7 @@ class _Stopped(Exception):
 class _Writer:
     def __init__(self, directory: Path, story: Story, number: int) -> None:
         self.clock = ScriptedClock(wall_began=story.wall_began + 3600 * number)
-        self.journal = Journal(directory, self.clock)
+        self.journal = DrillJournal(directory, self.clock)
         self.story = story
 
     def at(self, seconds: float, step: str, **data: Any) -> None:
@@ -165,7 +165,7 @@ def _tell(writer: _Writer, story: Story, directory: Path) -> None:
     plan = {
         **named,
         "rescue": ["ssh 10.77.0.11 'systemctl --failed; journalctl -b -p err'"],
-        "reversibility": Reversibility.SELF_HEALING,
+        "reversibility": FaultReversibility.SELF_HEALING,
         "blast_radius": [],
         "prior": {"boot_id": "3f2a0c1e"},
     }
@@ -231,12 +231,12 @@ def _begin(story: Story) -> dict[str, Any]:
     }
 
 
-def _subjects(story: Story) -> list[ProbeTargetNode]:
+def _subjects(story: Story) -> list[ProbeTargetTreeNode]:
     def under(guest: str) -> str:
         return subject("guest", guest)
 
-    def one(name: str, carrier: str | None, budget_s: float) -> ProbeTargetNode:
-        return ProbeTargetNode(name=name, under=carrier, budget_s=budget_s)
+    def one(name: str, carrier: str | None, budget_s: float) -> ProbeTargetTreeNode:
+        return ProbeTargetTreeNode(name=name, under=carrier, budget_s=budget_s)
 
     nodes = [one(subject("node", name), None, 240.0) for name in ("pve1", "pve2", "nas1")]
     guests = [

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.loader.inventory import parse
 from blackstart.model.faults import strength
 from blackstart.model.faults.strength import FaultStrength
@@ -187,7 +187,7 @@ class StoredSite:
             *(("judgement", judgement.model_dump(mode="json")) for judgement in judgements),
             ("drill.end", {"verdict": worst(judgement.verdict for judgement in judgements)}),
         ]
-        journal = Journal(directory, clock)
+        journal = DrillJournal(directory, clock)
         for step, data in steps:
             if step == "fault.healed":
                 clock.sleep(60)

@@ -11,7 +11,7 @@ from typing import Any
 
 from aiohttp import web
 
-from blackstart.practice.rack.standins.pve.server import RequestForwarder, make_app
+from blackstart.practice.rack.standins.pve.server import PveRequestForwarder, make_app
 from tests.support.vendors.pve_site import BOOT_TIMEOUT_S, LOOPBACK, SiteNode
 
 
@@ -78,7 +78,7 @@ def served(site: SiteNode, port: int = 0) -> Served:
     layout = site.node.layout
     name = site.node.name
     return Served(
-        lambda chosen: make_app(site.node, RequestForwarder(layout.ca_certificate_file, chosen)),
+        lambda chosen: make_app(site.node, PveRequestForwarder(layout.ca_certificate_file, chosen)),
         LOOPBACK[name],
         (layout.certificate(name), layout.key(name)),
         port,

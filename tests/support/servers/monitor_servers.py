@@ -11,7 +11,7 @@ import time
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from blackstart.drivers.local import LocalRunner
+from blackstart.drivers.local import LocalCommandRunner
 from blackstart.loader.inventory import parse
 
 APP = "127.0.0.8"
@@ -83,7 +83,7 @@ class MonitorHost:
     def run(self, host, command, **options):
         self.commands.append(command)
         inside = f"{self._enter} {shlex.quote(command)}" if host == "mon" else "true"
-        return LocalRunner([host], None).run(host, inside, **options)
+        return LocalCommandRunner([host], None).run(host, inside, **options)
 
 
 @contextmanager

@@ -3,8 +3,8 @@
 from blackstart.model.network.site_network import GuestNics
 from blackstart.model.site.census import (
     ActiveUndeclaredGuest,
-    UndeclaredByHost,
-    UndeclaredOnHost,
+    UndeclaredHostWorkloads,
+    UndeclaredSiteWorkloads,
     with_census_additions,
 )
 from blackstart.model.site.inventory import Inventory
@@ -28,7 +28,7 @@ def with_pihole(inventory, *lines):
         id=guest_id, name="pihole", kind="qemu", mac=MAC, nics=GuestNics(macs=(MAC,))
     )
     hosts = {
-        "a1": UndeclaredOnHost(guests=(guest,), network=network),
-        "a2": UndeclaredOnHost(network=network),
+        "a1": UndeclaredHostWorkloads(guests=(guest,), network=network),
+        "a2": UndeclaredHostWorkloads(network=network),
     }
-    return with_census_additions(inventory, UndeclaredByHost(hosts=hosts))
+    return with_census_additions(inventory, UndeclaredSiteWorkloads(hosts=hosts))

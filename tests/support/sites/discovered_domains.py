@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.model.hosts.survey import Domains
 from blackstart.model.site.inventory import SshAccess
 from blackstart.observe.collect.host.survey import parse_survey
@@ -27,9 +27,10 @@ LEASED = f"""\
 def found(name: str, address: str, **more: str) -> DiscoveredHost:
     """A host that was read by ssh."""
     said = {
-        key: SectionOutput(tuple(text.split("\n"))) for key, text in plain(name, address).items()
+        key: ScriptSectionOutput(tuple(text.split("\n")))
+        for key, text in plain(name, address).items()
     }
-    said |= {key: SectionOutput(tuple(text.split("\n"))) for key, text in more.items()}
+    said |= {key: ScriptSectionOutput(tuple(text.split("\n"))) for key, text in more.items()}
     return DiscoveredHost(name, address, SshAccess(user="root"), parse_survey(name, said))
 
 

@@ -13,15 +13,15 @@ from blackstart.connect import wiring
 from blackstart.drills.safety.guard import GUARDS
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.proxmox import pvesh
-from blackstart.drivers.proxmox.api import ProxmoxApi
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.proxmox.api import ProxmoxApiClient
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Rejected, Unreachable
 from blackstart.loader.inventory import parse
 from blackstart.model.hypervisors.proxmox_guests import PROXMOX
 from blackstart.model.outages.operation import parse_act
 from blackstart.model.results.finding import FINDINGS, decide
-from blackstart.model.site.census import UndeclaredByHost, with_census_additions
+from blackstart.model.site.census import UndeclaredSiteWorkloads, with_census_additions
 from tests.support.checks.check_runner import CHECKS
 from tests.support.common import inline_pytest
 from tests.support.sites import site_loader
@@ -57,8 +57,10 @@ class Lab:
         monkeypatch.setattr(pvesh, "COLLECT_S", 0.0)
         monkeypatch.setattr(pvesh, "RECENT_S", 0.05)
         monkeypatch.setattr(SshRunner, "run", lambda _, *given, **more: self.run(*given, **more))
-        monkeypatch.setattr(ProxmoxApi, "get", lambda _, path, /, **it: self.api.get(path, **it))
-        monkeypatch.setattr(ProxmoxApi, "check_reachable", lambda *_: None)
+        monkeypatch.setattr(
+            ProxmoxApiClient, "get", lambda _, path, /, **it: self.api.get(path, **it)
+        )
+        monkeypatch.setattr(ProxmoxApiClient, "check_reachable", lambda *_: None)
 
     def append(self, host, text):
         with (self.path / f"{host}.look").open("a") as file:
@@ -68,7 +70,7 @@ class Lab:
         self.hosts = {}
         for name, node in self.document["nodes"].items():
             self.hosts[name] = site_loader.host(name, node["address"], self.path / f"{name}.look")
-            self.hosts[name]["kinds"] = SectionOutput(("proxmox",) if node.get("api") else ())
+            self.hosts[name]["kinds"] = ScriptSectionOutput(("proxmox",) if node.get("api") else ())
 
     def run(self, host, command, *, timeout_s, stdin=None):
         if command.startswith("perl "):
@@ -115,7 +117,9 @@ def verify(pytester, document, node):
     options = ("--inventory", "lab.yaml", "--findings", "found.json", "--census-file=census.json")
     quiet = ("-q", "--tb=no", "--assert=plain", "--together", "-p", "blackstart.plugin.census")
     inline_pytest.run(pytester, *files, *options, *quiet)
-    census = UndeclaredByHost.model_validate_json((pytester.path / "census.json").read_bytes())
+    census = UndeclaredSiteWorkloads.model_validate_json(
+        (pytester.path / "census.json").read_bytes()
+    )
     inventory = with_census_additions(inventory_of(document), census)
     found = FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
     return decide(found, parse_act(f"reboot:{node}", inventory), inventory, TODAY)

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from blackstart.model.hosts.boot import FstabLine
-from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig
 from blackstart.model.outages.boot_graph import BootGraph
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import (
@@ -147,8 +147,8 @@ def fstab(
 
 
 STORES = (
-    StorageDefinition(name="local", kind="dir", path="/var/lib/vz"),
-    StorageDefinition(name="nas-vms", kind="dir", path="/mnt/nas/vms", shared=True),
+    ProxmoxStorageConfig(name="local", kind="dir", path="/var/lib/vz"),
+    ProxmoxStorageConfig(name="nas-vms", kind="dir", path="/mnt/nas/vms", shared=True),
 )
 
 

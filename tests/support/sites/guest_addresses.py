@@ -7,22 +7,22 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.network.address_book import AddressBook
+from blackstart.model.network.address_book import IpAddressTable
 from blackstart.model.network.address_findings import AddressCheckResults, evaluate_address_book
 from blackstart.model.network.address_rows import address_book
 from blackstart.model.network.dhcp_facts import (
-    AddressRange,
+    DhcpAddressRange,
     DhcpFacts,
+    DhcpFailoverState,
     DhcpHostEntry,
     DhcpLease,
-    FailoverState,
 )
 from blackstart.model.network.maas_facts import (
     DnsRecord,
-    DynamicRange,
+    MaasDynamicRange,
     MaasFacts,
-    Reservation,
-    Subnet,
+    MaasIpReservation,
+    MaasSubnet,
 )
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
@@ -48,9 +48,9 @@ def lease(mac: str = BOX, at: str = BOX_AT, **changes: Any) -> DhcpLease:
     return DhcpLease(**{"address": at, "mac": mac, "state": "active", "ends": 100.0, **changes})
 
 
-def reservation(mac: str | None = BOX, ip: str = BOX_AT) -> Reservation:
+def reservation(mac: str | None = BOX, ip: str = BOX_AT) -> MaasIpReservation:
     """A reserved IP."""
-    return Reservation(
+    return MaasIpReservation(
         ip=ip, kind="reservedip", mac=mac, hostname=None, subnet=1, source="GET reservedips/"
     )
 
@@ -71,17 +71,17 @@ def dhcp(**changes: Any) -> DhcpFacts:
         configured_host_entries=seen((entry(),), CONF),
         lease_file_host_entries=seen((), LOG),
         leases=seen((lease(STRANGER, "192.0.2.100"),), LOG),
-        ranges=seen((AddressRange(first="192.0.2.100", last="192.0.2.150"),), CONF),
+        ranges=seen((DhcpAddressRange(first="192.0.2.100", last="192.0.2.150"),), CONF),
         failover_partners=seen(("two",), CONF),
         lease_s=seen(600, CONF),
-        failover=seen({"two": FailoverState(mine="normal", partner="normal")}, LOG),
+        failover=seen({"two": DhcpFailoverState(mine="normal", partner="normal")}, LOG),
     )
     return server.model_copy(update=changes)
 
 
 def maas(**changes: Any) -> MaasFacts:
     """A MAAS that has reserved box, and serves DHCP from two racks."""
-    subnet = Subnet(
+    subnet = MaasSubnet(
         id=1,
         name="lan",
         cidr=NETWORK,
@@ -95,7 +95,7 @@ def maas(**changes: Any) -> MaasFacts:
         "reservations": seen((reservation(),), "maas reservations"),
         "subnets": seen((subnet,), "maas subnets"),
         "dynamic_ranges": seen(
-            (DynamicRange(subnet=1, first="192.0.2.100", last="192.0.2.150"),), "maas ipranges"
+            (MaasDynamicRange(subnet=1, first="192.0.2.100", last="192.0.2.150"),), "maas ipranges"
         ),
         "dns_records": seen((record("box.lab.test", BOX_AT),), "maas dnsresources"),
     }
@@ -136,7 +136,7 @@ def with_guest(name: str, **changes: Any) -> SiteFacts:
     return whole.model_copy(update={"guests": {**whole.guests, name: guest}})
 
 
-def book(site_facts: SiteFacts | None = None, **changes: Any) -> AddressBook:
+def book(site_facts: SiteFacts | None = None, **changes: Any) -> IpAddressTable:
     """The address book of the site."""
     return address_book(inventory(**changes), site_facts or agreeing())
 

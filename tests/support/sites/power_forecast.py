@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed
 from blackstart.predict.power.forecast import PowerForecast, calculate_power_forecast
 from blackstart.predict.power.setup import build_power_setup
 
 
-def unreachable(cause: Cause) -> HostBootFacts:
+def unreachable(cause: FindingRootCause) -> HostBootFacts:
     fact = Observed(source=f"ssh {cause.name}", error="no login", because=cause)
     return HostBootFacts(**{name: dict(fact) for name in HostBootFacts.model_fields})
 

@@ -8,7 +8,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from blackstart.drills.engine import Drill
-from blackstart.drills.faults.cold_start import ColdStart
+from blackstart.drills.faults.cold_start import ColdStartFault
 from blackstart.drills.invariants import (
     addresses_stable,
     guests_boot,
@@ -21,9 +21,9 @@ from blackstart.drills.safety.open_faults import open_faults
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import PowerControl
 from blackstart.model.site.inventory import Consent, Inventory
-from blackstart.practice.simulation.drivers import SimulatedPower
+from blackstart.practice.simulation.drivers import SimulatedPowerDriver
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 
@@ -56,8 +56,8 @@ class Bench:
     lies: SimulatedFailures = field(default_factory=SimulatedFailures)
     inventory: Inventory = field(default_factory=whole)
     attended: bool = False
-    power: Callable[[World], PowerControl] = SimulatedPower
-    make: Callable[[Inventory, SimulatedFailures], World] = World
+    power: Callable[[SimulatedSiteState], PowerControl] = SimulatedPowerDriver
+    make: Callable[[Inventory, SimulatedFailures], SimulatedSiteState] = SimulatedSiteState
     notes: list[str] = field(default_factory=list)
 
     def __post_init__(self) -> None:
@@ -84,7 +84,7 @@ class Bench:
             "test", 600.0, "lab", drills / "one", drills, leases, attended=self.attended
         )
 
-    def run(self, fault: ColdStart) -> None:
+    def run(self, fault: ColdStartFault) -> None:
         drill = Drill(self.site, self.terms, self)
         with drill.fault(fault):
             drill.recovers(guests_boot(), names_resolve(), addresses_stable(), services_answer())

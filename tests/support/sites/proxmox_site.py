@@ -9,18 +9,18 @@ from blackstart.model.hypervisors.proxmox_facts import (
     ClusterVotes,
     GuestNextStartConfig,
     HypervisorFacts,
+    LvmThinPool,
     NodeCertificate,
     NodeMemory,
-    NodeService,
     ProxmoxFacts,
     ProxmoxGuest,
+    ProxmoxNodeService,
+    ProxmoxResourceMapping,
+    ProxmoxStorageConfig,
+    ProxmoxStorageState,
+    ProxmoxVolume,
     QuorumDevice,
     ReplicationJob,
-    ResourceMapping,
-    StorageDefinition,
-    StorageState,
-    ThinPool,
-    Volume,
     ZfsPool,
 )
 from blackstart.model.site.inventory import Inventory
@@ -28,7 +28,7 @@ from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.precondition_facts import HaManagedGuest, HaManagerState
 from blackstart.model.snapshots.readiness import (
     BmcFacts,
-    HostFiles,
+    HostPathFacts,
     HypervisorAndBmcFacts,
     PveConfigBackup,
 )
@@ -61,14 +61,14 @@ CONFIG = {
 FAR = {"memory": "2048", "onboot": "1", "scsi0": "fast:vm-102-disk-0,size=8G"}
 LOCAL = ("images", "rootdir", "iso", "snippets")
 STORES = (
-    StorageDefinition(
+    ProxmoxStorageConfig(
         name="local", kind="dir", content=LOCAL, path="/srv/vz", mountpoint="/srv", nodes=()
     ),
-    StorageDefinition(name="fast", kind="zfspool", content=("images", "rootdir"), nodes=("a2",)),
-    StorageDefinition(
+    ProxmoxStorageConfig(name="fast", kind="zfspool", content=("images", "rootdir"), nodes=("a2",)),
+    ProxmoxStorageConfig(
         name="nas", kind="nfs", content=("iso",), shared=True, servers=("192.0.2.20",)
     ),
-    StorageDefinition(
+    ProxmoxStorageConfig(
         name="pbs",
         kind="pbs",
         content=("backup",),
@@ -76,12 +76,12 @@ STORES = (
         servers=("192.0.2.30",),
         key=True,
     ),
-    StorageDefinition(name="old", kind="lvmthin", content=("images",), disabled=True),
+    ProxmoxStorageConfig(name="old", kind="lvmthin", content=("images",), disabled=True),
 )
 
 
-def state(name: str, kind: str = "dir", **changes: Any) -> StorageState:
-    made = StorageState(
+def state(name: str, kind: str = "dir", **changes: Any) -> ProxmoxStorageState:
+    made = ProxmoxStorageState(
         name=name,
         kind=kind,
         content=("images",),
@@ -94,8 +94,10 @@ def state(name: str, kind: str = "dir", **changes: Any) -> StorageState:
     return made.model_copy(update=changes)
 
 
-def volume(volid: str, content: str = "images", vmid: int | None = 101, **more: Any) -> Volume:
-    return Volume(volid=volid, content=content, vmid=vmid, **more)
+def volume(
+    volid: str, content: str = "images", vmid: int | None = 101, **more: Any
+) -> ProxmoxVolume:
+    return ProxmoxVolume(volid=volid, content=content, vmid=vmid, **more)
 
 
 IN_LOCAL = (
@@ -111,7 +113,7 @@ BACKUPS = tuple(
     for vmid in (101, 102, 103)
 )
 SERVICES = tuple(
-    NodeService(name=name, enabled="enabled", active="active")
+    ProxmoxNodeService(name=name, enabled="enabled", active="active")
     for name in (
         *("corosync", "pve-cluster", "pvedaemon", "pveproxy", "pvestatd", "pvescheduler"),
         *("pve-ha-lrm", "pve-ha-crm"),
@@ -133,13 +135,15 @@ def hypervisor(node: str, **changes: Any) -> HypervisorFacts:
         clock_ahead_s=seen(0.0, f"api {node} time"),
         services=seen(SERVICES, f"api {node} services"),
         zfs_pools=seen((ZfsPool(name="rpool", health="ONLINE"),), f"api {node} zfs"),
-        thin_pools=seen((ThinPool(name="pve/data", used=0.5, metadata_used=0.1),), "api lvmthin"),
+        thin_pools=seen(
+            (LvmThinPool(name="pve/data", used=0.5, metadata_used=0.1),), "api lvmthin"
+        ),
         replication=seen(
             (ReplicationJob(id="102-0", last_sync=NOW - 900, failures=0, error=""),),
             "api replication",
         ),
         mapped_devices=seen(
-            {"pci": (ResourceMapping(id="gpu", problems=()),)}, f"api {node} mappings"
+            {"pci": (ProxmoxResourceMapping(id="gpu", problems=()),)}, f"api {node} mappings"
         ),
         etc_hosts_names=seen(("localhost",), f"api {node} hosts"),
         qemu_machine_versions=seen(("pc-q35-9.2", "pc-q35-9.2+pve1"), f"api {node} machines"),
@@ -241,7 +245,7 @@ def readiness(proxmox: ProxmoxFacts | None = None, **changes: Any) -> Hypervisor
         accepts_login=seen(True, "redfish: power is on"),
         power_restore_policy=seen("AlwaysOn", "redfish"),
     )
-    files = HostFiles(exists={"/dev/disk/by-id/ata-X": True}, arc_least=GIB)
+    files = HostPathFacts(exists={"/dev/disk/by-id/ata-X": True}, arc_least=GIB)
     made = HypervisorAndBmcFacts(
         proxmox=proxmox or cluster(),
         bmcs={"a1": controller, "a2": controller},

@@ -8,11 +8,11 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.practice.simulation.drivers import simulated_site
 from blackstart.practice.simulation.snapshot import SimulatedGuardFacts
 from blackstart.practice.simulation.ups import SimulatedUps
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.guest_copies import ShellWithCopies
 
 
-def site_of(world: World, *, blind: frozenset[str] = frozenset()) -> SiteDrivers:
+def site_of(world: SimulatedSiteState, *, blind: frozenset[str] = frozenset()) -> SiteDrivers:
     """As ``simulated_site``, and taken for a real one; rehearsals are known, too, and its UPS
     takes orders as the rack's does."""
     ups = SimulatedUps(world) if world.inventory.supplies else None
@@ -21,7 +21,7 @@ def site_of(world: World, *, blind: frozenset[str] = frozenset()) -> SiteDrivers
     return site
 
 
-def twins_of(world: World) -> SiteDrivers:
+def twins_of(world: SimulatedSiteState) -> SiteDrivers:
     """Return a simulated site that the engine takes for twins."""
     return replace(site_of(world), twin=True)
 

@@ -7,11 +7,11 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.null_drivers import NoClusterView, NoGuestControl
+from blackstart.drivers.null_drivers import NullClusterReader, NullGuestControl
 from blackstart.drivers.time import SystemClock
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import CertificateFacts, GuestFacts, Observed, unknown_record
-from blackstart.observe.collect.site import SiteCollector
+from blackstart.observe.collect.site import SiteFactsCollector
 from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.paths import ROOT
 
@@ -87,7 +87,7 @@ class Offers:
         return Observed(source=f"dhcp {interface}", value=("10.0.0.53",))
 
 
-class Guests(NoGuestControl):
+class Guests(NullGuestControl):
     """An API that shows the guest running."""
 
     def observe(self) -> Mapping[str, GuestFacts]:
@@ -95,7 +95,7 @@ class Guests(NoGuestControl):
         return {"box": facts.model_copy(update={"status": Observed(source="api", value="running")})}
 
 
-def collector(**changes: Any) -> SiteCollector:
+def collector(**changes: Any) -> SiteFactsCollector:
     """A collector of the lab, with parts changed by a test."""
     hosts = dict.fromkeys(("pve1", "pve2", "nas1", "box"), healthy)
     parts: dict[str, Any] = {
@@ -103,10 +103,10 @@ def collector(**changes: Any) -> SiteCollector:
         "clock": SystemClock(),
         "runner": ScriptedRunner(hosts),
         "guests": Guests({}),
-        "cluster": NoClusterView(),
+        "cluster": NullClusterReader(),
         "names": Names(),
         "certificates": Certificates(),
         "authorities": {"api": Path("/ca.crt")},
         "offers": Offers(),
     }
-    return SiteCollector(**(parts | changes))
+    return SiteFactsCollector(**(parts | changes))

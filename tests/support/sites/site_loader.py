@@ -25,12 +25,12 @@ import yaml
 
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.maas.driver import MaasDriver
-from blackstart.drivers.null_drivers import NoClusterView, NoGuestControl
-from blackstart.drivers.proxmox.cluster import ProxmoxCluster
-from blackstart.drivers.proxmox.guests import ProxmoxGuests
-from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
+from blackstart.drivers.null_drivers import NullClusterReader, NullGuestControl
+from blackstart.drivers.proxmox.cluster import ProxmoxClusterReader
+from blackstart.drivers.proxmox.guests import ProxmoxGuestDriver
+from blackstart.drivers.proxmox.snapshot import ProxmoxFactsReader
 from blackstart.drivers.reachability import UnreachableEndpoints
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Rejected
 from blackstart.loader.inventory import load
@@ -43,7 +43,7 @@ from blackstart.observe.collect.host.boot import SECTIONS, HostBootFactsCollecto
 from blackstart.observe.collect.host.mounts import read_mounted
 from blackstart.observe.collect.precondition_facts import GuardFactsCollector
 from blackstart.observe.collect.readiness import HypervisorAndBmcCollector
-from blackstart.observe.collect.site import SiteCollector
+from blackstart.observe.collect.site import SiteFactsCollector
 from tests.support.checks.look_files import shown, tell
 from tests.support.checks.look_tables import TABLES
 from tests.support.paths import ROOT
@@ -71,14 +71,16 @@ def site_answer(path: str, site: str = "ceph") -> Any:
     return yaml.safe_load((HERE / site / "proxmox.yaml").read_text())[path]
 
 
-def host(name: str, address: str, path: Path) -> dict[str, SectionOutput]:
+def host(name: str, address: str, path: Path) -> dict[str, ScriptSectionOutput]:
     """All that a host answers, to any script of the product."""
     files: dict[str, str] = {}
     tables: dict[str, list[str]] = {table: [] for table in TABLES}
-    said = {section.name: SectionOutput() for section in SECTIONS}
+    said = {section.name: ScriptSectionOutput() for section in SECTIONS}
     _take(path, {"@name": name, "@address": address}, files, tables, said)
     for table, rows in tables.items():
-        said |= {key: SectionOutput(tuple(lines)) for key, lines in TABLES[table](rows).items()}
+        said |= {
+            key: ScriptSectionOutput(tuple(lines)) for key, lines in TABLES[table](rows).items()
+        }
     mounts = [
         item
         for item in read_mounted(said["mounted"].lines)
@@ -93,17 +95,19 @@ def host(name: str, address: str, path: Path) -> dict[str, SectionOutput]:
         "arc": "0",
     }
     return {
-        **{section: SectionOutput((line,)) for section, line in state.items()},
-        **dict.fromkeys(("programs", "packages", "snaps", "zfs", "btrfs"), SectionOutput()),
+        **{section: ScriptSectionOutput((line,)) for section, line in state.items()},
+        **dict.fromkeys(("programs", "packages", "snaps", "zfs", "btrfs"), ScriptSectionOutput()),
         **{
-            section.name: SectionOutput((ABSENT,))
+            section.name: ScriptSectionOutput((ABSENT,))
             for section in cluster_sections(within_host=False)
         },
-        "quorum": SectionOutput(error="corosync-quorumtool: not found"),
-        "mounts": SectionOutput(tuple(f"yes {it.fstype} {it.source} {it.target}" for it in mounts)),
-        "addresses": SectionOutput(("lo UNKNOWN 127.0.0.1/8",)),
+        "quorum": ScriptSectionOutput(error="corosync-quorumtool: not found"),
+        "mounts": ScriptSectionOutput(
+            tuple(f"yes {it.fstype} {it.source} {it.target}" for it in mounts)
+        ),
+        "addresses": ScriptSectionOutput(("lo UNKNOWN 127.0.0.1/8",)),
         **said,
-        "content": SectionOutput(tuple(f". {it.target}" for it in mounts)),
+        "content": ScriptSectionOutput(tuple(f". {it.target}" for it in mounts)),
         **shown(files),
     }
 
@@ -113,7 +117,7 @@ def _take(
     own: Mapping[str, str],
     files: dict[str, str],
     tables: dict[str, list[str]],
-    said: dict[str, SectionOutput],
+    said: dict[str, ScriptSectionOutput],
 ) -> None:
     text = "\n" + path.read_text("utf-8")
     for word, value in own.items():
@@ -130,7 +134,7 @@ def _take(
             kept = [row for row in tables[name] if how == "+" or (how and how[1:] not in row)]
             tables[name] = kept + list(filter(None, text.split("\n")))
         elif name not in said and name not in ("file", "no"):
-            said[name] = SectionOutput()  # of another script than that of boots
+            said[name] = ScriptSectionOutput()  # of another script than that of boots
     others = {title: text for title, text in given.items() if title.split(" ")[0] not in tables}
     tell(others, files, said)
 
@@ -141,7 +145,7 @@ class Runner:
     One without a file has ``ssh: none``.
     """
 
-    def __init__(self, hosts: Mapping[str, Mapping[str, SectionOutput]]) -> None:
+    def __init__(self, hosts: Mapping[str, Mapping[str, ScriptSectionOutput]]) -> None:
         self.hosts = hosts
 
     def run(
@@ -152,15 +156,15 @@ class Runner:
         found = re.search(r"^mark='?(@@\w+)", stdin or "")
         if found is None:
             status = (
-                self.hosts[host].get("upsc", SectionOutput())
+                self.hosts[host].get("upsc", ScriptSectionOutput())
                 if " upsc " in command
-                else SectionOutput()
+                else ScriptSectionOutput()
             )
             return CommandResult(0, "".join(status.lines), "")
         out = errors = ""
         for name in re.findall(r"\nbegin (\w+)\n", stdin or ""):
             answer = self.hosts[host].get(
-                name, SectionOutput(error="the site has no answer for it")
+                name, ScriptSectionOutput(error="the site has no answer for it")
             )
             begin, end = f"{found[1]} begin {name}\n", f"\n{found[1]} end {name} "
             status = 0 if answer.error is None else 1
@@ -236,14 +240,17 @@ def connect(path: Path) -> Iterator[Any]:
         for file in path.glob("*.look")
     }
     runner = Runner(hosts)
-    guests: Any = NoGuestControl(inventory.guests)
+    guests: Any = NullGuestControl(inventory.guests)
     cluster = look = maas = None
     if inventory.proxmox is not None:
         nodes = tuple(name for name, node in inventory.nodes.items() if node.api)
         files = (path / "proxmox.yaml", COMMON / "cluster.yaml", COMMON / "proxmox.yaml")
         api: Any = Api(*files[: 2 if len(nodes) > 1 else 1], files[2], nodes=nodes)
-        guests, cluster = ProxmoxGuests(api, inventory.guests, clock), ProxmoxCluster(api)
-        look = ProxmoxSnapshotReader(api, clock)
+        guests, cluster = (
+            ProxmoxGuestDriver(api, inventory.guests, clock),
+            ProxmoxClusterReader(api),
+        )
+        look = ProxmoxFactsReader(api, clock)
     if inventory.maas is not None:
         told: Any = Api(path / "maas.yaml")
         maas = MaasDriver(told)
@@ -253,13 +260,13 @@ def connect(path: Path) -> Iterator[Any]:
         state_readers={},
         clock=clock,
         runner=runner,
-        cluster=cluster or NoClusterView(),
+        cluster=cluster or NullClusterReader(),
         circumstances=GuardFactsCollector(runner),
         twin=False,
         simulated=False,
         cluster_views=ClusterReportReader(inventory, runner),
         inventory=inventory,
-        facts=SiteCollector(
+        facts=SiteFactsCollector(
             inventory=inventory,
             clock=clock,
             runner=runner,

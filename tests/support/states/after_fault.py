@@ -1,7 +1,7 @@
 """States of a service that kept running through a fault."""
 
 from blackstart.observe.hoststate.fault_window import FaultWindow
-from blackstart.observe.hoststate.model import MountedFilesystemState, ServiceDirectory
+from blackstart.observe.hoststate.model import MountedFilesystemState, ServiceDirectoryState
 from blackstart.observe.hoststate.onsets import with_onsets
 from tests.support.states.behaviour_states import APP, judge
 
@@ -13,7 +13,7 @@ SHARE = {"/mnt/a": MountedFilesystemState(source="nas.lan:/a", type="nfs", serve
 
 
 def uses(path, mounts):
-    directory = ServiceDirectory(owner=APP, role="option", path=path, kind="directory")
+    directory = ServiceDirectoryState(owner=APP, role="option", path=path, kind="directory")
     return {"mounts": mounts, "directories": {"d": directory}}
 
 

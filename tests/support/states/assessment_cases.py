@@ -3,7 +3,7 @@
 from datetime import date
 
 from blackstart.model.site.inventory import Tolerance
-from blackstart.observe.hoststate.model import Listener, ListeningPorts
+from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units
 
@@ -15,7 +15,7 @@ def entry(path, until=TODAY):
 
 
 PORTS = ListeningPorts(
-    listeners={f"{it}/tcp": Listener(program="a", unit="a.service") for it in (80, 81)}
+    listeners={f"{it}/tcp": ListeningPort(program="a", unit="a.service") for it in (80, 81)}
 )
 WELL = state(**units({"a.service": unit()}), ports=PORTS, sysctls={"vm/a": "1"})
 BROKEN = state(

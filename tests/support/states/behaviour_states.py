@@ -2,7 +2,7 @@
 
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
-from blackstart.observe.hoststate.comparison import ComparisonOptions
+from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.subject import HostScriptOutput
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, unit, units
@@ -35,7 +35,7 @@ def judge(was, now, *, rebooted=True, later=100, owner=APP, parts=(), **rules):
     now = now if rebooted else {"age": was.get("age", 100)} | now
     before = host({owner: service(**was)}, **dict(parts))
     after = host({owner: service(**now)}, "second" if rebooted else "first", later, **dict(parts))
-    return assess("nas", before, after, ComparisonOptions(**rules))
+    return assess("nas", before, after, StateComparisonOptions(**rules))
 
 
 def outcome(result):

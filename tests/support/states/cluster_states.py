@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.cluster_states import survey_clusters, with_present_clusters
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
+    AddressInterfaceInfo,
     OsVersion,
     SystemdState,
     SystemdUnit,
@@ -26,7 +26,7 @@ def host(view, *, boot="first", units=(), failed=(), is_booting=False):
             units=running,
             installed=("dhcp.service", "guests.service"),
         ),
-        addresses={f"{FLOATING}/24": AddressInterface(name="eth0")} if holds else {},
+        addresses={f"{FLOATING}/24": AddressInterfaceInfo(name="eth0")} if holds else {},
         cluster_view=view,
     )
 

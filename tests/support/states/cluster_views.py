@@ -11,9 +11,9 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterMember,
+    ClusterMemberHealth,
     FailoverResource,
     MachineClusterReport,
-    MemberHealth,
 )
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.merge import merge
@@ -39,10 +39,11 @@ vrrp_instance dns {{
 }}"""
 
 
-def member(host, health=MemberHealth.HEALTHY, **fields):
-    problem = {MemberHealth.UNHEALTHY: "is down", MemberHealth.RECOVERING: "is 7 s behind"}.get(
-        health, ""
-    )
+def member(host, health=ClusterMemberHealth.HEALTHY, **fields):
+    problem = {
+        ClusterMemberHealth.UNHEALTHY: "is down",
+        ClusterMemberHealth.RECOVERING: "is 7 s behind",
+    }.get(health, "")
     return ClusterMember(host=host, health=health, problem=problem, **fields)
 
 

@@ -1,7 +1,7 @@
 """Read the state of a file system with kernel errors."""
 
-from blackstart.drivers.sections import SectionOutput
-from blackstart.observe.hoststate.model import ServiceDirectory
+from blackstart.drivers.sections import ScriptSectionOutput
+from blackstart.observe.hoststate.model import ServiceDirectoryState
 from blackstart.observe.hoststate.storage.health import SECTION
 from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS
@@ -21,9 +21,14 @@ def errors(count=1, at=1531, policy="remount-ro", function="ext4_lookup", mount_
 def read(*lines, kind="ext4", flags="rw", options="rw", path="/srv/ledger", boot_id="first"):
     table = f"90 1 7:0 / {path} {flags} shared:1 - {kind} /dev/loop0 {options}"
     output = HostScriptOutput(
-        {"mounts": SectionOutput((table,)), SECTION.name: SectionOutput((*COMMON, *lines))}
+        {
+            "mounts": ScriptSectionOutput((table,)),
+            SECTION.name: ScriptSectionOutput((*COMMON, *lines)),
+        }
     )
-    directory = ServiceDirectory(owner="ledger.service", role="option", path=path, kind="directory")
+    directory = ServiceDirectoryState(
+        owner="ledger.service", role="option", path=path, kind="directory"
+    )
     return state(
         **boot(boot_id),
         **units({"srv-ledger.mount": unit(sub="mounted", file="generated")}),

@@ -2,23 +2,23 @@
 
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
+    AddressInterfaceInfo,
     DatabaseContents,
     DatabaseServer,
     HostState,
-    Listener,
+    ListeningPort,
     ListeningPorts,
-    RequestAndReply,
     ServerCertificate,
-    ServiceDirectory,
-    ServiceReply,
-    ServiceRequest,
+    ServiceDirectoryState,
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
     SystemdState,
     SystemdUnit,
 )
 from blackstart.observe.hoststate.subjects.firewall_rules import parse_firewall
 
-LISTENER = Listener(program="nginx", unit="nginx.service", addresses=("0.0.0.0",))
+LISTENER = ListeningPort(program="nginx", unit="nginx.service", addresses=("0.0.0.0",))
 
 
 def state(**parts):
@@ -26,10 +26,14 @@ def state(**parts):
 
 
 def answer(protocol="http", **fields):
-    question = ServiceRequest(
+    question = ServiceProbeRequest(
         id="q", protocol=protocol, endpoint="80/tcp", owner="nginx.service", port=80, path="/"
     )
-    return {"answers": {"q": RequestAndReply(question=question, answer=ServiceReply(**fields))}}
+    return {
+        "answers": {
+            "q": ServiceProbeExchange(question=question, answer=ServiceProbeReply(**fields))
+        }
+    }
 
 
 def page(status=200, **fields):
@@ -59,7 +63,7 @@ def volume(**fields):
     }
     return {
         "directories": {
-            "d": ServiceDirectory(
+            "d": ServiceDirectoryState(
                 owner="container player", role="volume /films", path="/films", **usual | fields
             )
         }
@@ -67,7 +71,7 @@ def volume(**fields):
 
 
 def address(text):
-    return {"addresses": {text: AddressInterface(name="eth0", dynamic=True)}}
+    return {"addresses": {text: AddressInterfaceInfo(name="eth0", dynamic=True)}}
 
 
 def rules(*lines, table="filter"):

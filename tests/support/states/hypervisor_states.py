@@ -1,6 +1,6 @@
 """Builders of hypervisor states. The counters are those of BusyBox guests under libvirt."""
 
-from blackstart.observe.hoststate.compare import ComparisonOptions, compare
+from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
 from blackstart.observe.hoststate.guests.model import GuestActivity, GuestState, HypervisorState
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot
@@ -41,7 +41,7 @@ def rebooted(*guests, **fields):
 
 def outcome(before, after, **rules):
     """Return the only problem of a comparison as ``KIND: TEXT | FIX``, or ``ok``."""
-    changes = compare(before, after, ComparisonOptions(**rules))
+    changes = compare(before, after, StateComparisonOptions(**rules))
     lines = [
         f"{'final ' if problem.final else ''}{kind}: {problem.text} | {problem.fix}"
         for kind in ("lost", "pending", "unread", "warnings")

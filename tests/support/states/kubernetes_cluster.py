@@ -6,13 +6,13 @@ from dataclasses import dataclass, field
 from unittest.mock import patch
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import ComparisonOptions
+from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.kubernetes.probe import api, main, node
 from blackstart.observe.hoststate.kubernetes.reader import describe_node
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
+    AddressInterfaceInfo,
     OsVersion,
-    ServiceReply,
+    ServiceProbeReply,
     SystemdState,
 )
 from blackstart.observe.hoststate.read import _questions_to_repeat
@@ -129,10 +129,12 @@ class Cluster:
         """Return what the probe prints on a node."""
         distribution = api.DISTRIBUTIONS[0]
         is_server = on != "agent" if is_server is None else is_server
-        processes = node.NodeProcesses({*self.objects.get("pods", ())} - self.stale, [])
+        processes = node.KubernetesNodeProcesses({*self.objects.get("pods", ())} - self.stale, [])
         with (
             patch.multiple(
-                api.ApiServerConnection, __init__=lambda *_: None, text=staticmethod(self.respond)
+                api.KubernetesApiConnection,
+                __init__=lambda *_: None,
+                text=staticmethod(self.respond),
             ),
             patch.multiple(api.Kubeconfig, __init__=lambda *_: None, node_name=on),
             patch.multiple(
@@ -143,8 +145,8 @@ class Cluster:
             ),
             patch.object(main.os, "geteuid", int),
         ):
-            reader = main._ClusterReader(
-                api.ApiServerConnection(), distribution, is_server=is_server
+            reader = main._KubernetesClusterReader(
+                api.KubernetesApiConnection(), distribution, is_server=is_server
             )
             return json.loads(json.dumps(reader.read(with_risks=risks)))
 
@@ -154,7 +156,7 @@ class Cluster:
         host = state(
             system=OsVersion(kernel="6.1", boot_id=str(self.boot)),
             units=SystemdState(state="running", age_s=200 if self.boot else 9000, units={}),
-            addresses={address: AddressInterface(name="eth0")},
+            addresses={address: AddressInterfaceInfo(name="eth0")},
             routes={"default": "eth0"},
         )
         report = self.report(on, risks=baseline is None, **options)
@@ -163,7 +165,9 @@ class Cluster:
         answers = asked.answers.value | reading.unsent
         for part, answer in (failing or {}).items():
             for key in (key for key in answers if part in key):
-                answers[key] = answers[key].model_copy(update={"answer": ServiceReply(**answer)})
+                answers[key] = answers[key].model_copy(
+                    update={"answer": ServiceProbeReply(**answer)}
+                )
         parts = {**reading.parts, "answers": state(answers=answers).answers, "gaps": asked.gaps}
         return host.model_copy(update=parts)
 
@@ -175,4 +179,4 @@ class Cluster:
 
     def judge(self, before, *, allows_stops=True, **options):
         after = self.read(before, **options)
-        return assess("home", before, after, ComparisonOptions(allows_stops=allows_stops))
+        return assess("home", before, after, StateComparisonOptions(allows_stops=allows_stops))

@@ -3,8 +3,8 @@
 import json
 
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
-    Listener,
+    AddressInterfaceInfo,
+    ListeningPort,
     ListeningPorts,
     MountedFilesystemState,
     SystemdState,
@@ -30,9 +30,9 @@ def server(boot_id="first", failed=(), app=None, redis_type="notify", address="1
         for name, kind in types.items()
     } | {name: SystemdUnit(active="failed", sub="failed", file="enabled") for name in failed}
     listeners = {
-        "6379/tcp": Listener(unit=REDIS, addresses=("127.0.0.1",)),
-        "53/udp": Listener(unit=DNS, addresses=("::",)),
-        "8000/tcp": Listener(unit=APP, addresses=("198.51.100.1",)),
+        "6379/tcp": ListeningPort(unit=REDIS, addresses=("127.0.0.1",)),
+        "53/udp": ListeningPort(unit=DNS, addresses=("::",)),
+        "8000/tcp": ListeningPort(unit=APP, addresses=("198.51.100.1",)),
     }
     return host(
         {name: report for name, report in services.items() if name not in failed},
@@ -42,8 +42,8 @@ def server(boot_id="first", failed=(), app=None, redis_type="notify", address="1
             listeners={k: it for k, it in listeners.items() if it.unit not in failed}
         ),
         addresses={
-            f"{address}/24": AddressInterface(name="eth0"),
-            "198.51.100.1/24": AddressInterface(name="wg0"),
+            f"{address}/24": AddressInterfaceInfo(name="eth0"),
+            "198.51.100.1/24": AddressInterfaceInfo(name="wg0"),
         },
         mounts={
             point: MountedFilesystemState(source="/dev/sda", type="ext4")

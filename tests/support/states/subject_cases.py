@@ -4,9 +4,14 @@ from dataclasses import dataclass
 
 import pytest
 
-from blackstart.drivers.sections import SectionOutput
-from blackstart.observe.hoststate.compare import ComparisonOptions, compare
-from blackstart.observe.hoststate.model import EngineContainer, OsVersion, SystemdState, SystemdUnit
+from blackstart.drivers.sections import ScriptSectionOutput
+from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.model import (
+    OsVersion,
+    RunningContainer,
+    SystemdState,
+    SystemdUnit,
+)
 from blackstart.observe.hoststate.subject import HostScriptOutput
 from tests.support.common.matchers import Ending
 from tests.support.states.host_states import state
@@ -32,7 +37,7 @@ class Case:
         before, after = self.before, self.after
         if self.rebooted:
             before, after = boot("first") | before, boot("second") | after
-        changes = compare(state(**before), state(**after), ComparisonOptions(**self.rules))
+        changes = compare(state(**before), state(**after), StateComparisonOptions(**self.rules))
         found = [
             (kind, {"text": it} if isinstance(it, str) else dict(it))
             for kind in KINDS
@@ -68,13 +73,13 @@ def engines(**by_key):
     usual = {"engine": "docker", "image": "web"}
     return {
         "engines": {
-            key: EngineContainer(**usual | {"name": key} | it) for key, it in by_key.items()
+            key: RunningContainer(**usual | {"name": key} | it) for key, it in by_key.items()
         }
     }
 
 
 def parse(subject, *lines):
-    return subject.parse(HostScriptOutput({subject.name: SectionOutput(lines)}))
+    return subject.parse(HostScriptOutput({subject.name: ScriptSectionOutput(lines)}))
 
 
 def counted(**parts):

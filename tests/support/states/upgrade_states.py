@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 from blackstart.drivers.base import CommandResult
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.read import HostStateReader
 
 PARTS = ("system", "packages", "modules", "units", "ports", "containers", "files")
 NOW = 1_800_000_000
@@ -74,7 +74,7 @@ def output(**parts):
 def read_with(shell) -> HostState:
     """Read a host on which the script's output is ``shell(script)``."""
     runner = SimpleNamespace(run=lambda *_, stdin, **__: CommandResult(0, shell(stdin), ""))
-    return StateReader(runner, "box", parts=PARTS).read()
+    return HostStateReader(runner, "box", parts=PARTS).read()
 
 
 def read_state(text: str) -> HostState:

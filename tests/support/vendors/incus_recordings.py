@@ -16,10 +16,10 @@ from pathlib import Path
 from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.drivers.incus.driver import IncusDriver
-from blackstart.drivers.incus.guests import IncusGuests
+from blackstart.drivers.incus.guests import IncusGuestDriver
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.rescue import collect_rescue_notes
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests import programs
 from tests.support.machines.incusd import incus_host, sh
 from tests.support.machines.machine import Machine
@@ -76,8 +76,13 @@ def declared() -> Inventory:
 
 def site(runner: CommandRunner) -> SiteDrivers:
     """What faults see of such a host."""
-    guests = IncusGuests(runner, declared())
-    return replace(site_of(World(small_site())), inventory=declared(), runner=runner, guests=guests)
+    guests = IncusGuestDriver(runner, declared())
+    return replace(
+        site_of(SimulatedSiteState(small_site())),
+        inventory=declared(),
+        runner=runner,
+        guests=guests,
+    )
 
 
 def eventually(holds: Callable[[], object]) -> None:
@@ -134,7 +139,7 @@ def main() -> None:
         IncusDriver().read(host, declared(), NODE)
         IncusDriver().discover_guests(host, NODE)
         running_guests(site(host), NODE)
-        IncusGuests(host, declared()).uptime_and_memory("old")
+        IncusGuestDriver(host, declared()).uptime_and_memory("old")
         collect_rescue_notes(host, NODE, ["web", "media_db"])
         answers = [file.read_text() for file in (host.disk / "var").glob("said.*/all")]
     once = {text.partition("\n")[0]: _shortened(text) for text in answers}

@@ -13,9 +13,9 @@ from pathlib import Path
 from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.drivers.libvirt.domains import collect_domains, survey_domains
-from blackstart.drivers.libvirt.guests import LibvirtGuests
+from blackstart.drivers.libvirt.guests import LibvirtGuestDriver
 from blackstart.model.site.inventory import Inventory
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.machines.libvirt_guests import mac, set_scene, uuid
 from tests.support.machines.libvirtd import libvirt_host
 from tests.support.paths import ROOT
@@ -76,7 +76,7 @@ def declared() -> Inventory:
 
 def site(runner: CommandRunner) -> SiteDrivers:
     """What faults see of such a host."""
-    return replace(site_of(World(small_site())), inventory=declared(), runner=runner)
+    return replace(site_of(SimulatedSiteState(small_site())), inventory=declared(), runner=runner)
 
 
 def main() -> None:
@@ -91,7 +91,7 @@ def main() -> None:
         collect_domains(host, "kvm1")
         survey_domains(host, "kvm1")
         running_guests(site(host), "kvm1")
-        guests = LibvirtGuests(host, declared())
+        guests = LibvirtGuestDriver(host, declared())
         guests.observe()
         for name in declared().guests:
             guests.uptime_and_memory(name)

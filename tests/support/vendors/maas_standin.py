@@ -14,20 +14,26 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.practice.rack.standins.maas.client import MaasClient, Refusal
-from blackstart.practice.rack.standins.maas.dhcpd import DhcpServer, render_dhcpd_conf
+from blackstart.practice.rack.standins.maas.dhcpd import DhcpdController, render_dhcpd_conf
 from blackstart.practice.rack.standins.maas.images import ImageImportRunner
 from blackstart.practice.rack.standins.maas.imagesync import ImageImportSettings
 from blackstart.practice.rack.standins.maas.layout import MaasPaths
 from blackstart.practice.rack.standins.maas.oauth import OAuthVerifier
 from blackstart.practice.rack.standins.maas.routing import MaasHandlerContext
-from blackstart.practice.rack.standins.maas.server import MaasApiDispatcher, MaasHttpsServer
-from blackstart.practice.rack.standins.maas.store import MaasDatabase, State
-from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND, UnitState
+from blackstart.practice.rack.standins.maas.server import FakeMaasHttpsServer, MaasApiDispatcher
+from blackstart.practice.rack.standins.maas.store import FakeMaasDatabase, State
+from blackstart.practice.rack.standins.maas.units import (
+    DHCPD,
+    NAMED,
+    RACKD,
+    REGIOND,
+    SystemdUnitStatus,
+)
 from tests.support.servers.tls_server import Authority
 
 LOOPBACK = "127.0.0.1"
-RUNNING = UnitState("active", "running", "Fri 2026-11-20 14:03:00 UTC")
-STOPPED = UnitState("inactive", "dead", "Fri 2026-11-20 14:03:00 UTC")
+RUNNING = SystemdUnitStatus("active", "running", "Fri 2026-11-20 14:03:00 UTC")
+STOPPED = SystemdUnitStatus("inactive", "dead", "Fri 2026-11-20 14:03:00 UTC")
 IMPORTER = (sys.executable, "-m", "blackstart.practice.rack.standins.maas", "import")
 QUICK = ImageImportSettings(resources=24, mib_each=1, memory_share=0.0, sync_s=0.2, hold_s=0.0)
 END_S = 30.0
@@ -37,14 +43,14 @@ END_S = 30.0
 class FakeUnits:
     """The guest's services: how each is, and what was restarted. ``refusal`` is why not."""
 
-    states_of: dict[str, UnitState] = field(
+    states_of: dict[str, SystemdUnitStatus] = field(
         default_factory=lambda: dict.fromkeys((REGIOND, RACKD, DHCPD, NAMED), RUNNING)
     )
     restarted: list[str] = field(default_factory=list)
     refusal: str = ""
     dynamic_hosts: dict[str, str] = field(default_factory=dict)
 
-    def states(self, *units: str) -> Mapping[str, UnitState]:
+    def states(self, *units: str) -> Mapping[str, SystemdUnitStatus]:
         return {unit: self.states_of[unit] for unit in units if unit in self.states_of}
 
     def is_running(self, unit: str) -> bool:
@@ -81,7 +87,7 @@ class StandIn:
 
     def on_disk(self) -> State:
         """The state as the next process would read it."""
-        return MaasDatabase(self.layout.state).snapshot()
+        return FakeMaasDatabase(self.layout.state).snapshot()
 
     def clock(self) -> float:
         return time.time() + self.shift_s
@@ -114,16 +120,16 @@ def standing_in(
     authority = Authority.make(directory)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(authority.issue(directory, LOOPBACK))
-    units, store = FakeUnits(), MaasDatabase(layout.state)
+    units, store = FakeUnits(), FakeMaasDatabase(layout.state)
     maas = MaasHandlerContext(
         store,
         units,
-        DhcpServer(layout.dhcpd_conf, units, units.add_host),
+        DhcpdController(layout.dhcpd_conf, units, units.add_host),
         ImageImportRunner(store, layout, importer),
     )
     found = StandIn(maas, units, layout, authority.ca, 0)
     gatekeeper = OAuthVerifier(found.clock)
-    server = MaasHttpsServer((LOOPBACK, 0), MaasApiDispatcher(maas, gatekeeper), context)
+    server = FakeMaasHttpsServer((LOOPBACK, 0), MaasApiDispatcher(maas, gatekeeper), context)
     found.port = server.server_address[1]
     thread = threading.Thread(target=server.serve_forever, args=(0.05,))
     thread.start()

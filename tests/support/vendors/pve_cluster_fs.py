@@ -15,16 +15,16 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.practice.rack.standins.pve.broadcast import StatusBroadcast
-from blackstart.practice.rack.standins.pve.layout import NodePaths
+from blackstart.practice.rack.standins.pve.broadcast import ClusterStatusBroadcaster
+from blackstart.practice.rack.standins.pve.layout import PveNodePaths
 from blackstart.practice.rack.standins.pve.replication.corosync import (
-    ClusterNode,
     CorosyncConfig,
+    CorosyncNode,
     QuorumState,
 )
 from blackstart.practice.rack.standins.pve.replication.daemon import prepare
 from blackstart.practice.rack.standins.pve.replication.mount import BindMount
-from blackstart.practice.rack.standins.pve.replication.peers import PeerCredentials
+from blackstart.practice.rack.standins.pve.replication.peers import ClusterPeerCredentials
 from blackstart.practice.rack.standins.pve.replication.service import (
     ClusterFsDependencies,
     ClusterFsService,
@@ -129,14 +129,14 @@ def main(directory: Path, name: str, port: int, look_s: float) -> None:
             await asyncio.sleep(0.1)
 
     nodes = tuple(
-        ClusterNode(node, number, LOOPBACK[node]) for number, node in enumerate(NODES, start=1)
+        CorosyncNode(node, number, LOOPBACK[node]) for number, node in enumerate(NODES, start=1)
     )
     keys = directory / "keys"
     configuration = CorosyncConfig("lab", 2, nodes)
     mount = RecordedMount(directory / "mount")
     setting = ClusterFsDependencies(
         configuration=configuration,
-        credentials=PeerCredentials(
+        credentials=ClusterPeerCredentials(
             name, keys / "own.crt", keys / "own.key", keys / "ca.crt", keys / "authkey"
         ),
         mount=mount,
@@ -146,11 +146,11 @@ def main(directory: Path, name: str, port: int, look_s: float) -> None:
         patience_s=2.0,
     )
     nowhere = directory / "nowhere"
-    layout = NodePaths(
+    layout = PveNodePaths(
         name, directory / "state/config", nowhere, directory / "status", nowhere, nowhere, nowhere
     )
     replica = prepare(name, configuration, directory / "state", mount)
-    asyncio.run(ClusterFsService(setting, replica, StatusBroadcast(layout)).run())
+    asyncio.run(ClusterFsService(setting, replica, ClusterStatusBroadcaster(layout)).run())
 
 
 if __name__ == "__main__":

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
-from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, parse_token
+from blackstart.drivers.proxmox.snapshot import ProxmoxFactsReader
 from blackstart.drivers.time import SystemClock
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.practice.rack.standins.pve.shipping import FULL_TOKEN
@@ -47,7 +47,7 @@ nfs: media
 """
 
 
-class Asking(ProxmoxApi):
+class Asking(ProxmoxApiClient):
     """Our client, which remembers what it asked."""
 
     def __init__(self, *words: Any, **named: Any) -> None:
@@ -100,8 +100,8 @@ def client(node: SiteNode, api: Api, pve_secrets: Path) -> Iterator[Any]:
         each.close()
 
 
-def look(api: ProxmoxApi) -> ProxmoxFacts:
-    return ProxmoxSnapshotReader(api, SystemClock())()
+def look(api: ProxmoxApiClient) -> ProxmoxFacts:
+    return ProxmoxFactsReader(api, SystemClock())()
 
 
 def full(client: Any, secrets: Path) -> Asking:

@@ -18,9 +18,9 @@ from blackstart.practice.rack.standins.pve.configkeys import GuestKind
 from blackstart.practice.rack.standins.pve.daemon import publish_node_statistics
 from blackstart.practice.rack.standins.pve.errors import Died
 from blackstart.practice.rack.standins.pve.guests import DIRECTORY
-from blackstart.practice.rack.standins.pve.hoststats import CpuUsage
-from blackstart.practice.rack.standins.pve.layout import NodePaths
-from blackstart.practice.rack.standins.pve.node import EmulatedNode, make_node
+from blackstart.practice.rack.standins.pve.hoststats import CpuUsageSampler
+from blackstart.practice.rack.standins.pve.layout import PveNodePaths
+from blackstart.practice.rack.standins.pve.node import FakeProxmoxNode, make_node
 from blackstart.practice.rack.standins.pve.runtime import GuestCommandResult, GuestStatus
 from blackstart.practice.rack.standins.pve.shipping import cluster_files
 from blackstart.practice.rack.topology import PVE, RackTopology
@@ -126,7 +126,7 @@ class MemoryRuntime:
 class SiteNode:
     """One node of a site: its files, its guests, and the API's address."""
 
-    node: EmulatedNode
+    node: FakeProxmoxNode
     runtime: MemoryRuntime
     base_url: str = ""
 
@@ -170,12 +170,12 @@ class SiteNode:
 
     def measure(self) -> None:
         """What the node does every ten seconds: figures for ``/cluster/resources``."""
-        publish_node_statistics(self.node, CpuUsage())
+        publish_node_statistics(self.node, CpuUsageSampler())
 
 
 def make_site_node(directory: Path, name: str, secrets: Path) -> SiteNode:
     """Lay a node out below ``directory``; it serves nothing yet."""
-    layout = NodePaths(
+    layout = PveNodePaths(
         node=name,
         etc_pve=directory / "pve",
         task_logs=directory / "tasks",

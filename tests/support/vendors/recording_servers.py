@@ -11,7 +11,7 @@ from pathlib import Path
 
 from aiohttp import web
 
-from blackstart.practice.rack.standins.pve.server import RequestForwarder, make_app
+from blackstart.practice.rack.standins.pve.server import PveRequestForwarder, make_app
 from blackstart.practice.rack.standins.pve.shipping import (
     BLIND_TOKEN,
     FULL_TOKEN,
@@ -54,7 +54,7 @@ def recorded(site: SiteNode) -> Iterator[tuple[Served, Asked]]:
     layout, name = site.node.layout, site.node.name
 
     def make(port: int) -> web.Application:
-        app = make_app(site.node, RequestForwarder(layout.ca_certificate_file, port))
+        app = make_app(site.node, PveRequestForwarder(layout.ca_certificate_file, port))
         app.middlewares.append(record)
         return app
 

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from blackstart.drivers.redfish import RedfishEndpoint, RedfishPower
+from blackstart.drivers.redfish import RedfishEndpoint, RedfishPowerDriver
 from blackstart.practice.rack.redfish import USER
 
 PASSWORD = "correct-horse"
 
 
-def driver(url: str, secrets: Path, password: str = PASSWORD) -> RedfishPower:
+def driver(url: str, secrets: Path, password: str = PASSWORD) -> RedfishPowerDriver:
     """Our driver, for a host of the machine's name."""
-    return RedfishPower({"one": RedfishEndpoint(url, "one", USER, password, secrets / "ca.crt")})
+    return RedfishPowerDriver(
+        {"one": RedfishEndpoint(url, "one", USER, password, secrets / "ca.crt")}
+    )

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_fact
-from blackstart.observe.hoststate.model import Listener, ListeningPorts
+from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from blackstart.verify.verification import reboots
 from blackstart.verify.verification.previous_boot import CurrentBoot, PreviousBoot
 from blackstart.verify.verification.reboots import HostObserver
@@ -21,7 +21,7 @@ INVENTORY = Inventory.model_validate(
     SITE | {"nodes": {"nas": {"address": "127.0.0.8", "role": "host", "boot_budget": "300s"}}}
 )
 A, B = "a.service", "b.service"
-PORT = ListeningPorts(listeners={"80/tcp": Listener(program="a", unit=A)})
+PORT = ListeningPorts(listeners={"80/tcp": ListeningPort(program="a", unit=A)})
 
 
 def host_state(a="active", b="active", ports=PORT, system=(), **more):

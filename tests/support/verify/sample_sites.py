@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
 from tests.support.verify.sample_findings import finding
 
 LONG = "a-guest-with-a-name-of-sixty-three-letters-as-host-names-may-be"
-AWAY = Cause("pve2", "pve2 does not answer (ssh: connection refused)", "switch pve2 on")
+AWAY = FindingRootCause("pve2", "pve2 does not answer (ssh: connection refused)", "switch pve2 on")
 GUESTS = tuple(f"vm{number}" for number in range(30))
 
 
@@ -34,7 +34,7 @@ def forty_different() -> list[Finding]:
         {},
         {"severity": "warning"},
         {"verdict": Verdict.UNPROVEN},
-        {"verdict": Verdict.UNPROVEN, "because": Cause("x", "x " * 300, "y " * 300)},
+        {"verdict": Verdict.UNPROVEN, "because": FindingRootCause("x", "x " * 300, "y " * 300)},
         {"verdict": Verdict.UNPROVEN, "severity": "warning"},
     ]
     return [wrong(number, **(kinds[number % 5])) for number in range(40)]  # type: ignore[arg-type]

@@ -19,14 +19,14 @@ from blackstart.cli.main import blackstart
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unreachable
 from blackstart.loader.inventory import load
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.results.verify_result import VerifyResult
-from blackstart.model.site.census import UndeclaredByHost
+from blackstart.model.site.census import UndeclaredSiteWorkloads
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import HostState, OsVersion, SystemdState, SystemdUnit
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.observe.probes.plan import probes_for
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.predict.forecast.expectation import ExplainedForecast
@@ -216,7 +216,7 @@ class Home:
             cluster_views=None,
             monitors=None,
             guest_readers={},
-            state_readers={name: StateReader(None, name) for name in ("nas", *self.neighbours)},
+            state_readers={name: HostStateReader(None, name) for name in ("nas", *self.neighbours)},
             greetings={name: partial(self.read_boot, None, name) for name in inventory.nodes},
             probes=lambda: ProbeRunner(probes_for(inventory, Path, None), clock, 1.0),
         )
@@ -227,7 +227,7 @@ class Home:
         wrong = sorted(self.running & self.disabled)
         found = [finding("other"), finding(ENABLED), *self.more]
         if not self.reachable:
-            away = Cause("nas", "nas does not respond")
+            away = FindingRootCause("nas", "nas does not respond")
             found = [finding(it.check, Verdict.UNPROVEN, "timed out", because=away) for it in found]
         elif wrong:
             problem = f"will not start at boot: {', '.join(wrong)}"
@@ -238,7 +238,7 @@ class Home:
             {},
             {},
             expected,
-            UndeclaredByHost(),
+            UndeclaredSiteWorkloads(),
             self.changed,
             seen,
             {},
@@ -277,7 +277,9 @@ def scripted_home(path, kind=Home):
         ),
         "verify.verification.reboots.time": VirtualTime(),
         "observe.hoststate.diagnosis.read_logs": lambda *_: {},
-        "observe.hoststate.read.StateReader._read": lambda reader, *_: home.read_state(reader.host),
+        "observe.hoststate.read.HostStateReader._read": lambda reader, *_: home.read_state(
+            reader.host
+        ),
         "cli.verify.boot_twins": home.boot_twins,
         "cli.verify.read_named": home.read_named,
         "cli.verify_reboot.boot_budget_s": lambda *_: 0.0,

@@ -57,7 +57,7 @@ RED = [
     ),
     (
         "dynamic_range",
-        "agreeing(dhcp={'far': dhcp(ranges=seen((AddressRange(first=BOX_AT, last=BOX_AT),)))})",
+        "agreeing(dhcp={'far': dhcp(ranges=seen((DhcpAddressRange(first=BOX_AT, last=BOX_AT),)))})",
         "*box is declared at 192.0.2.61*inside the dynamic range 192.0.2.61-192.0.2.61*shrink*",
     ),
     (

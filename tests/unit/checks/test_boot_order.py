@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.builder import BootGraphInputs
 from tests.support.common import inline_pytest
@@ -84,7 +84,7 @@ def test_boot_order_check_fails_when_a_node_needs_its_own_dns_guest(
 def test_boot_order_check_fails_when_a_guest_starts_before_its_dependency(
     pytester: pytest.Pytester,
 ) -> None:
-    store = StorageDefinition(name="nfs", kind="nfs", servers=("nas1.lab.test",))
+    store = ProxmoxStorageConfig(name="nfs", kind="nfs", servers=("nas1.lab.test",))
     given = with_guest(inputs(3), "docker1", scsi0="nfs:1/x.raw", startup="order=0")
     own = replace(given.names["pve1"], resolvers=seen(("10.0.0.50",), "ssh pve1: resolv.conf"))
     given = replace(given, names={**given.names, "pve1": own})
@@ -133,8 +133,8 @@ def test_boot_order_check_is_unproven_for_a_host_whose_fstab_was_not_read(
 ) -> None:
     pytester.makefile(".yaml", lab=inventory_text())
     blind = SIMULATED.format(lies="").replace(
-        "return site_of(World(inventory, SimulatedFailures()))",
-        "return dataclasses.replace(site_of(World(inventory, SimulatedFailures())), "
+        "return site_of(SimulatedSiteState(inventory, SimulatedFailures()))",
+        "return dataclasses.replace(site_of(SimulatedSiteState(inventory, SimulatedFailures())), "
         "host_boots=dict)",
     )
     pytester.makeconftest(f"import dataclasses\n{blind}")

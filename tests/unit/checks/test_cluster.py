@@ -9,7 +9,7 @@ from blackstart.errors import Unproven
 from blackstart.model.hypervisors.proxmox_facts import (
     ClusterVotes,
 )
-from blackstart.model.snapshots.readiness import HostFiles
+from blackstart.model.snapshots.readiness import HostPathFacts
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.cluster_cases import (
     HEALTHY,
@@ -98,7 +98,7 @@ class TestMemory:
         )
 
     def test_memory_check_fails_when_the_zfs_cache_leaves_too_little_for_the_guests(self) -> None:
-        files = {"a1": seen(HostFiles(exists={}, arc_least=12 * GIB), "ssh a1")}
+        files = {"a1": seen(HostPathFacts(exists={}, arc_least=12 * GIB), "ssh a1")}
         given = site(hypervisor_and_bmc_facts=readiness(host_paths_of_guests=files))
         assert_red(FILES, "guests_fit_their_host", given, "only 2.4 GiB is available")
 

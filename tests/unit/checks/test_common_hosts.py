@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import Found
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.observe.collect.host.boot import parse_boot_facts
@@ -54,8 +54,8 @@ def long_up(killed: str) -> HostBootFacts:
     """A host whose journal has lost its beginning, and how often its kernel says that it killed."""
     given = {
         **answers(),
-        "oom": SectionOutput(lines=()),
-        "oom_count": SectionOutput(lines=(killed,)),
+        "oom": ScriptSectionOutput(lines=()),
+        "oom_count": ScriptSectionOutput(lines=(killed,)),
     }
     return parse_boot_facts("a1", given)
 
@@ -65,8 +65,8 @@ def only_disk(path: str, transport: str | None) -> HostBootFacts:
     disk = {**DRIVE, "path": path, "type": "disk", "tran": transport}
     given = {
         **answers(),
-        "devices": SectionOutput(lines=(json.dumps({"blockdevices": [disk]}),)),
-        "units": SectionOutput(lines=("Id=x.service", *UNITS.split("\n")[1:9])),
+        "devices": ScriptSectionOutput(lines=(json.dumps({"blockdevices": [disk]}),)),
+        "units": ScriptSectionOutput(lines=("Id=x.service", *UNITS.split("\n")[1:9])),
     }
     return parse_boot_facts("a1", given)
 
@@ -233,7 +233,7 @@ def test_disk_monitoring_check_fails_for_an_unmonitored_physical_disk() -> None:
 def test_bridge_checks_are_skipped_on_a_host_without_bridges_and_with_busybox_ip(
     check: str,
 ) -> None:
-    busybox = SectionOutput(error="exit 1: Usage: ip [OPTIONS] address|route|link")
+    busybox = ScriptSectionOutput(error="exit 1: Usage: ip [OPTIONS] address|route|link")
     facts = interfaces("auto eth0", "iface eth0 inet dhcp")
     unread = parse_boot_facts("a1", {**answers(), "cards": busybox}).nics
     assert ask(check, facts.model_copy(update={"nics": unread})).verdict == "n/a"
@@ -255,8 +255,10 @@ def test_luks_unlock_fix_names_the_tool_that_the_initrd_of_the_host_supports(
     files = answers()["files"].lines
     given = {
         **answers(),
-        "files": SectionOutput(lines=("file /etc/crypttab", "1:root UUID=1a none luks|", *files)),
-        "crypt_keys": SectionOutput(lines=("early root", *hook)),
+        "files": ScriptSectionOutput(
+            lines=("file /etc/crypttab", "1:root UUID=1a none luks|", *files)
+        ),
+        "crypt_keys": ScriptSectionOutput(lines=("early root", *hook)),
     }
     check = checks()["no_encrypted_volume_waits_for_a_person"]
     with pytest.raises(Found) as found:

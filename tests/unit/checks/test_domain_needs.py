@@ -15,7 +15,7 @@ from click.testing import CliRunner
 
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.libvirt.domains import collect_domains
-from blackstart.model.hypervisors.domain_needs import DomainRequirement
+from blackstart.model.hypervisors.domain_needs import LibvirtDomainRequirement
 from tests.support.checks.host_boots import answers
 from tests.support.checks.look_files import Look
 from tests.support.vendors.fake_virsh import ANSWERS, INFO, UUID, Host
@@ -42,7 +42,7 @@ class Rooted(Host):
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_bytes(content if isinstance(content, bytes) else f"{content}\n".encode())
 
-    def needs(self) -> tuple[DomainRequirement, ...]:
+    def needs(self) -> tuple[LibvirtDomainRequirement, ...]:
         found = collect_domains(self, "a1").needs
         assert found.value is not None, found.error
         return found.value

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, StorageDefinition
-from blackstart.model.network.dhcp_facts import AddressRange
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, ProxmoxStorageConfig
+from blackstart.model.network.dhcp_facts import DhcpAddressRange
 from blackstart.model.outages.operation import parse_act
 from blackstart.model.results.finding import Finding, decide
 from blackstart.plugin import _skip_or_raise_without_guests
@@ -154,7 +154,7 @@ def on_host(line: str, **changes: Any) -> Given:
         # An address is given to another client while its owner is off.
         (
             "no_declared_address_is_in_a_dynamic_range",
-            lambda: served(ranges=seen((AddressRange(first=BOX_AT, last=BOX_AT),))),
+            lambda: served(ranges=seen((DhcpAddressRange(first=BOX_AT, last=BOX_AT),))),
             (*COLD, "reboot:a1"),
         ),
         ("boot_does_not_wait_for_itself", lambda: waiting(by_name(), machine="pve1"), None),
@@ -199,7 +199,7 @@ class TestUsualSites:
     ) -> None:
         check = EVERY["critical_guest_is_not_on_the_network"]
         for servers, ends in (((), None), (("192.0.2.40",), Found)):
-            ceph = StorageDefinition(name="ceph", kind="rbd", shared=True, servers=servers)
+            ceph = ProxmoxStorageConfig(name="ceph", kind="rbd", shared=True, servers=servers)
             facts = config(scsi0="ceph:vm-101-disk-0", efidisk0=None, tpmstate0=None, ide3=None)
             facts = facts.model_copy(update={"storages": seen((*STORES, ceph))})
             given = cluster_site(facts)

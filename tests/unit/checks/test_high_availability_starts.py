@@ -13,8 +13,8 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.precondition_facts import HaManagedGuest, HaManagerState
 from blackstart.model.values.observed import Observed
-from blackstart.practice.simulation.drivers import SimulatedCluster
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.drivers import SimulatedClusterReader
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import shared_site
 from tests.support.invariants.drill_evidence import lost, seen
 from tests.support.sites.simulated import site_of
@@ -22,7 +22,7 @@ from tests.support.sites.simulated import site_of
 K1 = 104
 
 
-class Managing(SimulatedCluster):
+class Managing(SimulatedClusterReader):
     """A cluster whose high availability says this."""
 
     said: Observed[HaManagerState]
@@ -33,7 +33,7 @@ class Managing(SimulatedCluster):
 
 def booted(said: Observed[HaManagerState]) -> SiteDrivers:
     """Its node a2 has started all guests, and k1 is off."""
-    world = World(shared_site(), SimulatedFailures(never_returns=frozenset({"k1"})))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(never_returns=frozenset({"k1"})))
     world.schedule_boot("a2", world.clock.now)
     world.clock.sleep(300)
     cluster = Managing(world)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.model.hosts.boot import EmergencyShell, HostBootFacts, KernelReleases
+from blackstart.model.hosts.boot import EmergencyShellFacts, HostBootFacts, KernelReleases
 from blackstart.model.hosts.storage import FreeSpace
 from blackstart.model.values.observed import Observed, unknown_record
 from tests.support.checks.check_runner import call
@@ -243,7 +243,7 @@ def test_host_check_is_unproven_when_the_collected_data_is_inconclusive(
 PINNED = KernelReleases(
     running="6.8", images=("6.8", "6.14"), initrds=("6.8",), modules=("6.8",), pinned="6.8"
 )
-FORCED = EmergencyShell(root_locked=True, forced=True)
+FORCED = EmergencyShellFacts(root_locked=True, forced=True)
 BIG = FreeSpace(path="/", size=10**10, free=10**9, inodes=0, inodes_free=0)
 FINE: list[tuple[str, Drift]] = [
     ("network_mount_names_its_server_by_address", lambda: fstab(f"nas-local:/export {NFS}")),

@@ -11,8 +11,8 @@ import pytest
 
 from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.incus.driver import IncusDriver
-from blackstart.drivers.incus.guests import IncusGuests, survey_instances
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.incus.guests import IncusGuestDriver, survey_instances
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import InventoryError, Rejected
 from blackstart.loader.inventory import parse
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
@@ -89,7 +89,7 @@ class TestBooted:
     """By what the instance answers from inside."""
 
     def web(self, root: Path, *changes: tuple[str, str]) -> GuestFacts:
-        return IncusGuests(host_with(root, *changes), declared()).observe()["web"]
+        return IncusGuestDriver(host_with(root, *changes), declared()).observe()["web"]
 
     @pytest.mark.parametrize(
         ("answer", "booted"),
@@ -148,7 +148,7 @@ class TestDoctor:
         host.program("incus", f"touch {tmp_path}/woken")
         assert self.ask(host).fix == "systemctl start incus.service  # on box1"
         IncusDriver().read(host, declared(), NODE)
-        IncusGuests(host, declared()).observe()
+        IncusGuestDriver(host, declared()).observe()
         with pytest.raises(Rejected, match="is not running"):
             running_guests(site(host), NODE)
         assert not (tmp_path / "woken").exists()
@@ -159,7 +159,7 @@ class TestDoctor:
             ConnectivityState.WRONG,
             True,
         )
-        assert IncusGuests(host, declared()).observe()["web"].status.error == CLUSTERED
+        assert IncusGuestDriver(host, declared()).observe()["web"].status.error == CLUSTERED
         with pytest.raises(Rejected, match=CLUSTERED):
             running_guests(site(host), NODE)
 
@@ -197,7 +197,7 @@ class TestStartOrder:
 
     def graph(self, root: Path, *changes: tuple[str, str]) -> BootGraph:
         kept = ('"ephemeral": true', '"ephemeral": false')
-        guests = IncusGuests(host_with(root, kept, *changes), declared()).observe()
+        guests = IncusGuestDriver(host_with(root, kept, *changes), declared()).observe()
         facts = SiteFacts(taken_at=0.0, guests=dict(guests))
         return boot_graph(boot_inputs(declared(), facts, {}, None))
 
@@ -228,7 +228,7 @@ def test_captured_incus_output_is_anonymised_and_reproduces_the_check_failure(
     tmp_path: Path,
 ) -> None:
     asked = IncusDriver().query_raw_output(host_with(tmp_path), declared(), NODE)
-    whole: dict[str, SectionOutput] = {
+    whole: dict[str, ScriptSectionOutput] = {
         **answers(),
         **{f"incus.{key}": it for key, it in asked.items()},
     }

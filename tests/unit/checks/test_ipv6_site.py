@@ -22,7 +22,7 @@ from blackstart.observe.collect.dns_queries import query_declared_names
 from blackstart.observe.collect.host.state import _parse_addresses as host_addresses
 from blackstart.observe.collect.local_machine import describe_local_machine
 from blackstart.observe.probes.dns import DnsProbe
-from blackstart.observe.probes.icmp import EchoSocket, IcmpProbe
+from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe
 from blackstart.observe.probes.plan import probes_for
 from blackstart.observe.probes.tcp import TcpProbe
 from tests.support.checks.check_runner import checks_in
@@ -122,7 +122,7 @@ async def test_dns_probe_checks_both_a_and_aaaa_records() -> None:
 
 
 async def test_icmp_probe_reaches_ipv6_and_ipv4_loopback() -> None:
-    sockets = EchoSocket()
+    sockets = IcmpEchoSocket()
     asking = [IcmpProbe("icmp", "guest/a", at, 5.0, sockets) for at in ("::1", "127.0.0.1")]
     try:
         answers = [(await probe.probe_once()).ok for probe in asking]

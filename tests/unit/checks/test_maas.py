@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.maas.responses import parse_rack_controllers
-from blackstart.model.network.maas_facts import MaasFacts, RackController, RackService
+from blackstart.model.network.maas_facts import MaasFacts, MaasRackController, MaasRackService
 from blackstart.model.snapshots.facts import unknown_record
 from tests.support.checks.k3s_cases import CONFTEST
 from tests.support.checks.maas_cases import DNS, QUIET
@@ -119,7 +119,7 @@ def test_maas_checks_are_unproven_when_maas_is_unreachable(
     ids=["unknown", "no dhcpd", "another rack"],
 )
 def test_maas_service_check_is_unproven_when_a_service_state_is_unknown(
-    racks: tuple[RackController, ...], name: str, pytester: pytest.Pytester
+    racks: tuple[MaasRackController, ...], name: str, pytester: pytest.Pytester
 ) -> None:
     result = check(pytester, QUIET.model_copy(update={"racks": seen(racks, "racks")}))
     assert result.ret == 3
@@ -131,12 +131,12 @@ RACK = ("agent", "dhcpd", "dhcpd6", "http", "rackd", "tftp")
 LEFT = ("dns_rack", "ntp_rack", "proxy_rack", "syslog_rack")
 
 
-def on_one_machine(**states: tuple[str, str]) -> RackController:
+def on_one_machine(**states: tuple[str, str]) -> MaasRackController:
     """Region and rack controller on one machine, as MAAS reports them when all is well."""
     usual = dict.fromkeys((*REGION, *RACK), ("running", ""))
     usual |= dict.fromkeys(LEFT, ("unknown", "managed by the region"))
     services = {
-        name: RackService.model_validate({"status": status, "info": info})
+        name: MaasRackService.model_validate({"status": status, "info": info})
         for name, (status, info) in {**usual, **states}.items()
     }
     return rack("running").model_copy(update={"services": services})
@@ -147,7 +147,9 @@ AWAY |= dict.fromkeys(("http", "dns_rack", "proxy_rack", "syslog_rack"), ("unkno
 STARTED = {name: ("unknown", "") for name in REGION if name != "regiond"}
 
 
-def services_run(pytester: pytest.Pytester, racks: tuple[RackController, ...]) -> pytest.RunResult:
+def services_run(
+    pytester: pytest.Pytester, racks: tuple[MaasRackController, ...]
+) -> pytest.RunResult:
     """The checks where only the rack controllers' services are in question."""
     return check(pytester, QUIET.model_copy(update={"racks": seen(racks, "racks")}))
 

@@ -15,8 +15,8 @@ from blackstart.checking.fixes import (
 from blackstart.checking.interfaces import persist_address_fix
 from blackstart.checks.test_by_hand import _server_unit_fix
 from blackstart.checks.test_fstab import _option_fix
-from blackstart.model.hosts.manual_changes import ManualProcess
-from blackstart.model.hosts.services import ChangedService
+from blackstart.model.hosts.manual_changes import ManuallyStartedProcess
+from blackstart.model.hosts.services import ServiceWithChangedFiles
 from blackstart.verify.verification.fixes import with_sudo
 from tests.support.checks.host_boots import well
 from tests.support.invariants.drill_evidence import seen
@@ -66,7 +66,7 @@ def test_fix_for_a_misspelled_mount_option_edits_only_the_options_field_of_fstab
 def test_fix_for_a_manually_started_server_writes_a_systemd_unit_from_its_process(paste, tmp_path):
     (tmp_path / "ps").write_text("#!/bin/sh\necho game --port 8130\n")
     (tmp_path / "ps").chmod(0o755)
-    fix = _server_unit_fix(ManualProcess(name="game", address="*:8130", pid=os.getpid()))
+    fix = _server_unit_fix(ManuallyStartedProcess(name="game", address="*:8130", pid=os.getpid()))
     assert paste(fix.replace("/etc/systemd/system", str(tmp_path))).endswith(
         "systemctl enable game-8130.service\n"
     )
@@ -97,7 +97,7 @@ def test_fix_for_a_service_config_error_opens_the_file_in_an_editor_and_restarts
     unit, message, command
 ):
     files = ("/etc/key.pem", "/etc/edited.conf", "/usr/bin/edited")
-    changed = seen((ChangedService(unit="edited.service", files=files),), "find")
+    changed = seen((ServiceWithChangedFiles(unit="edited.service", files=files),), "find")
     facts = well().model_copy(update={"services_changed_since_start": changed})
     assert config_error_fix(f"{unit}.service", message, facts).partition("  # ")[0] == command
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig
 from blackstart.model.site.redundancy import declared_guest_clusters
 from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.predict.graph.builder import BootGraphInputs
@@ -59,7 +59,7 @@ def test_redundancy_check_blames_the_shared_nas_and_not_its_mounts() -> None:
 
 
 def test_redundancy_check_fails_for_a_shared_undeclared_storage_server() -> None:
-    store = StorageDefinition(name="both", kind="nfs", shared=True, servers=("10.0.0.99",))
+    store = ProxmoxStorageConfig(name="both", kind="nfs", shared=True, servers=("10.0.0.99",))
     stores = seen((*graph_sites.STORES, store), "api GET storage")
     given = with_guest(replace(inputs(3), stores=stores), "maas", scsi0="both:1/x.raw")
     told = said(with_guest(given, "dns2", scsi0="both:2/x.raw"))

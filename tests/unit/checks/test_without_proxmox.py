@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from blackstart.drivers.null_drivers import NoGuestControl
+from blackstart.drivers.null_drivers import NullGuestControl
 from blackstart.model.results.finding import FINDINGS
 from blackstart.model.site.inventory import Inventory
 from tests.support.checks import libvirt_cases as libvirt
@@ -37,7 +37,7 @@ def test_site_without_proxmox_has_no_unproven_checks(
         update={
             **{key: {} for key in ("dns_answers", "compose", "certificates", "mounts")},
             "hosts": {"a1": told.hosts["a1"]},
-            "guests": NoGuestControl(Inventory.model_validate(lab).guests).observe(),
+            "guests": NullGuestControl(Inventory.model_validate(lab).guests).observe(),
             "proxmox_cluster": None,
         }
     )

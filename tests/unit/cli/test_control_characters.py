@@ -13,7 +13,7 @@ from rich.text import Text
 from blackstart.model.values.printable import printable
 from blackstart.plugin import PYTEST_SEQUENCES
 from blackstart.ui.console import EscapingConsole
-from blackstart.ui.streams import FilteredStream
+from blackstart.ui.streams import SanitizedTextStream
 from tests.support.common import inline_pytest
 from tests.support.paths import ROOT
 from tests.support.verify.command_line import Home
@@ -52,7 +52,7 @@ def test_escaping_control_characters_keeps_json_equivalent() -> None:
 def test_console_escapes_colour_codes_in_untrusted_text_but_keeps_its_own() -> None:
     out = io.StringIO()
     console = EscapingConsole(
-        file=FilteredStream(out), force_terminal=True, color_system="standard", no_color=False
+        file=SanitizedTextStream(out), force_terminal=True, color_system="standard", no_color=False
     )
     console.print(Text(HOSTILE, style="green"))
     assert out.getvalue().startswith("\x1b[32m\\x1b[35m")

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import COMMANDS, GROUPS, blackstart
 from blackstart.cli.site import adopt_as_default
 from blackstart.errors import Refusal, UsageError
-from blackstart.practice.rack.location import RackLocation
+from blackstart.practice.rack.location import RackAccessLocation
 from blackstart.runtime.directories import SITE_SETTING, SITE_VARIABLE, default_site
 from blackstart.runtime.invocation import (
     CHILD_PLUGIN,
@@ -38,10 +38,10 @@ def started(tmp_path, monkeypatch):
     for name in ("home", "office"):
         Path(f"{name}.yaml").write_text(SITE.format(name=name))
     commands = []
-    for kind in (SiteAccessLocation, RackLocation):
+    for kind in (SiteAccessLocation, RackAccessLocation):
         monkeypatch.setattr(kind, "run", lambda _, words, **__: commands.append([*words]) or 2)
-    monkeypatch.setattr(RackLocation, "why_cannot_run", None)
-    monkeypatch.setattr(RackLocation, "prepare", lambda _: False)
+    monkeypatch.setattr(RackAccessLocation, "why_cannot_run", None)
+    monkeypatch.setattr(RackAccessLocation, "prepare", lambda _: False)
     return commands
 
 

@@ -316,7 +316,7 @@ def test_discover_omits_guests_with_a_duplicate_address_or_mac(
 def test_discover_identifies_the_maas_guest_by_the_address_in_its_url(
     node: Server, authority: Authority
 ) -> None:
-    api = proxmox_api.ProxmoxApi(
+    api = proxmox_api.ProxmoxApiClient(
         {"pve1": "127.0.0.1"},
         token=proxmox_api.parse_token(TOKEN),
         ca=authority.ca,

@@ -19,7 +19,7 @@ from blackstart.pace import VARIABLE
 from blackstart.practice.rack import enter, host, lifecycle
 from blackstart.practice.rack import location as rack_location
 from blackstart.practice.rack.errors import RackError
-from blackstart.practice.rack.location import RackLocation
+from blackstart.practice.rack.location import RackAccessLocation
 from blackstart.runtime.location import HERE, SiteAccessLocation
 from blackstart.runtime.signals import ENDS
 from tests.support.paths import ROOT
@@ -136,9 +136,9 @@ def test_lab_started_for_a_drill_is_shut_down_afterwards_unless_keep_is_given(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     rack = Rack(monkeypatch)
-    assert RackLocation("pve").run(SLOWNESS) == 1
+    assert RackAccessLocation("pve").run(SLOWNESS) == 1
     assert rack.downs == 1
-    RackLocation("pve").run(SLOWNESS, keep=True)
+    RackAccessLocation("pve").run(SLOWNESS, keep=True)
     assert rack.downs == 1, "kept"
 
 
@@ -147,10 +147,10 @@ def test_drill_leaves_the_test_lab_running_when_another_command_started_it(
 ) -> None:
     rack = Rack(monkeypatch)
     rack.up = lifecycle.ALREADY
-    RackLocation("pve").run(SLOWNESS)
+    RackAccessLocation("pve").run(SLOWNESS)
     for rack.up in (RackError("another 'rack up' is at work"), KeyboardInterrupt()):
         with pytest.raises(type(rack.up)):
-            RackLocation("pve").run(SLOWNESS)
+            RackAccessLocation("pve").run(SLOWNESS)
     assert rack.downs == 0
 
 
@@ -164,7 +164,7 @@ def test_interrupted_drill_shuts_down_the_test_lab_that_it_started(
 
     monkeypatch.setattr(rack_location, "run_forwarding_signals", broken_off)
     with pytest.raises(KeyboardInterrupt):
-        RackLocation("pve").run(SLOWNESS)
+        RackAccessLocation("pve").run(SLOWNESS)
     assert rack.downs == 1
 
 
@@ -213,9 +213,11 @@ class Tour:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, *, obstacle: str | None, new: bool) -> None:
         self.ran: list[str] = []
-        monkeypatch.setattr(RackLocation, "why_cannot_run", obstacle)
-        monkeypatch.setattr(RackLocation, "prepare", lambda _: new)
-        monkeypatch.setattr(RackLocation, "run", lambda *_, **__: self.ran.append("real") or 2)
+        monkeypatch.setattr(RackAccessLocation, "why_cannot_run", obstacle)
+        monkeypatch.setattr(RackAccessLocation, "prepare", lambda _: new)
+        monkeypatch.setattr(
+            RackAccessLocation, "run", lambda *_, **__: self.ran.append("real") or 2
+        )
         monkeypatch.setattr(drill, "simulate", lambda *_: self.ran.append("simulated") or 0)
 
     def __call__(self, *words: str) -> tuple[int, str]:

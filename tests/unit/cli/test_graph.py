@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.errors import Unproven, Unreachable
-from blackstart.model.hosts.boot import HostBootFacts, HostsLine
+from blackstart.model.hosts.boot import EtcHostsLine, HostBootFacts
 from blackstart.model.hypervisors.proxmox_facts import unknown_proxmox_facts
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.observed import Observed, unknown_record
@@ -50,7 +50,7 @@ class Connected:
             host: unknown_record(HostBootFacts, "ssh", "not asked").model_copy(
                 update={
                     "fstab": fstab,
-                    "hosts_file": seen((HostsLine(**LOCAL),), "/etc/hosts"),
+                    "hosts_file": seen((EtcHostsLine(**LOCAL),), "/etc/hosts"),
                     "resolvers": self._given.names[host].resolvers,
                 }
             )

@@ -19,10 +19,10 @@ import pytest
 from blackstart.drills.engine import Drill
 from blackstart.drills.engine.run import DrillExecutor
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.faults.planned_undo import PlannedUndoReverter
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.faults.planned_undo import UndoStepReverter
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drivers.base import SiteDrivers
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness, Watcher
 from tests.support.drills.kill_points import scratch
@@ -30,7 +30,7 @@ from tests.support.drills.kill_points import scratch
 
 @pytest.fixture
 def harness(tmp_path: Path) -> Harness:
-    return Harness(tmp_path, World(shared_site()))
+    return Harness(tmp_path, SimulatedSiteState(shared_site()))
 
 
 STRIDE = {"nas-block": 1, "guest-stop": 8, "memory": 8, "reboot": 8}
@@ -45,7 +45,7 @@ def nothing(drill: Drill) -> None:
     """The scenario ends by itself."""
 
 
-def second_ctrl_c(self: PlannedUndoReverter, site: object, plan: FaultPlan) -> None:
+def second_ctrl_c(self: UndoStepReverter, site: object, plan: FaultPlan) -> None:
     raise KeyboardInterrupt
 
 
@@ -71,7 +71,7 @@ def test_second_ctrl_c_abandons_the_revert_and_reports_the_fault_as_unreverted(
     harness: Harness,
 ) -> None:
     with (
-        patch.object(PlannedUndoReverter, "revert", second_ctrl_c),
+        patch.object(UndoStepReverter, "revert", second_ctrl_c),
         pytest.raises(KeyboardInterrupt),
     ):
         harness.run(fault_of("nas-block"), body=ctrl_c)
@@ -93,15 +93,15 @@ def test_revert_of_a_fault_survives_one_ctrl_c_and_is_abandoned_on_the_second(
     harness: Harness, signals: int, left_open: int
 ) -> None:
     """The drill reverts by itself when it comes: it reverts whole, and only the next one leaves."""
-    real, sent = PlannedUndoReverter.revert, []
+    real, sent = UndoStepReverter.revert, []
 
-    def revert(self: PlannedUndoReverter, site: SiteDrivers, plan: FaultPlan) -> None:
+    def revert(self: UndoStepReverter, site: SiteDrivers, plan: FaultPlan) -> None:
         sent.append(plan.fault)
         if len(sent) <= signals:
             raise KeyboardInterrupt("received SIGTERM")
         real(self, site, plan)
 
-    with patch.object(PlannedUndoReverter, "revert", revert), pytest.raises(KeyboardInterrupt):
+    with patch.object(UndoStepReverter, "revert", revert), pytest.raises(KeyboardInterrupt):
         harness.run(fault_of("nas-stop"))
     assert len(harness.open()) == left_open
     assert ("fault.abandoned" in harness.steps()) == bool(left_open)
@@ -164,7 +164,7 @@ def interrupted_at(number: int) -> Iterator[None]:
         return call
 
     with (
-        patch.object(Journal, "write", after(Journal.write)),
+        patch.object(DrillJournal, "write", after(DrillJournal.write)),
         patch("blackstart.drills.safety.journal.os.write", after(os.write)),
         patch.object(Watcher, "phase_begin", after(Watcher.phase_begin)),
         patch.object(Watcher, "note", after(Watcher.note)),
@@ -184,7 +184,7 @@ def test_ctrl_c_at_any_point_of_a_drill_leaves_no_fault_in_place(
 ) -> None:
     wrong: list[str] = []
     for number in itertools.count(1, STRIDE[family]):
-        harness = Harness(in_memory / str(number), World(shared_site()))
+        harness = Harness(in_memory / str(number), SimulatedSiteState(shared_site()))
         try:
             with interrupted_at(number):
                 harness.run(fault_of(family), hold_s=2.0)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.observe.collect.host.capture import build_pseudonyms, format_capture
 from tests.support.checks.host_boots import answers, ask, checks
 from tests.support.checks.look_files import Look, _host
@@ -20,7 +20,7 @@ OWNERS = {
 }
 
 
-def host_of_somebody() -> dict[str, SectionOutput]:
+def host_of_somebody() -> dict[str, ScriptSectionOutput]:
     """The healthy host, as its owner calls it."""
 
     def own(line: str) -> str:
@@ -29,14 +29,15 @@ def host_of_somebody() -> dict[str, SectionOutput]:
         return line
 
     return {
-        name: SectionOutput(tuple(map(own, answer.lines))) for name, answer in answers().items()
+        name: ScriptSectionOutput(tuple(map(own, answer.lines)))
+        for name, answer in answers().items()
     }
 
 
 @pytest.fixture(scope="module")
 def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
     said = host_of_somebody()
-    said["content"] = SectionOutput(error="no answer within 8 s of orion")
+    said["content"] = ScriptSectionOutput(error="no answer within 8 s of orion")
     names = build_pseudonyms(said, ["orion", "lyra"], "smallville.example")
     path = tmp_path_factory.mktemp("look") / "host.look"
     path.write_text(HEAD.format(check="CHECK") + format_capture(said, names), "utf-8")
@@ -74,7 +75,7 @@ def test_every_check_gives_the_same_verdict_on_the_anonymised_capture(written: P
 def test_host_capture_replaces_names_with_pseudonyms_and_removes_passwords(
     line: str, hidden: str
 ) -> None:
-    said = {"own_name": SectionOutput(("orion",)), "files": SectionOutput(())}
+    said = {"own_name": ScriptSectionOutput(("orion",)), "files": ScriptSectionOutput(())}
     names = build_pseudonyms(said, ["lyra", "pve"], "smallville.example")
     shown = names.hide(line)
     assert hidden in shown
@@ -85,6 +86,6 @@ def test_host_capture_replaces_names_with_pseudonyms_and_removes_passwords(
 def test_anonymising_keeps_system_paths_like_etc_pve_but_replaces_a_single_label_domain(
     own: str,
 ) -> None:
-    said = {"own_name": SectionOutput((own,)), "files": SectionOutput(())}
+    said = {"own_name": ScriptSectionOutput((own,)), "files": ScriptSectionOutput(())}
     names = build_pseudonyms(said, [], "smallville")
     assert names.hide("/etc/pve on nas.smallville") == "/etc/pve on nas.lab.test"

@@ -25,7 +25,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.observe.collect import snapshots
 from blackstart.observe.collect.snapshots import FACTS, HOSTS, READINESS, take_snapshots
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.servers import sshd as server
 from tests.support.servers.tls_server import Authority, Reply, serving
 from tests.support.sites.inventories import small_site
@@ -213,7 +213,7 @@ class Slow:
 
 def slow_site(at_once: int, away: bool, **needs_s: float) -> tuple[SiteDrivers, Slow]:
     """A site of slow looks; one host of it is ``away`` or all answer."""
-    site = site_of(World(small_site(), SimulatedFailures()))
+    site = site_of(SimulatedSiteState(small_site(), SimulatedFailures()))
     probing = site.inventory.probing.model_copy(update={"looks_at_once": at_once})
     slow = Slow(site.reachability, **needs_s)
 

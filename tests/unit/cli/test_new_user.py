@@ -24,11 +24,11 @@ SIMULATED = """
 from contextlib import contextmanager
 from blackstart.connect import wiring
 from tests.support.sites.simulated import site_of
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 
 @contextmanager
 def connect(inventory, **_):
-    yield site_of(World(inventory, SimulatedFailures()))
+    yield site_of(SimulatedSiteState(inventory, SimulatedFailures()))
 
 wiring.connect = connect
 """

@@ -13,12 +13,12 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.drills.safety.journal import Journal, read
+from blackstart.drills.safety.journal import DrillJournal, read
 from blackstart.drills.safety.open_drills import register_open_drill
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.site_lock import lease_directory
 from blackstart.drivers.base import SiteDrivers
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 
@@ -34,12 +34,12 @@ PLAN = {
 
 
 @pytest.fixture
-def world() -> World:
-    return World(small_site())
+def world() -> SimulatedSiteState:
+    return SimulatedSiteState(small_site())
 
 
 @pytest.fixture
-def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, world: World) -> Path:
+def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, world: SimulatedSiteState) -> Path:
     """A directory with an inventory, and the simulated site behind it."""
     document = small_site().model_dump(mode="json", include={"site", "domain"})
     document["nodes"] = {"a1": {"address": "10.0.0.11"}}
@@ -63,8 +63,8 @@ def typed(*words: str) -> tuple[int, str]:
     return result.exit_code, result.output
 
 
-def left_open(here: Path, world: World, **begin: str) -> Path:
-    journal = Journal(here / "reports" / "drills" / "one", world.clock)
+def left_open(here: Path, world: SimulatedSiteState, **begin: str) -> Path:
+    journal = DrillJournal(here / "reports" / "drills" / "one", world.clock)
     journal.write(
         "drill.begin",
         site="lab",
@@ -84,7 +84,7 @@ def test_recover_exits_0_when_there_are_no_unreverted_faults(here: Path) -> None
 
 
 def test_recover_list_prints_an_unreverted_fault_changes_nothing_and_exits_3(
-    here: Path, world: World
+    here: Path, world: SimulatedSiteState
 ) -> None:
     path = left_open(here, world)
     before = path.read_bytes()
@@ -95,7 +95,7 @@ def test_recover_list_prints_an_unreverted_fault_changes_nothing_and_exits_3(
 
 
 def test_recover_reverts_a_leftover_fault_and_updates_the_drill_summary(
-    here: Path, world: World
+    here: Path, world: SimulatedSiteState
 ) -> None:
     path = left_open(here, world)
     code, said = typed("recover")
@@ -109,7 +109,7 @@ def test_recover_reverts_a_leftover_fault_and_updates_the_drill_summary(
 
 
 def test_failed_recover_exits_3_and_prints_the_command_to_revert_manually(
-    here: Path, world: World
+    here: Path, world: SimulatedSiteState
 ) -> None:
     left_open(here, world)
     world.nodes["a1"].up_at = world.clock.now + 100_000
@@ -133,7 +133,7 @@ def test_recover_without_an_inventory_prints_the_command_for_the_site_with_a_lef
     register_open_drill(lease_directory(), "lab", path, ())
     (here / "another place").mkdir()
     monkeypatch.chdir(here / "another place")
-    monkeypatch.setattr("blackstart.practice.rack.location.RackLocation.is_up", False)
+    monkeypatch.setattr("blackstart.practice.rack.location.RackAccessLocation.is_up", False)
     result = CliRunner().invoke(blackstart, words)
     printed = result.output or str(result.exception)
     assert getattr(result.exception, "exit_code", result.exit_code) == 3
@@ -155,7 +155,9 @@ def test_resume_allows_drills_again_after_halt_and_says_so_when_they_were_not_ha
 
 
 @pytest.mark.parametrize("words", [("recover",), ("recover", "--list")])
-def test_recover_exits_3_for_a_damaged_journal(here: Path, world: World, words: tuple[str]) -> None:
+def test_recover_exits_3_for_a_damaged_journal(
+    here: Path, world: SimulatedSiteState, words: tuple[str]
+) -> None:
     left_open(here, world).write_text("nonsense\n{}\n")
     code, said = typed(*words)
     assert code == 3
@@ -173,7 +175,7 @@ def test_recover_exits_3_when_the_drills_path_is_not_a_directory(here: Path) -> 
 
 
 def test_recover_finds_an_unfinished_drill_from_any_working_directory(
-    here: Path, world: World, monkeypatch: pytest.MonkeyPatch
+    here: Path, world: SimulatedSiteState, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """pytest writes below its rootdir, and a person types this anywhere."""
     path = left_open(here, world)
@@ -189,7 +191,7 @@ def test_recover_finds_an_unfinished_drill_from_any_working_directory(
 
 
 def test_recover_reverts_the_fault_and_exits_3_when_stdout_is_a_broken_pipe(
-    here: Path, world: World, monkeypatch: pytest.MonkeyPatch
+    here: Path, world: SimulatedSiteState, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = left_open(here, world)
 
@@ -207,7 +209,7 @@ def test_recover_reverts_the_fault_and_exits_3_when_stdout_is_a_broken_pipe(
 
 
 def test_recover_exits_3_when_the_disk_is_too_full_to_record_the_revert(
-    here: Path, world: World, monkeypatch: pytest.MonkeyPatch
+    here: Path, world: SimulatedSiteState, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     left_open(here, world)
 
@@ -228,7 +230,7 @@ def test_recover_exits_3_when_the_disk_is_too_full_to_record_the_revert(
 
 
 def test_recover_continues_after_sighup(
-    here: Path, world: World, monkeypatch: pytest.MonkeyPatch
+    here: Path, world: SimulatedSiteState, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     left_open(here, world)
     world.clock.on_tick.append(lambda: os.kill(os.getpid(), signal.SIGHUP))

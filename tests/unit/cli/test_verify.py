@@ -18,7 +18,7 @@ from blackstart.drills.faults.reboot import reboot
 from blackstart.errors import UsageError
 from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.findings.tracked_finding import TrackedFinding
 from blackstart.verify.verification.checks import (
@@ -121,13 +121,13 @@ def test_twin_is_upgraded_only_with_before_upgrade(
 
 CHANGED = """
 from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.hosts.services import ChangedService
+from blackstart.model.hosts.services import ServiceWithChangedFiles
 from blackstart.model.values.observed import Observed, unknown_record
 
 @pytest.fixture(scope="session")
 def host_boots():
     facts = unknown_record(HostBootFacts, "ssh", "denied")
-    web = ChangedService(unit="nginx.service", files=("/etc/nginx/nginx.conf",))
+    web = ServiceWithChangedFiles(unit="nginx.service", files=("/etc/nginx/nginx.conf",))
     changed = facts.model_copy(update={"changed_services": Observed(value=(web,), source="ssh")})
     return {"a1": changed, "box": facts, "a2": changed}
 """
@@ -155,7 +155,7 @@ def test_go_verdict_lists_services_whose_config_files_changed_after_they_started
 
 def test_verify_forecasts_downtime_from_earlier_drills(home: Home) -> None:
     home.site()
-    harness = Harness(home.path / "reports", World(small_site()))
+    harness = Harness(home.path / "reports", SimulatedSiteState(small_site()))
     harness.run(reboot("a1"))
     write_files(harness.drills / "one", pictures=False)
     done = home.verify("--before", "reboot:a1", "--json", "out.json")

@@ -14,7 +14,7 @@ from blackstart.connect.wiring import connect
 from blackstart.drivers.ssh.connection import LoginRefused
 from blackstart.errors import Unreachable
 from blackstart.model.results.cause import needs_root_cause
-from blackstart.model.snapshots.precondition_facts import LocalMachine, LocalRoute
+from blackstart.model.snapshots.precondition_facts import LocalMachineFacts, LocalRoute
 from blackstart.model.values.observed import Observed
 from tests.support.sites.discovered_hosts import ME, ONE, TWO, Site, plain, site
 from tests.support.vendors.pve_recorded_cluster import Typed, typed
@@ -88,7 +88,9 @@ def test_localhost_resolves_to_its_address_on_the_default_gateway_network(
         LocalRoute(network=ip_network("172.17.0.0/16"), gateway=None, metric=0),
         LocalRoute(network=ip_network("192.0.2.0/24"), gateway=None, metric=0),
     )
-    own = LocalMachine(boot_id="", addresses=(bridge, lan), routes=routes, resolvers=(), mounts=())
+    own = LocalMachineFacts(
+        boot_id="", addresses=(bridge, lan), routes=routes, resolvers=(), mounts=()
+    )
     seen = Observed(source="/proc", value=own)
     monkeypatch.setattr(discover_hosts, "describe_local_machine", lambda: seen)
     plain_login = default_ssh_access(None, None, None)
@@ -134,7 +136,7 @@ def test_one_unresolvable_host_among_several_is_reported_as_a_critical_unproven_
 ) -> None:
     def address(name):
         if name != "pi":
-            return discover_hosts._Address(name, False)
+            return discover_hosts._SshAddress(name, False)
         raise Unreachable(f"the name {name} has no address")
 
     monkeypatch.setattr(discover_hosts, "_resolve_address", address)
@@ -152,7 +154,7 @@ def test_ssh_host_key_stored_under_the_host_name_but_not_the_ip_is_accepted(
 ) -> None:
     """ssh(1) keeps the name that was typed, and not the address behind it."""
     monkeypatch.setattr(
-        discover_hosts, "_resolve_address", lambda _: discover_hosts._Address(ONE, False)
+        discover_hosts, "_resolve_address", lambda _: discover_hosts._SshAddress(ONE, False)
     )
     with site(tmp_path, {ONE: plain(own, ONE)}) as home:
         file = tmp_path / "known_hosts"

@@ -9,13 +9,13 @@ import pytest
 
 from blackstart.connect.wiring import connect
 from blackstart.drivers.maas.driver import MaasDriver
-from blackstart.drivers.null_drivers import NoClusterView, NoGuestControl
-from blackstart.drivers.proxmox.cluster import ProxmoxCluster
-from blackstart.drivers.proxmox.guests import ProxmoxGuests
+from blackstart.drivers.null_drivers import NullClusterReader, NullGuestControl
+from blackstart.drivers.proxmox.cluster import ProxmoxClusterReader
+from blackstart.drivers.proxmox.guests import ProxmoxGuestDriver
 from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.collect.site import SiteCollector
+from blackstart.observe.collect.site import SiteFactsCollector
 from tests.support.paths import ROOT
 from tests.support.servers.sshd import free_port
 
@@ -42,8 +42,8 @@ def secrets(tmp_path: Path) -> Path:
 
 def test_the_racks_inventory_is_wired(secrets: Path) -> None:
     with connect(load(RACK), rack_secrets=secrets) as site:
-        assert isinstance(site.guests.control, ProxmoxGuests)
-        assert isinstance(site.cluster, ProxmoxCluster)
+        assert isinstance(site.guests.control, ProxmoxGuestDriver)
+        assert isinstance(site.cluster, ProxmoxClusterReader)
         assert site.power.supports("pve1")
         assert not site.power.supports("maas")
         assert site.inventory.site == "rack"
@@ -82,8 +82,8 @@ def plain(tmp_path: Path, **parts: Any) -> Inventory:
 
 def test_a_site_without_an_api_is_wired_too(tmp_path: Path) -> None:
     with connect(plain(tmp_path)) as site:
-        assert isinstance(site.guests, NoGuestControl)
-        assert isinstance(site.cluster, NoClusterView)
+        assert isinstance(site.guests, NullGuestControl)
+        assert isinstance(site.cluster, NullClusterReader)
         assert not site.power.supports("box")
         assert set(site.probes().subjects()) == {"node/box"}
 
@@ -199,7 +199,7 @@ def test_a_k3s_cluster_is_asked_at_its_guests_and_endpoints(tmp_path: Path) -> N
         },
     )
     with connect(site) as connected:
-        assert isinstance(connected.facts, SiteCollector)
+        assert isinstance(connected.facts, SiteFactsCollector)
         api = connected.facts.k3s
         assert api is not None
         assert api.servers == {"k1": ("127.0.0.71", 6443), "127.0.0.72:7443": ("127.0.0.72", 7443)}
@@ -223,7 +223,7 @@ current-context: work
     path.chmod(0o600)
     site = plain(tmp_path, k3s={"servers": ["[::1]:6443"], "kubeconfig": f"file:{path}"})
     with connect(site) as connected:
-        assert isinstance(connected.facts, SiteCollector)
+        assert isinstance(connected.facts, SiteFactsCollector)
         api = connected.facts.k3s
         assert api is not None
         assert api.ca.read_text() == "a CA"

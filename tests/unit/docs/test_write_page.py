@@ -13,7 +13,7 @@ from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants.base import Invariant
 from blackstart.errors import Found
 from blackstart.model.faults import table
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.checks.host_boots import fstab
 from tests.support.docs.authoring import PAGE
 from tests.support.drills.bench import Bench
@@ -45,7 +45,7 @@ def test_the_fault_can_be_consented_to() -> None:
 def test_the_invariant_judges_every_node(tmp_path: Path) -> None:
     names: dict[str, type[Invariant]] = {}
     exec(block("class SameKernel"), names)
-    bench = Bench(tmp_path, World(small_site()))
+    bench = Bench(tmp_path, SimulatedSiteState(small_site()))
     drill = bench.drill()
     with drill.fault(reboot("a1")):
         drill.recovers(names["SameKernel"]())

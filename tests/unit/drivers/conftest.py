@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.proxmox.api import ProxmoxApi, ProxmoxApiToken
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, ProxmoxApiToken
 from blackstart.drivers.ssh.runner import SshRunner
 from tests.support.servers import sshd as server
 from tests.support.servers.tls_server import Authority, Server, serving
@@ -35,9 +35,9 @@ def node(authority: Authority, tmp_path: Path) -> Iterator[Server]:
 
 
 @pytest.fixture
-def api(node: Server, authority: Authority) -> Iterator[ProxmoxApi]:
+def api(node: Server, authority: Authority) -> Iterator[ProxmoxApiClient]:
     """A client of it."""
     token = ProxmoxApiToken("drill@pve", "t1", "0000")
-    made = ProxmoxApi({"pve1": "127.0.0.1"}, token=token, ca=authority.ca, port=node.port)
+    made = ProxmoxApiClient({"pve1": "127.0.0.1"}, token=token, ca=authority.ca, port=node.port)
     yield made
     made.close()

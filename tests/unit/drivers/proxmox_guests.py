@@ -5,8 +5,8 @@ from __future__ import annotations
 from ipaddress import IPv4Address
 from typing import Any
 
-from blackstart.drivers.proxmox.api import ProxmoxApi
-from blackstart.drivers.proxmox.guests import ProxmoxGuests
+from blackstart.drivers.proxmox.api import ProxmoxApiClient
+from blackstart.drivers.proxmox.guests import ProxmoxGuestDriver
 from blackstart.drivers.time import SystemClock
 from blackstart.model.site.inventory import Guest
 from tests.support.servers.tls_server import Reply
@@ -29,9 +29,9 @@ def guest(vmid: int = 100, kind: str = "qemu", node: str = "pve1") -> Guest:
     )
 
 
-def guests(api: ProxmoxApi, **declared: Guest) -> ProxmoxGuests:
+def guests(api: ProxmoxApiClient, **declared: Guest) -> ProxmoxGuestDriver:
     """The driver for some declared guests."""
-    return ProxmoxGuests(api, declared, SystemClock())
+    return ProxmoxGuestDriver(api, declared, SystemClock())
 
 
 def resources(*entries: dict[str, Any]) -> Reply:

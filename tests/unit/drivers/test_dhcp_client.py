@@ -11,8 +11,8 @@ import pytest
 from blackstart.drivers.dhcp import client as module
 from blackstart.drivers.dhcp.client import (
     MAC,
-    ClientLease,
     DhcpClient,
+    DhcpClientLease,
     DhcpEndpoints,
     DhcpMessageType,
 )
@@ -36,7 +36,7 @@ def offering(asked: Asked) -> list[bytes]:
     ]
 
 
-async def offers(script: Script) -> tuple[ClientLease, ...]:
+async def offers(script: Script) -> tuple[DhcpClientLease, ...]:
     async with serving(script) as (_, wire):
         return await DhcpClient(wire).discover_offers(WINDOW_S)
 
@@ -156,7 +156,7 @@ async def test_an_offer_is_taken_kept_and_given_back() -> None:
 
 async def test_what_was_given_goes_back_to_who_gave_it() -> None:
     async with serving(lambda asked: []) as (server, wire):
-        lease = ClientLease(ADDRESS, IPv4Address("127.0.0.1"), 600, 1)
+        lease = DhcpClientLease(ADDRESS, IPv4Address("127.0.0.1"), 600, 1)
         DhcpClient(wire).release_lease(lease)
         async with asyncio.timeout(5):
             while not server.asked:
@@ -166,10 +166,10 @@ async def test_what_was_given_goes_back_to_who_gave_it() -> None:
     assert release.options[54] == lease.server.packed
 
 
-HELD = ClientLease(ADDRESS, SERVER, 600, 7)
+HELD = DhcpClientLease(ADDRESS, SERVER, 600, 7)
 
 
-async def keep(script: Script) -> ClientLease:
+async def keep(script: Script) -> DhcpClientLease:
     async with serving(script) as (_, wire):
         return await DhcpClient(wire).keep(HELD, WINDOW_S)
 

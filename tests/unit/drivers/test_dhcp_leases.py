@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.drivers.dhcp import client as module
 from blackstart.drivers.dhcp.client import DhcpLeaseTester, DhcpMessageType
-from blackstart.model.network.dhcp_facts import LeaseTestResult
+from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult
 from blackstart.model.values.observed import Observed
 from tests.support.servers.dhcp_server import Asked, Script, Server, answer, serving_beside
 
@@ -38,7 +38,7 @@ def giving(asked: Asked) -> list[bytes]:
     ]
 
 
-def attempt(script: Script) -> tuple[Observed[LeaseTestResult], Server]:
+def attempt(script: Script) -> tuple[Observed[DhcpLeaseTestResult], Server]:
     with serving_beside(script) as (server, wire):
         client = DhcpLeaseTester(answer_s=ANSWER_S, wire=lambda interface: wire)
         found = client.test_lease_cycle("lo", IPv4Address(SERVER))
@@ -59,7 +59,7 @@ def _released(server: Server) -> list[str]:
 
 def test_a_lease_is_taken_renewed_and_given_back() -> None:
     found, server = attempt(giving)
-    assert found.value == LeaseTestResult(address="192.0.2.220", lease_s=600)
+    assert found.value == DhcpLeaseTestResult(address="192.0.2.220", lease_s=600)
     assert found.source == "dhcp lo: REQUEST to 127.0.0.1"
     kinds = [DhcpMessageType(asked.kind) for asked in server.asked]
     assert kinds == [
@@ -112,7 +112,7 @@ REFUSED = {
 def test_a_server_that_only_offers_is_told_and_gets_everything_back(name: str) -> None:
     script, said = REFUSED[name]
     found, server = attempt(script)
-    assert found.value == LeaseTestResult(address="192.0.2.220", refused=said)
+    assert found.value == DhcpLeaseTestResult(address="192.0.2.220", refused=said)
     assert _released(server) == ["192.0.2.220"], "an acknowledgement may have been lost"
 
 
@@ -123,7 +123,7 @@ def test_a_server_that_only_offers_is_told_and_gets_everything_back(name: str) -
 )
 def test_nothing_is_taken_from_who_was_not_asked(script: Script) -> None:
     found, server = attempt(script)
-    assert found.value == LeaseTestResult(refused="made no DHCP offer within 0.4 s")
+    assert found.value == DhcpLeaseTestResult(refused="made no DHCP offer within 0.4 s")
     assert {asked.kind for asked in server.asked} == {DhcpMessageType.DISCOVER}
 
 

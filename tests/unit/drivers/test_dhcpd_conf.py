@@ -7,7 +7,7 @@ import pytest
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.dhcpd.grammar import MAX_CHARACTERS, MAX_DEPTH, parse_statements
 from blackstart.errors import Malformed
-from blackstart.model.network.dhcp_facts import AddressRange
+from blackstart.model.network.dhcp_facts import DhcpAddressRange
 from tests.support.vendors.dhcpd_files import CONFIGURATION, needs_recorded, recorded
 
 SUBNET = "subnet 192.0.2.0 netmask 255.255.255.0 {{ {} }}"
@@ -49,7 +49,7 @@ def test_the_line_of_a_host_is_where_it_begins() -> None:
 
 
 def test_both_ends_belong_to_a_range() -> None:
-    item = AddressRange(first="192.0.2.9", last="192.0.2.100")
+    item = DhcpAddressRange(first="192.0.2.9", last="192.0.2.100")
     assert "192.0.2.9" in item
     assert "192.0.2.100" in item
     assert "192.0.2.8" not in item
@@ -75,7 +75,7 @@ def test_the_recorded_configuration() -> None:
         ("bc:24:11:aa:47:47", "198.51.100.47"),
         ("bc:24:11:aa:48:48", "198.51.100.48"),
     ]
-    assert found.ranges == (AddressRange(first="198.51.100.100", last="198.51.100.150"),)
+    assert found.ranges == (DhcpAddressRange(first="198.51.100.100", last="198.51.100.150"),)
 
 
 @pytest.mark.parametrize(

@@ -6,13 +6,13 @@ from datetime import UTC, datetime
 
 import pytest
 
-from blackstart.drivers.dhcpd.leases import LeaseFile, read_leases
+from blackstart.drivers.dhcpd.leases import DhcpLeaseFile, read_leases
 from blackstart.errors import Malformed
 from blackstart.model.network.dhcp_facts import DhcpHostEntry
 from tests.support.vendors.dhcpd_files import LEASES, needs_recorded, recorded
 
 
-def live(file: LeaseFile) -> dict[str, tuple[str | None, tuple[str, ...]]]:
+def live(file: DhcpLeaseFile) -> dict[str, tuple[str | None, tuple[str, ...]]]:
     """MAC and addresses of every host entry that is not deleted, by name."""
     return {host.name: (host.mac, host.addresses) for host in file.hosts if not host.deleted}
 
@@ -52,7 +52,7 @@ def test_other_ways_to_write_a_time(text: str, moment: float | None) -> None:
 
 
 def test_an_empty_file_has_nothing_and_is_right() -> None:
-    assert read_leases("") == LeaseFile((), ())
+    assert read_leases("") == DhcpLeaseFile((), ())
 
 
 @needs_recorded

@@ -15,18 +15,18 @@ from blackstart.drills.invariants import guests_boot
 from blackstart.drivers import host_speed, sections
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.host_speed import describe_slow_hosts, measure_hosts
-from blackstart.drivers.local import LocalRunner
+from blackstart.drivers.local import LocalCommandRunner
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import Unreachable
 from blackstart.observe.collect.host.state import MOUNTS
-from blackstart.observe.hoststate.read import REQUEST_S, StateReader
+from blackstart.observe.hoststate.read import REQUEST_S, HostStateReader
 from blackstart.pace import MAX_HOST_FACTOR, longer_timeouts, normal_timeouts, timeout_factor
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.harness import Harness
 from tests.support.sites.inventories import small_site
 
 FACTORS = {"slow": 8, "fast": 1}
-LOCAL = LocalRunner(FACTORS, None)
+LOCAL = LocalCommandRunner(FACTORS, None)
 
 
 @pytest.fixture(autouse=True)
@@ -101,7 +101,7 @@ def test_mounts_and_the_agent_get_the_timeouts_of_their_host(host, factor):
     runner = Recorder()
     with longer_timeouts(FACTORS):
         sections.run(runner, host, [MOUNTS], timeout_s=10)
-        StateReader(runner, host).read()
+        HostStateReader(runner, host).read()
     assert f"timeout -k 1 {5 * factor} ls" in runner.inputs[0]
     assert json.loads(runner.inputs[-1].splitlines()[-1])["timeout_s"] == REQUEST_S * factor
 
@@ -117,7 +117,7 @@ def test_deadline_of_several_reads_is_extended_by_the_same_factor(monkeypatch):
 def test_drill_has_normal_timeouts_from_arming_to_the_end_of_the_revert(
     tmp_path, monkeypatch, is_aborted
 ):
-    drill, factors = Harness(tmp_path, World(small_site())).drill(), {}
+    drill, factors = Harness(tmp_path, SimulatedSiteState(small_site())).drill(), {}
     monkeypatch.setattr(
         drill.observer, "phase_begin", lambda phase, _: factors.update({phase: timeout_factor()})
     )

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.ipmi import driver as module
-from blackstart.drivers.ipmi.driver import IpmiEndpoint, IpmiPower
+from blackstart.drivers.ipmi.driver import IpmiEndpoint, IpmiPowerDriver
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 
 from .bmc import CONTROL, PASSWORD, PRIVILEGE, STATUS, USER, Answers, answering
@@ -19,12 +19,14 @@ ON, OFF = (0, 0x01, 0, 0), (0, 0x00, 0, 0)
 DONE = (0,)
 
 
-def power(port: int, user: str = USER, password: str = PASSWORD) -> IpmiPower:
+def power(port: int, user: str = USER, password: str = PASSWORD) -> IpmiPowerDriver:
     """The driver for a controller on loopback."""
-    return IpmiPower({"nas": IpmiEndpoint("127.0.0.1", port, user, password)})
+    return IpmiPowerDriver({"nas": IpmiEndpoint("127.0.0.1", port, user, password)})
 
 
-def refusal(answers: Answers, ask: Callable[[IpmiPower], object], **login: str) -> DriverError:
+def refusal(
+    answers: Answers, ask: Callable[[IpmiPowerDriver], object], **login: str
+) -> DriverError:
     """What the driver raises; it names the host and the place, and never the password."""
     with answering(answers) as bmc, pytest.raises(DriverError) as caught:
         ask(power(bmc.port, **login))

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.https import JsonApi
+from blackstart.drivers.https import JsonApiClient
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import Unreachable, Untrusted
 from tests.support.servers.json_client import BOUNDS, asking
@@ -15,7 +15,7 @@ from tests.support.servers.tls_server import Asked, Authority, Reply, Server
 
 
 @pytest.fixture
-def api(node: Server, authority: Authority) -> Iterator[JsonApi]:
+def api(node: Server, authority: Authority) -> Iterator[JsonApiClient]:
     made = asking(node, authority.ca)
     yield made
     made.close()
@@ -28,7 +28,9 @@ def breaking(times: int) -> Iterator[Reply]:
         yield Reply(body=b"{}")
 
 
-def test_a_question_whose_connection_broke_is_asked_once_more(node: Server, api: JsonApi) -> None:
+def test_a_question_whose_connection_broke_is_asked_once_more(
+    node: Server, api: JsonApiClient
+) -> None:
     replies = breaking(1)
     node.otherwise = lambda _: next(replies)
     assert api.request("GET", "/", BOUNDS).json() == {}
@@ -36,7 +38,7 @@ def test_a_question_whose_connection_broke_is_asked_once_more(node: Server, api:
     assert logins == ["No. 0", "No. 1"], "each has a login of its own"
 
 
-def test_it_is_not_asked_a_third_time(node: Server, api: JsonApi) -> None:
+def test_it_is_not_asked_a_third_time(node: Server, api: JsonApiClient) -> None:
     replies = breaking(2)
     node.otherwise = lambda _: next(replies)
     with pytest.raises(
@@ -46,7 +48,9 @@ def test_it_is_not_asked_a_third_time(node: Server, api: JsonApi) -> None:
     assert len(node.asked) == 2
 
 
-def test_a_command_whose_connection_broke_is_never_sent_again(node: Server, api: JsonApi) -> None:
+def test_a_command_whose_connection_broke_is_never_sent_again(
+    node: Server, api: JsonApiClient
+) -> None:
     replies = breaking(1)
     node.otherwise = lambda _: next(replies)
     with pytest.raises(
@@ -56,7 +60,7 @@ def test_a_command_whose_connection_broke_is_never_sent_again(node: Server, api:
     assert node.lines() == ["POST /"]
 
 
-def test_a_command_gets_a_connection_of_its_own(node: Server, api: JsonApi) -> None:
+def test_a_command_gets_a_connection_of_its_own(node: Server, api: JsonApiClient) -> None:
     """The server may be closing an idle one right now."""
     node.otherwise = Reply(body=b"{}")
     for method in ("GET", "GET", "POST", "GET"):
@@ -69,21 +73,21 @@ def test_a_command_gets_a_connection_of_its_own(node: Server, api: JsonApi) -> N
 
 
 @pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
-def test_a_redirect_is_an_answer(status: int, node: Server, api: JsonApi) -> None:
+def test_a_redirect_is_an_answer(status: int, node: Server, api: JsonApiClient) -> None:
     node.otherwise = Reply(status, "Elsewhere", location="http://[not-an-address")
     assert api.request("GET", "/", BOUNDS)[:2] == (status, "Elsewhere")
     assert api.request("POST", "/", BOUNDS).status == status
     assert node.lines() == ["GET /", "POST /"]
 
 
-def test_a_cookie_is_not_kept(node: Server, api: JsonApi) -> None:
+def test_a_cookie_is_not_kept(node: Server, api: JsonApiClient) -> None:
     node.otherwise = Reply(body=b"{}", headers={"Set-Cookie": "sessionid=1; Path=/"})
     for _ in range(2):
         api.request("GET", "/", BOUNDS)
     assert not any("Cookie" in asked.headers for asked in node.asked)
 
 
-def test_parallel_requests_do_not_mix(node: Server, api: JsonApi) -> None:
+def test_parallel_requests_do_not_mix(node: Server, api: JsonApiClient) -> None:
     def echo(asked: Asked) -> Reply:
         return Reply(body=asked.path.encode())
 
@@ -108,7 +112,7 @@ def test_a_ca_file_without_a_certificate_is_named(
 
 
 def test_a_ca_file_that_is_gone_by_now_is_no_defect(
-    node: Server, authority: Authority, api: JsonApi
+    node: Server, authority: Authority, api: JsonApiClient
 ) -> None:
     authority.ca.unlink()
     with pytest.raises(Unreachable, match=r"^one: .*invalid path: /.*crt$"):

@@ -8,7 +8,7 @@ import pytest
 from blackstart.cli.logins import local_user
 from blackstart.cli.verify_hosts import read_named
 from blackstart.drivers import known_addresses
-from blackstart.drivers.https import HttpTimeouts, JsonApi, TlsVerification
+from blackstart.drivers.https import HttpTimeouts, JsonApiClient, TlsVerifyOptions
 from blackstart.drivers.known_addresses import resolve
 from blackstart.drivers.ssh.connection import SshTarget, connect_verified
 from blackstart.errors import Unproven, Unreachable, Untrusted
@@ -65,8 +65,8 @@ def test_an_unwritable_state_directory_does_not_fail_a_lookup(tmp_path):
 
 def test_https_verifies_the_name_and_plain_http_does_not_fall_back(records, node, authority):
     def get(origin):
-        url, trust = f"{origin}:{node.port}", TlsVerification(authority.ca)
-        api = JsonApi(url, name="bmc", declared="{}", headers=dict, trust=trust)
+        url, trust = f"{origin}:{node.port}", TlsVerifyOptions(authority.ca)
+        api = JsonApiClient(url, name="bmc", declared="{}", headers=dict, trust=trust)
         try:
             return api.request("GET", "/", HttpTimeouts(5, 5, 10)).status
         finally:

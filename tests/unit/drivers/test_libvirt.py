@@ -11,10 +11,10 @@ import pytest
 
 from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.libvirt.domains import collect_domains
-from blackstart.drivers.libvirt.guests import LibvirtGuests, disk_config_key
+from blackstart.drivers.libvirt.guests import LibvirtGuestDriver, disk_config_key
 from blackstart.errors import Rejected, TimedOut
-from blackstart.model.faults.changes import StopGuest
-from blackstart.model.faults.undo import StartGuest
+from blackstart.model.faults.changes import StopGuestStep
+from blackstart.model.faults.undo import StartGuestStep
 from blackstart.model.hypervisors.guest_network import nic_macs
 from blackstart.model.hypervisors.guest_volumes import volumes_opened_at_start
 from blackstart.model.snapshots.facts import GuestFacts
@@ -58,7 +58,7 @@ def host(tmp_path: Path) -> Host:
 
 
 def seen(host: Host, **guest: Any) -> GuestFacts:
-    return LibvirtGuests(host, site(**guest)).observe()["web"]
+    return LibvirtGuestDriver(host, site(**guest)).observe()["web"]
 
 
 class TestFacts:
@@ -83,7 +83,7 @@ class TestFacts:
         inventory = site()
         node = inventory.nodes["kvm1"].model_copy(update={"libvirt_uri": "lxc:///system"})
         inventory = inventory.model_copy(update={"nodes": {"kvm1": node}})
-        config = LibvirtGuests(host, inventory).observe()["web"].config.value or {}
+        config = LibvirtGuestDriver(host, inventory).observe()["web"].config.value or {}
         assert [(it.key, it.volid) for it in volumes_opened_at_start(config)] == [
             ("mp0", "/mnt/nas/vms/my web.raw"),
             ("rootfs", "/srv/web"),
@@ -151,21 +151,21 @@ class TestControl:
     def test_its_process_has_its_age_and_memory(self, host: Host) -> None:
         (host.root / "qemu").mkdir()
         (host.root / "qemu/web.pid").write_text("4242\n")
-        control = LibvirtGuests(host, site())
+        control = LibvirtGuestDriver(host, site())
         vitals = control.uptime_and_memory("web")
         assert (vitals.running, vitals.uptime_s, vitals.memory) == (True, 321.0, 1 << 30)
         assert control.status("web") == "running"
 
     def test_one_that_is_off_has_none(self, host: Host) -> None:
         (host.root / "dominfo").write_text(INFO.replace("running", "shut off"))
-        control = LibvirtGuests(host, site())
+        control = LibvirtGuestDriver(host, site())
         assert (control.status("web"), control.uptime_and_memory("web").running) == (
             "stopped",
             False,
         )
 
     def test_what_cannot_be_seen_is_an_error(self, host: Host) -> None:
-        control = LibvirtGuests(host, site())
+        control = LibvirtGuestDriver(host, site())
         with pytest.raises(Rejected, match="its process was not found"):
             control.uptime_and_memory("web")
         (host.root / "dominfo.error").write_text("error: failed to get domain 'web'")
@@ -179,19 +179,19 @@ class TestControl:
         (host.root / "domstate").write_text("shut off\n")
         (host.root / "shutdown").touch()
         (host.root / "start").touch()
-        assert LibvirtGuests(host, site()).reboot("web", timeout_s=20) == "OK"
+        assert LibvirtGuestDriver(host, site()).reboot("web", timeout_s=20) == "OK"
         assert host.asked == ["dominfo web", "shutdown web", "domstate web", "start web"]
 
     def test_one_that_fails_says_why(self, host: Host) -> None:
         host.program("systemd-run", "exit 1")
         host.program("journalctl", "echo error: Cannot access storage file")
         with pytest.raises(Rejected, match="reboot failed: error: Cannot access storage file"):
-            LibvirtGuests(host, site()).reboot("web", timeout_s=20)
+            LibvirtGuestDriver(host, site()).reboot("web", timeout_s=20)
 
     def test_one_that_does_not_shut_down_ends_in_time(self, host: Host) -> None:
         host.program("systemd-run", "exec sleep 20")
         with pytest.raises(TimedOut):
-            LibvirtGuests(host, site()).reboot("web", timeout_s=0.3)
+            LibvirtGuestDriver(host, site()).reboot("web", timeout_s=0.3)
 
     @pytest.mark.parametrize(
         ("since", "units", "error", "finished"),
@@ -208,19 +208,19 @@ class TestControl:
         (host.root / "units").write_text(units)
         if error:
             (host.root / "list.error").write_text(error)
-        assert LibvirtGuests(host, site()).has_finished_autostart("kvm1", since) is finished
+        assert LibvirtGuestDriver(host, site()).has_finished_autostart("kvm1", since) is finished
 
 
 class TestFaults:
     """What stops and starts a guest, only where it has the card; and who runs."""
 
-    START = StartGuest(vmid="web", tool="virsh", mac=MAC)
+    START = StartGuestStep(vmid="web", tool="virsh", mac=MAC)
 
     def ok(self, host: Host, line: str) -> bool:
         return host.run("kvm1", line, timeout_s=30).ok
 
     def test_the_domain_with_the_card(self, host: Host) -> None:
-        stop = StopGuest(vmid="web", tool="virsh", mac=MAC)
+        stop = StopGuestStep(vmid="web", tool="virsh", mac=MAC)
         (host.root / "destroy").touch()
         assert self.ok(host, stop.possible())
         assert self.ok(host, stop.command())
@@ -230,7 +230,7 @@ class TestFaults:
 
     def test_another_one_of_that_name_is_left_alone(self, host: Host) -> None:
         (host.root / "domiflist").write_text(CARDS.replace(MAC, "52:54:00:00:00:01"))
-        assert not self.ok(host, StopGuest(vmid="web", tool="virsh", mac=MAC).command())
+        assert not self.ok(host, StopGuestStep(vmid="web", tool="virsh", mac=MAC).command())
         assert self.ok(host, self.START.command()), "its own guest is deleted"
         assert not {"destroy web", "start web"} & {*host.asked}
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.local import LocalRunner
+from blackstart.drivers.local import LocalCommandRunner
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import TimedOut, Unreachable
 
-HERE = LocalRunner({"nas"}, SshRunner({}))
+HERE = LocalCommandRunner({"nas"}, SshRunner({}))
 
 
 def test_a_command_gets_its_input_and_gives_all_that_it_says() -> None:

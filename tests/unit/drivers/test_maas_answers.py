@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from blackstart.drivers.maas import responses
 from blackstart.errors import Rejected
-from blackstart.model.network.maas_facts import DynamicRange, Reservation
+from blackstart.model.network.maas_facts import MaasDynamicRange, MaasIpReservation
 from tests.support.common.text_strategies import CHARACTERS
 
 VLAN = {"id": 5001, "dhcp_on": True, "primary_rack": "aaaaaa", "secondary_rack": "bbbbbb"}
@@ -202,7 +202,7 @@ def test_a_kind_nobody_knows_is_rejected() -> None:
 
 
 def test_only_an_address_with_an_interface_is_given_out_by_dhcp() -> None:
-    held = Reservation(
+    held = MaasIpReservation(
         ip="192.0.2.30", kind="ipaddress", mac=None, hostname=None, subnet=5, source="here"
     )
     assert not held.fixes
@@ -218,8 +218,8 @@ def test_a_dynamic_range_that_maas_cuts_is_whole_again() -> None:
         {"start": "192.0.2.200", "end": "192.0.2.210", "purpose": ["dynamic"]},
     ]
     assert responses.parse_dynamic_ranges(5, pieces) == (
-        DynamicRange(subnet=5, first="192.0.2.100", last="192.0.2.150"),
-        DynamicRange(subnet=5, first="192.0.2.200", last="192.0.2.210"),
+        MaasDynamicRange(subnet=5, first="192.0.2.100", last="192.0.2.150"),
+        MaasDynamicRange(subnet=5, first="192.0.2.200", last="192.0.2.210"),
     )
 
 

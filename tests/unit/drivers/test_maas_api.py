@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.https import HttpResponse, JsonApi
+from blackstart.drivers.https import HttpResponse, JsonApiClient
 from blackstart.drivers.maas import api as maas_api
-from blackstart.drivers.maas.api import MaasApi, MaasApiKey, parse_key
+from blackstart.drivers.maas.api import MaasApiClient, MaasApiKey, parse_key
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 from blackstart.model.results.reachability import ConnectivityState
 from blackstart.observe.doctor.run import result_for_error
@@ -28,14 +28,14 @@ BASE = "/MAAS/api/2.0"
 
 
 @pytest.fixture
-def api(node: Server, authority: Authority) -> Iterator[MaasApi]:
+def api(node: Server, authority: Authority) -> Iterator[MaasApiClient]:
     """A client of the server ``node``."""
-    made = MaasApi(f"https://127.0.0.1:{node.port}/MAAS/", key=KEY, ca=authority.ca)
+    made = MaasApiClient(f"https://127.0.0.1:{node.port}/MAAS/", key=KEY, ca=authority.ca)
     yield made
     made.close()
 
 
-def refusal(api: MaasApi, method: str = "get") -> DriverError:
+def refusal(api: MaasApiClient, method: str = "get") -> DriverError:
     """What a call raises; it must raise."""
     with pytest.raises(DriverError) as caught:
         getattr(api, method)("version/")
@@ -51,7 +51,7 @@ def login(node: Server) -> list[dict[str, str]]:
 
 
 def test_every_call_is_signed_anew_and_one_connection_serves_them(
-    node: Server, api: MaasApi
+    node: Server, api: MaasApiClient
 ) -> None:
     node.answers[f"GET {BASE}/version/"] = Reply(body=b'{"version": "3.6.1"}')
     for _ in range(3):
@@ -63,7 +63,7 @@ def test_every_call_is_signed_anew_and_one_connection_serves_them(
     assert node.connections == 1
 
 
-def test_parameters_go_into_the_query(node: Server, api: MaasApi) -> None:
+def test_parameters_go_into_the_query(node: Server, api: MaasApiClient) -> None:
     node.answers[f"GET {BASE}/events/"] = Reply(body=b"{}")
     node.answers[f"POST {BASE}/boot-resources/"] = Reply(body=b"Import of boot resources started")
     api.get("events/", op="query", limit=5)
@@ -87,7 +87,7 @@ def test_a_key_is_taken_apart_and_its_private_parts_are_known_as_secrets() -> No
 
 
 def test_a_redirect_is_not_followed_with_the_key(
-    node: Server, api: MaasApi, authority: Authority, tmp_path: Path
+    node: Server, api: MaasApiClient, authority: Authority, tmp_path: Path
 ) -> None:
     with serving(authority.issue(tmp_path, "127.0.0.1")) as other:
         other.otherwise = Reply(body=b"{}")
@@ -103,7 +103,9 @@ def test_a_redirect_is_not_followed_with_the_key(
 
 
 @pytest.mark.parametrize("status", [502, 503, 504])
-def test_a_gateways_answer_is_no_answer_of_maas(status: int, node: Server, api: MaasApi) -> None:
+def test_a_gateways_answer_is_no_answer_of_maas(
+    status: int, node: Server, api: MaasApiClient
+) -> None:
     node.otherwise = Reply(status, "busy", b"<title>\nBad  Gateway</title><body>long</body>")
     assert (type(refusal(api)), str(refusal(api))) == (
         Unreachable,
@@ -111,7 +113,7 @@ def test_a_gateways_answer_is_no_answer_of_maas(status: int, node: Server, api: 
     )
 
 
-def test_an_error_of_its_own_is_cut_to_a_line(node: Server, api: MaasApi) -> None:
+def test_an_error_of_its_own_is_cut_to_a_line(node: Server, api: MaasApiClient) -> None:
     node.otherwise = Reply(500, "no", b"Traceback\n" + b"x" * 5000)
     error = refusal(api)
     assert isinstance(error, Rejected)
@@ -120,13 +122,13 @@ def test_an_error_of_its_own_is_cut_to_a_line(node: Server, api: MaasApi) -> Non
 
 
 @pytest.mark.parametrize("body", [b"<html><title>captive portal</title>", b"", b"[" * 100_000])
-def test_what_is_no_json_is_rejected(body: bytes, node: Server, api: MaasApi) -> None:
+def test_what_is_no_json_is_rejected(body: bytes, node: Server, api: MaasApiClient) -> None:
     node.otherwise = Reply(body=body)
     assert str(refusal(api)).startswith("MAAS did not respond with JSON: ")
 
 
 def test_a_dropped_connection_is_unreachable_and_a_post_is_not_sent_again(
-    node: Server, api: MaasApi
+    node: Server, api: MaasApiClient
 ) -> None:
     node.otherwise = Reply(drop=True)
     assert isinstance(refusal(api, "post"), Unreachable)
@@ -134,14 +136,14 @@ def test_a_dropped_connection_is_unreachable_and_a_post_is_not_sent_again(
 
 
 def test_silence_is_bounded(
-    authority: Authority, monkeypatch: pytest.MonkeyPatch, node: Server, api: MaasApi
+    authority: Authority, monkeypatch: pytest.MonkeyPatch, node: Server, api: MaasApiClient
 ) -> None:
     monkeypatch.setattr(maas_api, "READ_S", 0.3)
     monkeypatch.setattr(maas_api, "CALL_S", 0.9)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         port = silent.getsockname()[1]
         started = time.monotonic()
-        error = refusal(MaasApi(f"https://127.0.0.1:{port}/MAAS", key=KEY, ca=authority.ca))
+        error = refusal(MaasApiClient(f"https://127.0.0.1:{port}/MAAS", key=KEY, ca=authority.ca))
         assert time.monotonic() - started < 60  # it is silent for ever
     assert isinstance(error, TimedOut | Unreachable)
     node.otherwise = Reply(body=b"[" * 1000, byte_s=0.1)
@@ -150,7 +152,7 @@ def test_silence_is_bounded(
     monkeypatch.setattr(maas_api, "CALL_S", 60.0)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         port = silent.getsockname()[1]
-        error = refusal(MaasApi(f"https://127.0.0.1:{port}/MAAS", key=KEY, ca=authority.ca))
+        error = refusal(MaasApiClient(f"https://127.0.0.1:{port}/MAAS", key=KEY, ca=authority.ca))
     assert "no TLS connection within 0 s" in str(error)
 
 
@@ -158,13 +160,13 @@ def test_silence_without_tls_says_nothing_of_it(monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(maas_api, "READ_S", 0.3)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         port = silent.getsockname()[1]
-        error = refusal(MaasApi(f"http://127.0.0.1:{port}/MAAS", key=KEY, ca=None))
+        error = refusal(MaasApiClient(f"http://127.0.0.1:{port}/MAAS", key=KEY, ca=None))
     assert str(error) == "MAAS: no answer within 0 s"
 
 
 def test_nobody_at_the_port(authority: Authority) -> None:
     url = f"https://127.0.0.1:{free_port()}/MAAS"
-    error = refusal(MaasApi(url, key=KEY, ca=authority.ca))
+    error = refusal(MaasApiClient(url, key=KEY, ca=authority.ca))
     assert (type(error), str(error)) == (Unreachable, "MAAS: Connection refused")
 
 
@@ -173,10 +175,10 @@ def test_another_ca_and_another_address_are_refused(
 ) -> None:
     other = Authority.make(tmp_path, "other CA")
     url = f"https://127.0.0.1:{node.port}/MAAS"
-    assert "certificate verify failed" in str(refusal(MaasApi(url, key=KEY, ca=other.ca)))
+    assert "certificate verify failed" in str(refusal(MaasApiClient(url, key=KEY, ca=other.ca)))
     with serving(authority.issue(tmp_path, "127.0.0.9")) as stranger:
         url = f"https://127.0.0.1:{stranger.port}/MAAS"
-        error = refusal(MaasApi(url, key=KEY, ca=authority.ca))
+        error = refusal(MaasApiClient(url, key=KEY, ca=authority.ca))
     assert "certificate verify failed" in str(error)
     assert node.asked == stranger.asked == []
 
@@ -192,9 +194,9 @@ def test_the_environment_changes_neither_trust_nor_way(
     monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(authority.ca))
     url = f"https://127.0.0.1:{node.port}/MAAS"
     node.otherwise = Reply(body=b"1")
-    assert "certificate verify failed" in str(refusal(MaasApi(url, key=KEY, ca=other.ca)))
+    assert "certificate verify failed" in str(refusal(MaasApiClient(url, key=KEY, ca=other.ca)))
     monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(other.ca))
-    api = MaasApi(url, key=KEY, ca=authority.ca)
+    api = MaasApiClient(url, key=KEY, ca=authority.ca)
     assert api.get("version/") == 1
     api.close()
     assert login(node)[0]["oauth_token"] == TOKEN
@@ -226,13 +228,13 @@ def plain() -> Iterator[str]:
 
 
 def test_without_tls_where_the_inventory_says_so(plain: str) -> None:
-    api = MaasApi(f"http://{plain}/MAAS", key=KEY, ca=None)
+    api = MaasApiClient(f"http://{plain}/MAAS", key=KEY, ca=None)
     assert api.get("version/") == 1
     api.close()
 
 
 def test_https_to_a_port_without_tls(plain: str, authority: Authority) -> None:
-    error = refusal(MaasApi(f"https://{plain}/MAAS", key=KEY, ca=authority.ca))
+    error = refusal(MaasApiClient(f"https://{plain}/MAAS", key=KEY, ca=authority.ca))
     assert str(error) == (
         "MAAS: this port does not speak TLS; use the server's TLS port, "
         f"or set the URL to http://{plain}/MAAS"
@@ -248,9 +250,9 @@ def test_http_to_a_port_with_tls(
     if says_so:
         words = b"<title>400 The plain HTTP request was sent to HTTPS port</title>"
         answer = HttpResponse(400, "Bad Request", words)
-        monkeypatch.setattr(JsonApi, "request", lambda *_, **__: answer)
+        monkeypatch.setattr(JsonApiClient, "request", lambda *_, **__: answer)
     url = f"127.0.0.1:{node.port}/MAAS"
-    error = refusal(MaasApi(f"http://{url}", key=KEY, ca=None))
+    error = refusal(MaasApiClient(f"http://{url}", key=KEY, ca=None))
     assert str(error) == f"MAAS: this port accepts only TLS; set the URL to https://{url}"
     assert result_for_error("maas", error).state is ConnectivityState.WRONG
     assert node.asked == []
@@ -260,4 +262,4 @@ def test_what_maas_itself_refuses_over_http_stays_its_answer(
     plain: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(_Plain, "status", 400)
-    assert str(refusal(MaasApi(f"http://{plain}/MAAS", key=KEY, ca=None))) == "400 1"
+    assert str(refusal(MaasApiClient(f"http://{plain}/MAAS", key=KEY, ca=None))) == "400 1"

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.k3s import K3sClient
-from blackstart.drivers.maas.api import MaasApi, MaasApiKey
-from blackstart.drivers.proxmox.api import ProxmoxApi
-from blackstart.drivers.redfish import RedfishEndpoint, RedfishPower
+from blackstart.drivers.maas.api import MaasApiClient, MaasApiKey
+from blackstart.drivers.proxmox.api import ProxmoxApiClient
+from blackstart.drivers.redfish import RedfishEndpoint, RedfishPowerDriver
 from blackstart.drivers.tls import TlsCertificateReader
 from blackstart.loader.inventory import parse
 from blackstart.observe.probes.http import HttpProbe, create_tls_context
@@ -54,14 +54,14 @@ def at(server: Server, path: str = "") -> str:
 
 def test_the_api_of_proxmox_ve(server: Server, authority: Authority) -> None:
     server.answers["GET /api2/json/version"] = data({"version": "9.1.7"})
-    api = ProxmoxApi({"pve1": LOOPBACK}, token=TOKEN, ca=authority.ca, port=server.port)
+    api = ProxmoxApiClient({"pve1": LOOPBACK}, token=TOKEN, ca=authority.ca, port=server.port)
     assert api.get("version") == {"version": "9.1.7"}
     api.close()
 
 
 def test_the_api_of_maas(server: Server, authority: Authority) -> None:
     server.answers["GET /MAAS/api/2.0/version/"] = Reply(body=b'{"version": "3.7.0"}')
-    api = MaasApi(at(server, "/MAAS"), key=MaasApiKey("a", "b", "c"), ca=authority.ca)
+    api = MaasApiClient(at(server, "/MAAS"), key=MaasApiKey("a", "b", "c"), ca=authority.ca)
     assert api.get("version/") == {"version": "3.7.0"}
     api.close()
 
@@ -79,7 +79,7 @@ def test_a_management_controller(server: Server, authority: Authority) -> None:
     server.answers["GET /redfish/v1/"] = Reply(body=json.dumps(root).encode())
     server.answers[f"GET {SYSTEM}"] = system("On")
     controller = RedfishEndpoint(at(server), "pve1", "drill", "correct-horse", authority.ca)
-    assert RedfishPower({"pve1": controller}).state("pve1") == "on"
+    assert RedfishPowerDriver({"pve1": controller}).state("pve1") == "on"
 
 
 def test_a_certificate_is_compared_by_its_address(

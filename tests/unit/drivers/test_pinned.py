@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.maas.api import MaasApi, MaasApiKey
-from blackstart.drivers.proxmox.api import ProxmoxApi, ProxmoxApiToken
+from blackstart.drivers.maas.api import MaasApiClient, MaasApiKey
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, ProxmoxApiToken
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.site.sections import fingerprint as plain
 from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
@@ -39,13 +39,15 @@ def node(certificate: Path) -> Iterator[Server]:
         yield server
 
 
-def pinned(node: Server, text: str, address: str = "127.0.0.1") -> ProxmoxApi:
+def pinned(node: Server, text: str, address: str = "127.0.0.1") -> ProxmoxApiClient:
     """A client that accepts what has this fingerprint."""
     own = {"pve1": plain(text)}
-    return ProxmoxApi({"pve1": address}, token=TOKEN, ca=None, port=node.port, fingerprints=own)
+    return ProxmoxApiClient(
+        {"pve1": address}, token=TOKEN, ca=None, port=node.port, fingerprints=own
+    )
 
 
-def refusal(api: ProxmoxApi) -> DriverError:
+def refusal(api: ProxmoxApiClient) -> DriverError:
     with pytest.raises(DriverError) as caught:
         api.get("version")
     api.close()
@@ -120,7 +122,7 @@ def test_a_pin_is_of_its_node_and_the_others_have_their_ca(
 ) -> None:
     with serving(authority.issue(tmp_path, "127.0.0.1")) as server:
         server.answers["GET /api2/json/nodes/pve2/status"] = data("by pve2")
-        api = ProxmoxApi(
+        api = ProxmoxApiClient(
             {"pve1": "127.0.0.2", "pve2": "127.0.0.1"},
             token=TOKEN,
             ca=authority.ca,
@@ -134,7 +136,9 @@ def test_a_pin_is_of_its_node_and_the_others_have_their_ca(
 def test_the_right_ca_on_the_wrong_host_is_refused(authority: Authority, tmp_path: Path) -> None:
     with serving(authority.issue(tmp_path, "192.0.2.7")) as server:
         server.answers[VERSION] = data({})
-        api = ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=server.port)
+        api = ProxmoxApiClient(
+            {"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=server.port
+        )
         error = refusal(api)
         assert "certificate verify failed" in str(error)
         assert "see `ca:` of proxmox" in str(error)
@@ -165,9 +169,9 @@ def test_the_token_goes_nowhere_else(node: Server, certificate: Path, scheme: st
         assert len(node.asked) == 1
 
 
-def maas(node: Server, text: str) -> MaasApi:
+def maas(node: Server, text: str) -> MaasApiClient:
     url = f"https://127.0.0.1:{node.port}/MAAS"
-    return MaasApi(url, key=KEY, ca=None, fingerprint=plain(text))
+    return MaasApiClient(url, key=KEY, ca=None, fingerprint=plain(text))
 
 
 def test_maas_by_its_fingerprint(node: Server, certificate: Path) -> None:

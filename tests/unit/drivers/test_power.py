@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drivers.power import PowerDriverSelector
 from blackstart.errors import DriverError, NotOffered, Rejected, TimedOut, Unreachable, Untrusted
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from tests.support.vendors.fake_power import Way
 
 QUESTIONS = ("state", "back_on_by", "restore_policy")
@@ -103,7 +103,7 @@ def test_what_none_offers_is_refused_and_what_a_silent_one_may_offer_is_unknown(
 
 def test_when_both_are_silent_both_are_told() -> None:
     first = Unreachable("redfish: no route")
-    first.because = Cause("the controller of nas", "it does not answer")
+    first.because = FindingRootCause("the controller of nas", "it does not answer")
     power = PowerDriverSelector((Way("redfish", first), Way("ipmi", TimedOut("ipmi: silent"))))
     with pytest.raises(Unreachable, match="redfish: no route; ipmi: silent") as caught:
         power.power_cycle("nas")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
+from blackstart.drivers.proxmox.snapshot import ProxmoxFactsReader
 from blackstart.drivers.proxmox.survey import list_guests, read_guests
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
@@ -47,7 +47,7 @@ def test_names_and_templates_come_from_the_configuration():
 
 
 def test_snapshot_marks_templates():
-    facts = ProxmoxSnapshotReader(BootedNode(), SystemClock())()
+    facts = ProxmoxFactsReader(BootedNode(), SystemClock())()
     assert [row.vmid for row in facts.guests.value if row.template] == [900]
     assert "qemu/900" not in facts.next_start_configs
 
@@ -57,5 +57,5 @@ def test_snapshot_marks_templates():
     [("OK", ""), ("WARNINGS: 1", ""), ("CT 200 already running", ""), ("no disk", "no disk")],
 )
 def test_snapshot_has_the_error_of_a_failed_start(status, error):
-    facts = ProxmoxSnapshotReader(BootedNode(status), SystemClock())()
+    facts = ProxmoxFactsReader(BootedNode(status), SystemClock())()
     assert facts.next_start_configs["lxc/200"].start_error.value == error

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.proxmox import api as proxmox_api
-from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, parse_token
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, Server, serving
@@ -20,12 +20,12 @@ from tests.support.vendors.pve_token import SECRET, TOKEN
 BASE = "/api2/json"
 
 
-def one(node: Server, authority: Authority) -> ProxmoxApi:
+def one(node: Server, authority: Authority) -> ProxmoxApiClient:
     """An API with this one endpoint."""
-    return ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=node.port)
+    return ProxmoxApiClient({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=node.port)
 
 
-def refusal(api: ProxmoxApi, path: str = "version", method: str = "get") -> DriverError:
+def refusal(api: ProxmoxApiClient, path: str = "version", method: str = "get") -> DriverError:
     """What a call raises; it must raise."""
     with pytest.raises(DriverError) as caught:
         getattr(api, method)(path)
@@ -112,7 +112,9 @@ def test_a_certificate_of_another_ca_is_refused(
     node: Server, authority: Authority, tmp_path: Path
 ) -> None:
     other = Authority.make(tmp_path, "other CA")
-    error = refusal(ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=other.ca, port=node.port))
+    error = refusal(
+        ProxmoxApiClient({"pve1": "127.0.0.1"}, token=TOKEN, ca=other.ca, port=node.port)
+    )
     assert isinstance(error, Unreachable)
     assert "certificate verify failed" in str(error)
     assert node.asked == []
@@ -124,7 +126,9 @@ def test_the_environment_cannot_replace_the_declared_ca(
     other = Authority.make(tmp_path, "other CA")
     monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(authority.ca))
     monkeypatch.setenv("HTTPS_PROXY", "http://127.0.0.1:1")
-    error = refusal(ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=other.ca, port=node.port))
+    error = refusal(
+        ProxmoxApiClient({"pve1": "127.0.0.1"}, token=TOKEN, ca=other.ca, port=node.port)
+    )
     assert "certificate verify failed" in str(error)
 
 
@@ -132,10 +136,10 @@ def test_without_a_ca_the_systems_store_decides(
     node: Server, authority: Authority, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node.answers[f"GET {BASE}/version"] = data({})
-    api = ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=None, port=node.port)
+    api = ProxmoxApiClient({"pve1": "127.0.0.1"}, token=TOKEN, ca=None, port=node.port)
     assert "certificate verify failed" in str(refusal(api))
     monkeypatch.setenv("SSL_CERT_FILE", str(authority.ca))
-    api = ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=None, port=node.port)
+    api = ProxmoxApiClient({"pve1": "127.0.0.1"}, token=TOKEN, ca=None, port=node.port)
     assert api.get("version") == {}
     api.close()
 
@@ -149,18 +153,18 @@ class TestSeveralEndpoints:
     """127.0.0.1 and 127.0.0.2 stand for two nodes on the same port."""
 
     @pytest.fixture
-    def api(self, authority: Authority, node: Server) -> Iterator[ProxmoxApi]:
+    def api(self, authority: Authority, node: Server) -> Iterator[ProxmoxApiClient]:
         nodes = {"pve2": "127.0.0.2", "pve1": "127.0.0.1"}
-        made = ProxmoxApi(nodes, token=TOKEN, ca=authority.ca, port=node.port)
+        made = ProxmoxApiClient(nodes, token=TOKEN, ca=authority.ca, port=node.port)
         yield made
         made.close()
 
-    def test_a_refused_connection_falls_over(self, api: ProxmoxApi, node: Server) -> None:
+    def test_a_refused_connection_falls_over(self, api: ProxmoxApiClient, node: Server) -> None:
         node.answers[f"GET {BASE}/version"] = data({"version": "9"})
         assert api.get("version") == {"version": "9"}
 
     def test_the_one_that_answered_is_asked_first_afterwards(
-        self, api: ProxmoxApi, node: Server
+        self, api: ProxmoxApiClient, node: Server
     ) -> None:
         node.answers[f"GET {BASE}/version"] = data({})
         api.get("version")
@@ -172,25 +176,25 @@ class TestSeveralEndpoints:
         node.answers[f"GET {BASE}/nodes/pve1/status"] = data("by pve1")
         node.answers[f"GET {BASE}/version"] = data({})
         nodes = {"pve3": "127.0.0.3", "pve1": "127.0.0.1"}
-        made = ProxmoxApi(nodes, token=TOKEN, ca=authority.ca, port=node.port)
+        made = ProxmoxApiClient(nodes, token=TOKEN, ca=authority.ca, port=node.port)
         assert made._endpoints_for("nodes/pve1/status")[0].node == "pve1"
         assert made._endpoints_for("version")[0].node == "pve3"
         assert made.get("nodes/pve1/status") == "by pve1"
         made.close()
 
-    def test_all_failures_are_told(self, api: ProxmoxApi, node: Server) -> None:
+    def test_all_failures_are_told(self, api: ProxmoxApiClient, node: Server) -> None:
         node.answers[f"GET {BASE}/version"] = Reply(595, "No route to host")
         error = refusal(api)
         assert isinstance(error, Unreachable)
         assert str(error) == "pve2: Connection refused; via pve1: 595 No route to host"
 
-    def test_a_no_is_final(self, api: ProxmoxApi, node: Server) -> None:
+    def test_a_no_is_final(self, api: ProxmoxApiClient, node: Server) -> None:
         node.answers[f"GET {BASE}/version"] = Reply(403, "Permission check failed")
         assert isinstance(refusal(api), Rejected)
         assert len(node.asked) == 1
 
     def test_a_post_falls_over_when_it_cannot_have_arrived(
-        self, api: ProxmoxApi, node: Server
+        self, api: ProxmoxApiClient, node: Server
     ) -> None:
         node.answers[f"POST {BASE}/act"] = data("UPID:x")
         assert api.post("act") == "UPID:x"
@@ -203,8 +207,10 @@ def test_a_post_whose_answer_was_lost_is_not_sent_again(
         node.answers[f"POST {BASE}/act"] = Reply(drop=True)
         node.answers[f"GET {BASE}/look"] = Reply(drop=True)
         first = {"pve1": "127.0.0.1"}
-        api = ProxmoxApi(first, token=TOKEN, ca=authority.ca, port=node.port)
-        other = ProxmoxApi({"pve2": "127.0.0.2"}, token=TOKEN, ca=authority.ca, port=second.port)
+        api = ProxmoxApiClient(first, token=TOKEN, ca=authority.ca, port=node.port)
+        other = ProxmoxApiClient(
+            {"pve2": "127.0.0.2"}, token=TOKEN, ca=authority.ca, port=second.port
+        )
         api._endpoints += other._endpoints
         second.answers[f"POST {BASE}/act"] = data("again")
         second.answers[f"GET {BASE}/look"] = data("seen")
@@ -222,7 +228,7 @@ def test_a_silent_endpoint_is_bounded(
         listener.bind(("127.0.0.1", 0))
         listener.listen()
         port = listener.getsockname()[1]
-        api = ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=port)
+        api = ProxmoxApiClient({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=port)
         began = time.monotonic()
         assert isinstance(refusal(api), TimedOut)
         assert time.monotonic() - began < 60  # it is silent for ever
@@ -240,13 +246,13 @@ def test_an_answer_that_trickles_for_ever_is_bounded(
 
 
 def test_a_closed_port_is_unreachable(authority: Authority) -> None:
-    api = ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=free_port())
+    api = ProxmoxApiClient({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=free_port())
     assert str(refusal(api)) == "pve1: Connection refused"
 
 
 def test_a_cluster_without_endpoints_is_a_mistake(authority: Authority) -> None:
     with pytest.raises(UsageError, match="api: proxmox"):
-        ProxmoxApi({}, token=TOKEN, ca=authority.ca)
+        ProxmoxApiClient({}, token=TOKEN, ca=authority.ca)
 
 
 @pytest.mark.parametrize(("method", "requests"), [("get", 2), ("post", 1)])

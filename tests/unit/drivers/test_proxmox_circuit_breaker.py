@@ -13,13 +13,13 @@ from blackstart.drivers.proxmox import api as proxmox_api
 from blackstart.drivers.proxmox.api import (
     NAME,
     CircuitBreaker,
-    ProxmoxApi,
+    ProxmoxApiClient,
     ProxmoxApiToken,
     endpoint_name,
     interleave_by_node,
     node_in_path,
 )
-from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
+from blackstart.drivers.proxmox.snapshot import ProxmoxFactsReader
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from tests.support.servers.tls_server import Asked, Authority, Reply, Server
@@ -127,12 +127,12 @@ def cluster(server: Server, over: threading.Event) -> None:
 
 def soon_tired(monkeypatch: pytest.MonkeyPatch) -> None:
     """Who hangs is waited for 2 s, and everybody else as long as ever."""
-    ask = proxmox_api._Endpoint.send_request
+    ask = proxmox_api._ProxmoxNodeClient.send_request
 
     def asked(self: Any, method: str, path: str, fields: Any, timeout_s: float) -> Any:
         return ask(self, method, path, fields, 2.0 if "nodes/hung/" in path else timeout_s)
 
-    monkeypatch.setattr(proxmox_api._Endpoint, "send_request", asked)
+    monkeypatch.setattr(proxmox_api._ProxmoxNodeClient, "send_request", asked)
 
 
 def test_one_node_that_hangs_leaves_the_facts_of_the_others(
@@ -141,8 +141,8 @@ def test_one_node_that_hangs_leaves_the_facts_of_the_others(
     """It has some 130 questions to answer, and is asked none about its guests."""
     soon_tired(monkeypatch)
     cluster(node, over)
-    api = ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=node.port)
-    found = ProxmoxSnapshotReader(api, SystemClock(), deadline_s=120.0)()
+    api = ProxmoxApiClient({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=node.port)
+    found = ProxmoxFactsReader(api, SystemClock(), deadline_s=120.0)()
     assert [it.path for it in node.asked if "nodes/hung/qemu/" in it.path] == []
     assert found.hypervisors["pve1"].clock_ahead_s.known
     assert found.next_start_configs["qemu/160"].config.value == {"memory": "512"}
@@ -162,7 +162,7 @@ def test_who_is_silent_when_greeted_is_asked_last_and_not_for_its_own(
 ) -> None:
     node.answers[f"GET {BASE}/version"] = data({})
     nodes = {"hung": "127.0.0.2", "pve1": "127.0.0.1"}
-    api = ProxmoxApi(nodes, token=TOKEN, ca=authority.ca, port=node.port)
+    api = ProxmoxApiClient(nodes, token=TOKEN, ca=authority.ca, port=node.port)
     with api.reachability.marked_down({endpoint_name("hung"): TimedOut("hung: no answer")}):
         assert [it.node for it in api._endpoints_for("version")] == ["pve1", "hung"]
         with pytest.raises(TimedOut, match="hung: no answer"):
@@ -177,7 +177,7 @@ def test_a_node_that_hangs_itself_is_not_asked_for_through_another(
     monkeypatch.setattr(proxmox_api, "READ_S", 0.5)
     cluster(node, over)
     nodes = {"other": "127.0.0.1", "hung": "127.0.0.1"}
-    api = ProxmoxApi(nodes, token=TOKEN, ca=authority.ca, port=node.port)
+    api = ProxmoxApiClient(nodes, token=TOKEN, ca=authority.ca, port=node.port)
     with pytest.raises(TimedOut, match=r"^hung: no answer within 0 s$"):
         api.get("nodes/hung/time")
     deadline = time.monotonic() + 20.0
@@ -191,7 +191,7 @@ def test_a_node_that_hangs_itself_is_not_asked_for_through_another(
 def test_a_greeting_is_answered_by_whoever_is_quickest(node: Server, authority: Authority) -> None:
     node.answers[f"GET {BASE}/version"] = Reply(401, "no ticket")
     nodes = {"gone": "127.0.0.2", "pve1": "127.0.0.1"}
-    api = ProxmoxApi(nodes, token=TOKEN, ca=authority.ca, port=node.port)
+    api = ProxmoxApiClient(nodes, token=TOKEN, ca=authority.ca, port=node.port)
     api.check_reachable()
     with pytest.raises(Unreachable, match="gone: Connection refused"):
         api.check_reachable("gone")

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.proxmox.api import ProxmoxApi, ProxmoxApiToken
-from blackstart.drivers.proxmox.cluster import ProxmoxCluster
-from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, ProxmoxApiToken
+from blackstart.drivers.proxmox.cluster import ProxmoxClusterReader
+from blackstart.drivers.proxmox.snapshot import ProxmoxFactsReader
 from blackstart.drivers.time import SystemClock
 from tests.support.servers.tls_server import Authority, Reply, Server
 from tests.support.vendors.pve_responses import data, needs_captures, replay
@@ -51,15 +51,15 @@ class TestTasks:
         node.answers |= {STATUS: ONE_NODE, RIGHTS: may("/nodes/pve1", "Sys.Audit")}
 
     @needs_captures
-    def test_recorded_tasks_have_all_ended(self, node: Server, api: ProxmoxApi) -> None:
+    def test_recorded_tasks_have_all_ended(self, node: Server, api: ProxmoxApiClient) -> None:
         node.answers[TASKS] = replay("200-cluster-tasks")
-        seen = ProxmoxCluster(api).running_tasks()
+        seen = ProxmoxClusterReader(api).running_tasks()
         assert (seen.value, seen.error) == ((), None)
 
-    def test_one_that_runs(self, node: Server, api: ProxmoxApi) -> None:
+    def test_one_that_runs(self, node: Server, api: ProxmoxApiClient) -> None:
         ended = running(type="qmstart", endtime=1795184440, status="OK")
         node.answers[TASKS] = data([running(), ended, running(type="imgcopy", id="")])
-        value = ProxmoxCluster(api).running_tasks().value
+        value = ProxmoxClusterReader(api).running_tasks().value
         assert value is not None
         assert [(task.kind, task.subject) for task in value] == [("vzdump", "100"), ("imgcopy", "")]
 
@@ -74,30 +74,32 @@ class TestTasks:
         ],
     )
     def test_an_empty_list_proves_nothing_to_a_token_that_may_not_see(
-        self, node: Server, api: ProxmoxApi, rights: Reply
+        self, node: Server, api: ProxmoxApiClient, rights: Reply
     ) -> None:
         node.answers |= {TASKS: data([]), RIGHTS: rights}
-        seen = ProxmoxCluster(api).running_tasks()
+        seen = ProxmoxClusterReader(api).running_tasks()
         assert seen.value is None
         assert "lacks Sys.Audit on /nodes/pve1; grant it with: pveum" in str(seen.error)
 
     @needs_captures
     def test_recorded_permissions_of_a_token_without_any(
-        self, node: Server, api: ProxmoxApi
+        self, node: Server, api: ProxmoxApiClient
     ) -> None:
         node.answers |= {TASKS: data([]), RIGHTS: replay("200-token-permissions")}
-        assert ProxmoxCluster(api).running_tasks().value is None
+        assert ProxmoxClusterReader(api).running_tasks().value is None
 
-    def test_no_node_is_no_answer(self, node: Server, api: ProxmoxApi) -> None:
+    def test_no_node_is_no_answer(self, node: Server, api: ProxmoxApiClient) -> None:
         node.answers |= {TASKS: data([]), STATUS: data([])}
-        assert ProxmoxCluster(api).running_tasks().error == "cluster/status lists no nodes"
+        assert ProxmoxClusterReader(api).running_tasks().error == "cluster/status lists no nodes"
 
 
 class TestANodeThatIsOffline:
     """Its tasks and stores are in no list, and may be anything."""
 
     @pytest.mark.parametrize("question", ["running_tasks", "stores"])
-    def test_what_it_does_is_not_known(self, node: Server, api: ProxmoxApi, question: str) -> None:
+    def test_what_it_does_is_not_known(
+        self, node: Server, api: ProxmoxApiClient, question: str
+    ) -> None:
         away = {"type": "node", "name": "pve2", "online": 0}
         rights = {"/nodes/pve1": {"Sys.Audit": 1}, "/storage": {"Datastore.Audit": 1}}
         node.answers |= {
@@ -106,10 +108,10 @@ class TestANodeThatIsOffline:
             TASKS: data([]),
             f"{BASE}/nodes/pve1/storage": data([{"storage": "local", "active": 1}]),
         }
-        seen = getattr(ProxmoxCluster(api), question)()
+        seen = getattr(ProxmoxClusterReader(api), question)()
         assert (seen.value, seen.error) == (None, "cluster/status reports pve2 as offline")
         node.answers[STATUS] = ONE_NODE
-        assert getattr(ProxmoxCluster(api), question)().value is not None
+        assert getattr(ProxmoxClusterReader(api), question)().value is not None
 
 
 class TestApart:
@@ -122,10 +124,10 @@ class TestApart:
     )
 
     @pytest.fixture
-    def two(self, node: Server, authority: Authority) -> Iterator[ProxmoxApi]:
+    def two(self, node: Server, authority: Authority) -> Iterator[ProxmoxApiClient]:
         nodes = {"pve1": "127.0.0.1", "pve2": "127.0.0.1"}
         token = ProxmoxApiToken("drill@pve", "t1", "0000")
-        made = ProxmoxApi(nodes, token=token, ca=authority.ca, port=node.port)
+        made = ProxmoxApiClient(nodes, token=token, ca=authority.ca, port=node.port)
         node.answers[STATUS] = replay("200-cluster-status")
         yield made
         made.close()
@@ -135,21 +137,21 @@ class TestApart:
         "question", ["quorate", "online", "is_standalone", "running_tasks", "stores"]
     )
     def test_it_is_said_and_not_that_the_other_is_away(
-        self, node: Server, two: ProxmoxApi, question: str
+        self, node: Server, two: ProxmoxApiClient, question: str
     ) -> None:
         node.answers[RIGHTS] = data({"/storage": {"Datastore.Audit": 1}})
-        seen = getattr(ProxmoxCluster(two), question)()
+        seen = getattr(ProxmoxClusterReader(two), question)()
         assert (seen.value, seen.error) == (None, self.SAID)
 
     @needs_captures
-    def test_the_look_of_checks_knows_nothing_and_says_why(self, two: ProxmoxApi) -> None:
-        found = ProxmoxSnapshotReader(two, SystemClock())()
+    def test_the_look_of_checks_knows_nothing_and_says_why(self, two: ProxmoxApiClient) -> None:
+        found = ProxmoxFactsReader(two, SystemClock())()
         assert (found.online.value, found.online.error) == (None, self.SAID)
 
-    def test_a_cluster_of_others_is_told_too(self, node: Server, two: ProxmoxApi) -> None:
+    def test_a_cluster_of_others_is_told_too(self, node: Server, two: ProxmoxApiClient) -> None:
         members = [{"type": "node", "name": name, "online": 1} for name in ("pve1", "pve9")]
         node.answers[STATUS] = data([{"type": "cluster", "quorate": 1}, *members])
-        said = str(ProxmoxCluster(two).quorate().error)
+        said = str(ProxmoxClusterReader(two).quorate().error)
         assert said.startswith("pve2: not in the same cluster as pve1, pve9 (cluster/status)")
 
 
@@ -163,40 +165,45 @@ class TestStores:
         node.answers |= {STATUS: ONE_NODE, RIGHTS: may("/storage", "Datastore.Audit")}
 
     @needs_captures
-    def test_a_recorded_store_is_active(self, node: Server, api: ProxmoxApi) -> None:
+    def test_a_recorded_store_is_active(self, node: Server, api: ProxmoxApiClient) -> None:
         node.answers[self.PATH] = replay("200-storage")
-        value = ProxmoxCluster(api).stores().value
+        value = ProxmoxClusterReader(api).stores().value
         assert value is not None
         assert [(store.node, store.name, store.active) for store in value] == [
             ("pve1", "local", True)
         ]
 
     @pytest.mark.parametrize("fields", [{"active": 0}, {"active": False}, {}])
-    def test_one_that_is_not(self, node: Server, api: ProxmoxApi, fields: dict[str, Any]) -> None:
+    def test_one_that_is_not(
+        self, node: Server, api: ProxmoxApiClient, fields: dict[str, Any]
+    ) -> None:
         node.answers[self.PATH] = data([{"storage": "nas", "enabled": 1, **fields}])
-        value = ProxmoxCluster(api).stores().value
+        value = ProxmoxClusterReader(api).stores().value
         assert value is not None
         assert not value[0].active
 
-    def test_an_empty_list_proves_nothing(self, node: Server, api: ProxmoxApi) -> None:
+    def test_an_empty_list_proves_nothing(self, node: Server, api: ProxmoxApiClient) -> None:
         node.answers[self.PATH] = data([])
-        assert ProxmoxCluster(api).stores().error == "pve1: the API lists no storage for this node"
+        assert (
+            ProxmoxClusterReader(api).stores().error
+            == "pve1: the API lists no storage for this node"
+        )
 
-    def test_a_token_that_may_not_see(self, node: Server, api: ProxmoxApi) -> None:
+    def test_a_token_that_may_not_see(self, node: Server, api: ProxmoxApiClient) -> None:
         node.answers |= {self.PATH: data([{"storage": "local", "active": 1}]), RIGHTS: data({})}
-        assert "Datastore.Audit on /storage" in str(ProxmoxCluster(api).stores().error)
+        assert "Datastore.Audit on /storage" in str(ProxmoxClusterReader(api).stores().error)
 
 
 class TestHighAvailability:
     """This list is refused and not filtered, so an empty one is believed."""
 
-    def test_nothing_managed(self, node: Server, api: ProxmoxApi) -> None:
+    def test_nothing_managed(self, node: Server, api: ProxmoxApiClient) -> None:
         node.answers[HA] = data([QUORUM])
-        value = ProxmoxCluster(api).high_availability().value
+        value = ProxmoxClusterReader(api).high_availability().value
         assert value is not None
         assert (value.managed, value.maintenance, value.disarmed) == ((), (), False)
 
-    def test_managed_guests_and_maintenance(self, node: Server, api: ProxmoxApi) -> None:
+    def test_managed_guests_and_maintenance(self, node: Server, api: ProxmoxApiClient) -> None:
         service = {"type": "service", "node": "pve1", "state": "started"}
         lrm = {"type": "lrm", "node": "pve1"}
         node.answers[HA] = data(
@@ -209,21 +216,21 @@ class TestHighAvailability:
                 {"type": "fencing", "node": "pve1", "armed-state": "armed"},
             ]
         )
-        value = ProxmoxCluster(api).high_availability().value
+        value = ProxmoxClusterReader(api).high_availability().value
         assert value is not None
         assert [(item.sid, item.node) for item in value.managed] == [("vm:100", "pve1")]
         assert (value.maintenance, value.disarmed) == (("pve1",), False)
 
-    def test_disarmed(self, node: Server, api: ProxmoxApi) -> None:
+    def test_disarmed(self, node: Server, api: ProxmoxApiClient) -> None:
         node.answers[HA] = data([QUORUM, {"type": "fencing", "armed-state": "disarmed"}])
-        value = ProxmoxCluster(api).high_availability().value
+        value = ProxmoxClusterReader(api).high_availability().value
         assert value is not None
         assert value.disarmed
 
     @pytest.mark.parametrize("reply", [data([]), data([{"type": "lrm"}]), FORBIDDEN])
-    def test_what_proves_nothing(self, node: Server, api: ProxmoxApi, reply: Reply) -> None:
+    def test_what_proves_nothing(self, node: Server, api: ProxmoxApiClient, reply: Reply) -> None:
         node.answers[HA] = reply
-        assert ProxmoxCluster(api).high_availability().value is None
+        assert ProxmoxClusterReader(api).high_availability().value is None
 
 
 class TestMemory:
@@ -232,20 +239,20 @@ class TestMemory:
     PATH = f"{BASE}/cluster/resources"
 
     @needs_captures
-    def test_recorded_figures(self, node: Server, api: ProxmoxApi) -> None:
+    def test_recorded_figures(self, node: Server, api: ProxmoxApiClient) -> None:
         node.answers[self.PATH] = replay("200-resources")
-        value = ProxmoxCluster(api).memory().value
+        value = ProxmoxClusterReader(api).memory().value
         assert value is not None
         assert value.nodes["pve1"].total == 25276502016
         assert value.nodes["pve1"].free == 25276502016 - 1827749888
         assert value.guests == {"vm:100": 268435456}
 
     @needs_captures
-    def test_a_token_that_sees_nothing(self, node: Server, api: ProxmoxApi) -> None:
+    def test_a_token_that_sees_nothing(self, node: Server, api: ProxmoxApiClient) -> None:
         node.answers[self.PATH] = replay("200-token-resources")
-        assert "no node reports its memory" in str(ProxmoxCluster(api).memory().error)
+        assert "no node reports its memory" in str(ProxmoxClusterReader(api).memory().error)
 
-    def test_a_node_that_is_away_takes_nobody_in(self, node: Server, api: ProxmoxApi) -> None:
+    def test_a_node_that_is_away_takes_nobody_in(self, node: Server, api: ProxmoxApiClient) -> None:
         figures = {"type": "node", "maxmem": 10, "mem": 4}
         node.answers[self.PATH] = data(
             [
@@ -254,7 +261,7 @@ class TestMemory:
                 {"type": "node", "node": "pve3", "status": "online"},
             ]
         )
-        value = ProxmoxCluster(api).memory().value
+        value = ProxmoxClusterReader(api).memory().value
         assert value is not None
         assert set(value.nodes) == {"pve1"}
 
@@ -269,24 +276,24 @@ class TestMemory:
     ],
 )
 def test_a_node_without_a_cluster_is_told_from_a_cluster_of_one(
-    status: list[dict[str, object]], alone: bool | None, node: Server, api: ProxmoxApi
+    status: list[dict[str, object]], alone: bool | None, node: Server, api: ProxmoxApiClient
 ) -> None:
     node.answers[STATUS] = data(status)
-    assert ProxmoxCluster(api).is_standalone().value is alone
+    assert ProxmoxClusterReader(api).is_standalone().value is alone
 
 
 @needs_captures
-def test_the_recorded_single_node_is_alone(node: Server, api: ProxmoxApi) -> None:
+def test_the_recorded_single_node_is_alone(node: Server, api: ProxmoxApiClient) -> None:
     node.answers[STATUS] = replay("200-cluster-status")
-    assert ProxmoxCluster(api).is_standalone().value is True
+    assert ProxmoxClusterReader(api).is_standalone().value is True
 
 
 @pytest.mark.parametrize("odd", [{"mem": None}, {"mem": "1e9"}, {"maxmem": []}])
 def test_memory_that_is_no_number_is_unknown(
-    odd: dict[str, object], node: Server, api: ProxmoxApi
+    odd: dict[str, object], node: Server, api: ProxmoxApiClient
 ) -> None:
     entry = {"type": "node", "node": "pve1", "status": "online", "mem": 1, "maxmem": 2, **odd}
     node.answers[f"{BASE}/cluster/resources"] = data([entry])
-    seen = ProxmoxCluster(api).memory()
+    seen = ProxmoxClusterReader(api).memory()
     assert seen.value is None
     assert "could not be parsed" in str(seen.error)

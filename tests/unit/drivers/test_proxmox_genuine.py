@@ -11,12 +11,12 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.maas.api import MaasApi, MaasApiKey
+from blackstart.drivers.maas.api import MaasApiClient, MaasApiKey
 from blackstart.drivers.proxmox.access import fetch_hidden_paths, request_as_fact
-from blackstart.drivers.proxmox.api import ProxmoxApi, ProxmoxApiToken
-from blackstart.drivers.proxmox.cluster import ProxmoxCluster
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, ProxmoxApiToken
+from blackstart.drivers.proxmox.cluster import ProxmoxClusterReader
 from blackstart.drivers.proxmox.queries import ProxmoxRequestFactory
-from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
+from blackstart.drivers.proxmox.snapshot import ProxmoxFactsReader
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import DriverError, Unreachable
 from blackstart.model.hypervisors.proxmox_facts import ZfsPool
@@ -28,7 +28,7 @@ from .proxmox_guests import BASE
 TOKEN = ProxmoxApiToken("drill@pve", "t1", "5e3a9f10-0000-4000-8000-7c0ffee00001")
 
 
-def refusal(api: ProxmoxApi | MaasApi, path: str) -> DriverError:
+def refusal(api: ProxmoxApiClient | MaasApiClient, path: str) -> DriverError:
     with pytest.raises(DriverError) as caught:
         api.get(path)
     api.close()
@@ -54,14 +54,14 @@ def refusal(api: ProxmoxApi | MaasApi, path: str) -> DriverError:
     ],
 )
 def test_a_daemon_that_is_stopped_is_named(
-    capture: str, path: str, told: str, node: Server, api: ProxmoxApi
+    capture: str, path: str, told: str, node: Server, api: ProxmoxApiClient
 ) -> None:
     node.answers[f"{BASE}/{path}"] = replay(capture)
     assert str(refusal(api, path)).startswith(f"via pve1: 595 Connection refused; {told}")
 
 
 @needs_captures
-def test_a_node_without_a_route_has_no_daemon_to_start(node: Server, api: ProxmoxApi) -> None:
+def test_a_node_without_a_route_has_no_daemon_to_start(node: Server, api: ProxmoxApiClient) -> None:
     node.answers[f"{BASE}/nodes/pve4/status"] = replay("595-noroute")
     assert str(refusal(api, "nodes/pve4/status")) == "via pve1: 595 No route to host"
 
@@ -70,7 +70,7 @@ def test_a_node_without_a_route_has_no_daemon_to_start(node: Server, api: Proxmo
     ("said", "pools"), [("zfsutils-linux not installed", ()), ("command 'zpool list' failed", None)]
 )
 def test_a_node_without_zfs_has_no_pool(
-    said: str, pools: tuple[ZfsPool, ...] | None, node: Server, api: ProxmoxApi
+    said: str, pools: tuple[ZfsPool, ...] | None, node: Server, api: ProxmoxApiClient
 ) -> None:
     node.answers[f"{BASE}/nodes/pve1/disks/zfs"] = Reply(500, said)
     _, ask = ProxmoxRequestFactory(api, SystemClock()).node_requests("pve1")["zfs_pools"]
@@ -87,7 +87,7 @@ def test_what_no_access_hides_is_found_in_the_access_list(
         f"{BASE}/access/acl": replay("200-acl-as-auditor"),
     }
     token = ProxmoxApiToken("blackstart@pve", "look", "0")
-    api = ProxmoxApi({"pve1": "127.0.0.1"}, token=token, ca=authority.ca, port=node.port)
+    api = ProxmoxApiClient({"pve1": "127.0.0.1"}, token=token, ca=authority.ca, port=node.port)
     assert fetch_hidden_paths(api) == {
         "/vms/100": "pveum acl delete /vms/100 --users blackstart@pve --tokens "
         "'blackstart@pve!look' --roles NoAccess"
@@ -107,7 +107,7 @@ def test_what_no_access_hides_is_found_in_the_access_list(
     ],
 )
 def test_a_role_of_a_path_replaces_those_from_above(
-    path: str, has: dict[str, int], fix: str | None, node: Server, api: ProxmoxApi
+    path: str, has: dict[str, int], fix: str | None, node: Server, api: ProxmoxApiClient
 ) -> None:
     entry = {"path": path, "type": "group", "ugid": "family", "roleid": "Some"}
     node.answers |= {
@@ -148,9 +148,11 @@ def recorded() -> list[dict[str, Any]]:
 
 
 @needs_captures
-def test_the_dead_store_is_named_and_the_others_are_known(node: Server, api: ProxmoxApi) -> None:
+def test_the_dead_store_is_named_and_the_others_are_known(
+    node: Server, api: ProxmoxApiClient
+) -> None:
     one_dead_nas(node, recorded())
-    facts = ProxmoxSnapshotReader(api, SystemClock())()
+    facts = ProxmoxFactsReader(api, SystemClock())()
     stores = facts.hypervisors["pve1"].storages
     assert {it.name: it.active for it in stores.value or ()} == {
         **{"nas": False, "nasbackup": False},
@@ -162,29 +164,31 @@ def test_the_dead_store_is_named_and_the_others_are_known(node: Server, api: Pro
         "local:iso/debian.iso"
     ]
     assert not any("/storage/nas" in line for line in node.lines())
-    guard = ProxmoxCluster(api).stores().value
+    guard = ProxmoxClusterReader(api).stores().value
     assert guard is not None
     assert sorted(it.name for it in guard if not it.active) == ["nas", "nasbackup"]
 
 
 @needs_captures
-def test_a_nas_that_has_just_died_is_doubted_and_not_asked(node: Server, api: ProxmoxApi) -> None:
+def test_a_nas_that_has_just_died_is_doubted_and_not_asked(
+    node: Server, api: ProxmoxApiClient
+) -> None:
     """The cluster remembers for five minutes that a store was active."""
     one_dead_nas(node, [{**it, "status": "available"} for it in recorded()])
-    facts = ProxmoxSnapshotReader(api, SystemClock())()
+    facts = ProxmoxFactsReader(api, SystemClock())()
     stores = facts.hypervisors["pve1"].storages.value or ()
     assert {it.name: it.active for it in stores} == {"nas": None, "nasbackup": None, "local": True}
     assert list(facts.volumes_by_storage) == ["pve1/local"]
-    assert "595 Connection timed out" in str(ProxmoxCluster(api).stores().error)
+    assert "595 Connection timed out" in str(ProxmoxClusterReader(api).stores().error)
 
 
 @needs_captures
 @pytest.mark.parametrize("kept", [{"status": "unknown"}, {"shared": 0, "status": "available"}])
 def test_what_the_cluster_cannot_tell_stays_unknown(
-    kept: dict[str, Any], node: Server, api: ProxmoxApi
+    kept: dict[str, Any], node: Server, api: ProxmoxApiClient
 ) -> None:
     one_dead_nas(node, [{**it, **kept} for it in recorded()])
-    stores = ProxmoxSnapshotReader(api, SystemClock())().hypervisors["pve1"].storages
+    stores = ProxmoxFactsReader(api, SystemClock())().hypervisors["pve1"].storages
     assert (stores.value, stores.error) == (None, "via pve1: 595 Connection timed out")
 
 
@@ -211,10 +215,10 @@ def test_a_connection_that_is_closed_early_is_no_matter_of_certificates(
     url, key = f"https://127.0.0.1:{closing}/MAAS", MaasApiKey("a", "b", "c")
     for api, path in (
         (
-            ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=closing),
+            ProxmoxApiClient({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=closing),
             "version",
         ),
-        (MaasApi(url, key=key, ca=authority.ca), "version/"),
+        (MaasApiClient(url, key=key, ca=authority.ca), "version/"),
     ):
         error = refusal(api, path)
         assert isinstance(error, Unreachable)

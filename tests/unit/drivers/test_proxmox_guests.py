@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.drivers.proxmox.api import ProxmoxApi
+from blackstart.drivers.proxmox.api import ProxmoxApiClient
 from tests.support.servers.tls_server import Reply, Server
 from tests.support.vendors.pve_responses import data, from_log, needs_captures, replay
 
@@ -31,7 +31,7 @@ AGENT = {
 
 
 @needs_captures
-def test_a_running_vm_is_read_from_recorded_answers(node: Server, api: ProxmoxApi) -> None:
+def test_a_running_vm_is_read_from_recorded_answers(node: Server, api: ProxmoxApiClient) -> None:
     node.answers |= {
         f"{BASE}/cluster/resources": replay("200-resources"),
         f"{VM}/status/current": replay("200-status-current"),
@@ -52,7 +52,7 @@ def test_a_running_vm_is_read_from_recorded_answers(node: Server, api: ProxmoxAp
 
 
 @needs_captures
-def test_a_token_that_sees_nothing_proves_nothing(node: Server, api: ProxmoxApi) -> None:
+def test_a_token_that_sees_nothing_proves_nothing(node: Server, api: ProxmoxApiClient) -> None:
     node.answers |= {
         f"{BASE}/cluster/resources": replay("200-token-resources"),
         f"{VM}/status/current": replay("403-config"),
@@ -67,7 +67,7 @@ def test_a_token_that_sees_nothing_proves_nothing(node: Server, api: ProxmoxApi)
         assert "403 Permission check failed (/vms/100, VM.Audit)" in str(fact.error)
 
 
-def test_an_empty_list_proves_nothing(node: Server, api: ProxmoxApi) -> None:
+def test_an_empty_list_proves_nothing(node: Server, api: ProxmoxApiClient) -> None:
     node.answers[f"{BASE}/cluster/resources"] = data([])
     facts = guests(api, web=guest()).observe()["web"]
     assert facts.status.value is None
@@ -77,7 +77,7 @@ def test_an_empty_list_proves_nothing(node: Server, api: ProxmoxApi) -> None:
 
 
 def test_a_guest_missing_from_the_list_is_asked_for_on_its_declared_node(
-    node: Server, api: ProxmoxApi
+    node: Server, api: ProxmoxApiClient
 ) -> None:
     node.answers |= {
         f"{BASE}/cluster/resources": resources(),
@@ -91,7 +91,7 @@ def test_a_guest_missing_from_the_list_is_asked_for_on_its_declared_node(
 
 @needs_captures
 def test_a_guest_that_does_not_exist_is_unknown_with_the_vendors_words(
-    node: Server, api: ProxmoxApi
+    node: Server, api: ProxmoxApiClient
 ) -> None:
     node.answers[f"{BASE}/cluster/resources"] = resources()
     for what in ("status/current", "config", "agent/network-get-interfaces"):
@@ -102,7 +102,7 @@ def test_a_guest_that_does_not_exist_is_unknown_with_the_vendors_words(
 
 
 @needs_captures
-def test_a_dead_nodes_stale_running_is_not_believed(node: Server, api: ProxmoxApi) -> None:
+def test_a_dead_nodes_stale_running_is_not_believed(node: Server, api: ProxmoxApiClient) -> None:
     shown = from_log("cluster-node-down", "resources")
     assert {"running"} == {item["status"] for item in shown if item.get("vmid") == 101}
     node.answers[f"{BASE}/cluster/resources"] = data(shown)
@@ -115,7 +115,7 @@ def test_a_dead_nodes_stale_running_is_not_believed(node: Server, api: ProxmoxAp
 
 @needs_captures
 def test_a_node_that_cannot_be_reached_is_asked_once_per_snapshot(
-    node: Server, api: ProxmoxApi
+    node: Server, api: ProxmoxApiClient
 ) -> None:
     entry = {"type": "qemu", "vmid": 100, "node": "pve1", "status": "running"}
     node.answers[f"{BASE}/cluster/resources"] = resources(entry)
@@ -126,7 +126,7 @@ def test_a_node_that_cannot_be_reached_is_asked_once_per_snapshot(
     assert len(node.asked) == 2
 
 
-def test_an_api_that_is_gone_leaves_everything_unknown(node: Server, api: ProxmoxApi) -> None:
+def test_an_api_that_is_gone_leaves_everything_unknown(node: Server, api: ProxmoxApiClient) -> None:
     node.answers[f"{BASE}/cluster/resources"] = Reply(595, "No route to host")
     facts = guests(api, a=guest(), b=guest(101)).observe()
     assert {str(facts[name].status.error) for name in "ab"} == {"via pve1: 595 No route to host"}
@@ -147,7 +147,7 @@ def test_an_api_that_is_gone_leaves_everything_unknown(node: Server, api: Proxmo
     ],
 )
 def test_booted_is_false_only_when_the_guest_is_known_not_to_answer(
-    reply: Reply, booted: bool | None, node: Server, api: ProxmoxApi
+    reply: Reply, booted: bool | None, node: Server, api: ProxmoxApiClient
 ) -> None:
     node.answers |= {
         f"{BASE}/cluster/resources": resources(),
@@ -170,7 +170,7 @@ def test_booted_is_false_only_when_the_guest_is_known_not_to_answer(
     ],
 )
 def test_a_container_has_booted_when_it_has_an_address(
-    status: str, interfaces: object, booted: bool, node: Server, api: ProxmoxApi
+    status: str, interfaces: object, booted: bool, node: Server, api: ProxmoxApiClient
 ) -> None:
     path = f"{BASE}/nodes/pve1/lxc/103"
     node.answers |= {
@@ -198,7 +198,7 @@ CARD = {"name": "eth0", "hardware-address": "BC:24:11:75:39:4C"}
     ],
 )
 def test_whoever_is_root_in_one_guest_hides_no_other(
-    answer: object, node: Server, api: ProxmoxApi
+    answer: object, node: Server, api: ProxmoxApiClient
 ) -> None:
     """An agent may say what it likes; it costs the facts of its own guest."""
     for vmid, said in ((100, answer), (101, AGENT)):
@@ -221,7 +221,7 @@ def test_whoever_is_root_in_one_guest_hides_no_other(
     [("br-lan", True), ("br-0123456789ab", False), ("docker0", False), ("docker_gwbridge", False)],
 )
 def test_a_bridge_of_the_guests_own_is_no_container_engines(
-    name: str, own: bool, node: Server, api: ProxmoxApi
+    name: str, own: bool, node: Server, api: ProxmoxApiClient
 ) -> None:
     """A router has its address on ``br-lan``, with its card's MAC."""
     address = {"ip-address": "192.0.2.1", "ip-address-type": "ipv4"}
@@ -235,7 +235,7 @@ def test_a_bridge_of_the_guests_own_is_no_container_engines(
     assert bool(seen[CARD["hardware-address"].lower()]) is own
 
 
-def test_an_address_that_is_null_is_none(node: Server, api: ProxmoxApi) -> None:
+def test_an_address_that_is_null_is_none(node: Server, api: ProxmoxApiClient) -> None:
     nothing = {**CARD, "ip-addresses": [{"ip-address": None, "ip-address-type": "ipv4"}]}
     node.answers |= {
         f"{BASE}/cluster/resources": resources(),
@@ -247,7 +247,7 @@ def test_an_address_that_is_null_is_none(node: Server, api: ProxmoxApi) -> None:
 
 @pytest.mark.parametrize("entry", [{"type": "qemu", "vmid": "x", "node": "pve1"}, {"type": []}])
 def test_a_list_that_is_not_understood_is_unknown(
-    entry: dict[str, object], node: Server, api: ProxmoxApi
+    entry: dict[str, object], node: Server, api: ProxmoxApiClient
 ) -> None:
     node.answers[f"{BASE}/cluster/resources"] = data([{"type": "node", "node": [1]}, entry])
     facts = guests(api, web=guest()).observe()["web"]

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.proxmox.api import ProxmoxApi
-from blackstart.drivers.proxmox.snapshot import ProxmoxSnapshotReader
+from blackstart.drivers.proxmox.api import ProxmoxApiClient
+from blackstart.drivers.proxmox.snapshot import ProxmoxFactsReader
 from blackstart.drivers.proxmox.survey import survey
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
@@ -63,10 +63,10 @@ STRANGE: dict[str, tuple[list[dict[str, Any]], str]] = {
 
 
 @pytest.mark.parametrize("path", STRANGE)
-def test_what_checks_look_at(path: str, alone: Server, api: ProxmoxApi) -> None:
+def test_what_checks_look_at(path: str, alone: Server, api: ProxmoxApiClient) -> None:
     answer, fact = STRANGE[path]
     alone.answers[f"{BASE}/{path}"] = data(answer)
-    facts: ProxmoxFacts = ProxmoxSnapshotReader(api, SystemClock())()
+    facts: ProxmoxFacts = ProxmoxFactsReader(api, SystemClock())()
     of = facts.hypervisors["pve1"] if path.startswith("nodes/") or "mapping" in path else facts
     seen = facts.volumes_by_storage[fact] if path.endswith("content") else getattr(of, fact)
     assert seen.value is None
@@ -75,18 +75,18 @@ def test_what_checks_look_at(path: str, alone: Server, api: ProxmoxApi) -> None:
 
 
 @pytest.mark.parametrize("vmid", ["box", None])
-def test_a_first_look_at_guests(vmid: object, alone: Server, api: ProxmoxApi) -> None:
+def test_a_first_look_at_guests(vmid: object, alone: Server, api: ProxmoxApiClient) -> None:
     alone.answers[f"{BASE}/cluster/resources"] = resources({**BOX, "vmid": vmid})
     with pytest.raises(Rejected, match="cluster/resources: the API response could not be parsed"):
         survey(api)
 
 
-def test_a_first_look_at_the_rest(alone: Server, api: ProxmoxApi) -> None:
+def test_a_first_look_at_the_rest(alone: Server, api: ProxmoxApiClient) -> None:
     alone.answers[f"{BASE}/cluster/backup-info/not-backed-up"] = data([{"vmid": "box"}])
     assert "could not be parsed" in str(survey(api).uncovered.error)
 
 
-def test_switches_given_as_text(alone: Server, api: ProxmoxApi) -> None:
+def test_switches_given_as_text(alone: Server, api: ProxmoxApiClient) -> None:
     alone.answers |= {
         f"{BASE}/cluster/status": data([{**PVE1, "online": "1", "local": "1"}]),
         f"{BASE}/cluster/resources": resources({**BOX, "template": "1"}),
@@ -96,7 +96,7 @@ def test_switches_given_as_text(alone: Server, api: ProxmoxApi) -> None:
     assert (found.templates, found.guests) == ((100,), ())
 
 
-def test_a_status_that_says_nothing(alone: Server, api: ProxmoxApi) -> None:
+def test_a_status_that_says_nothing(alone: Server, api: ProxmoxApiClient) -> None:
     alone.answers[f"{VM}/status/current"] = data({"vmid": 100})
     with pytest.raises(Rejected, match="could not be parsed"):
         guests(api, box=guest()).status("box")

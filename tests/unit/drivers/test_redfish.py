@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.power import PowerDriverSelector
-from blackstart.drivers.redfish import RedfishEndpoint, RedfishPower
+from blackstart.drivers.redfish import RedfishEndpoint, RedfishPowerDriver
 from blackstart.errors import DriverError, NotOffered, Rejected, Unreachable, UsageError
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, Server, serving
@@ -43,10 +43,10 @@ def action_info(*offered: str) -> Reply:
     return Reply(body=json.dumps(body).encode())
 
 
-def power(controller: Server, ca: Path) -> RedfishPower:
+def power(controller: Server, ca: Path) -> RedfishPowerDriver:
     """The driver for it."""
     url = f"https://127.0.0.1:{controller.port}"
-    return RedfishPower({"pve1": RedfishEndpoint(url, "pve1", "drill", PASSWORD, ca)})
+    return RedfishPowerDriver({"pve1": RedfishEndpoint(url, "pve1", "drill", PASSWORD, ca)})
 
 
 def posted(controller: Server) -> list[Any]:
@@ -329,11 +329,13 @@ def test_the_login_is_the_declared_one_whatever_the_environment_has(
 
 def test_a_whole_path_names_the_system_too(controller: Server, authority: Authority) -> None:
     url = f"https://127.0.0.1:{controller.port}{ROOT}/"
-    driver = RedfishPower({"pve1": RedfishEndpoint(url, SYSTEM, "drill", PASSWORD, authority.ca)})
+    driver = RedfishPowerDriver(
+        {"pve1": RedfishEndpoint(url, SYSTEM, "drill", PASSWORD, authority.ca)}
+    )
     assert driver.state("pve1") == "on"
 
 
-def refusal(driver: RedfishPower) -> DriverError:
+def refusal(driver: RedfishPowerDriver) -> DriverError:
     """What asking for the state raises; it must raise, and not tell the password."""
     with pytest.raises(DriverError) as caught:
         driver.state("pve1")
@@ -380,7 +382,9 @@ def test_a_controller_that_is_gone_is_unreachable(authority: Authority) -> None:
 
 def test_a_password_is_never_sent_in_the_clear() -> None:
     with pytest.raises(UsageError, match="is not https"):
-        RedfishPower({"pve1": RedfishEndpoint("http://10.0.0.1", "1", "drill", PASSWORD, None)})
+        RedfishPowerDriver(
+            {"pve1": RedfishEndpoint("http://10.0.0.1", "1", "drill", PASSWORD, None)}
+        )
 
 
 def test_hosts_without_a_controller(controller: Server, authority: Authority) -> None:

@@ -12,9 +12,9 @@ import pytest
 
 from blackstart.drivers import https as whole_answer
 from blackstart.drivers.k3s import K3sClient
-from blackstart.drivers.maas.api import MaasApi, MaasApiKey
-from blackstart.drivers.proxmox.api import ProxmoxApi, ProxmoxApiToken
-from blackstart.drivers.redfish import RedfishEndpoint, RedfishPower
+from blackstart.drivers.maas.api import MaasApiClient, MaasApiKey
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, ProxmoxApiToken
+from blackstart.drivers.redfish import RedfishEndpoint, RedfishPowerDriver
 from blackstart.errors import Rejected
 from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
 
@@ -28,11 +28,13 @@ Ask = Callable[[Server, Path], object]
 
 
 def proxmox(server: Server, ca: Path) -> object:
-    return ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=ca, port=server.port).get("version")
+    return ProxmoxApiClient({"pve1": "127.0.0.1"}, token=TOKEN, ca=ca, port=server.port).get(
+        "version"
+    )
 
 
 def proxmox_post(server: Server, ca: Path) -> object:
-    api = ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=ca, port=server.port)
+    api = ProxmoxApiClient({"pve1": "127.0.0.1"}, token=TOKEN, ca=ca, port=server.port)
     return api.post("nodes/pve1/qemu/100/status/start")
 
 
@@ -40,7 +42,7 @@ def pinned(server: Server, ca: Path) -> object:
     (certificate,) = ca.parent.glob("endpoint-*.pem")
     plain = fingerprint(certificate).replace(":", "").lower()
     pins = {"pve1": plain}
-    api = ProxmoxApi(
+    api = ProxmoxApiClient(
         {"pve1": "127.0.0.1"}, token=TOKEN, ca=None, port=server.port, fingerprints=pins
     )
     return api.get("version")
@@ -48,12 +50,14 @@ def pinned(server: Server, ca: Path) -> object:
 
 def maas(server: Server, ca: Path) -> object:
     url = f"https://127.0.0.1:{server.port}/MAAS"
-    return MaasApi(url, key=MaasApiKey("consumer", "token", "secret"), ca=ca).get("version/")
+    return MaasApiClient(url, key=MaasApiKey("consumer", "token", "secret"), ca=ca).get("version/")
 
 
 def redfish(server: Server, ca: Path) -> object:
     url = f"https://127.0.0.1:{server.port}"
-    return RedfishPower({"pve1": RedfishEndpoint(url, "pve1", "drill", "p", ca)}).state("pve1")
+    return RedfishPowerDriver({"pve1": RedfishEndpoint(url, "pve1", "drill", "p", ca)}).state(
+        "pve1"
+    )
 
 
 def k3s_nodes(server: Server, ca: Path) -> object:
@@ -117,7 +121,9 @@ def test_a_connection_that_was_cut_off_is_not_used_again(
 ) -> None:
     with serving(authority.issue(tmp_path, "127.0.0.1")) as server:
         server.otherwise = ENDLESS
-        api = ProxmoxApi({"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=server.port)
+        api = ProxmoxApiClient(
+            {"pve1": "127.0.0.1"}, token=TOKEN, ca=authority.ca, port=server.port
+        )
         with pytest.raises(Rejected, match=SAID):
             api.get("version")
         server.otherwise = Reply(body=b'{"data": {"version": "9.1.7"}}')

@@ -5,14 +5,14 @@ import re
 
 import pytest
 
-from blackstart.drivers.sections import HIDDEN, ShellFile
+from blackstart.drivers.sections import HIDDEN, ShellScriptFile
 from blackstart.linux import systemd
 from blackstart.observe.collect.host import services
 from blackstart.observe.collect.host.units import UNITS
 from tests.support.hosts.local_runner import LocalRunner, tool
 
 (SHOW_UNITS,) = (section.line for section in UNITS.sections if section.name == "units")
-LOAD_UNITS = HIDDEN + ShellFile(services.__file__)("loading")
+LOAD_UNITS = HIDDEN + ShellScriptFile(services.__file__)("loading")
 
 
 def test_examples_in_the_docstrings_are_true():

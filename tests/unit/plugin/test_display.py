@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from blackstart.plugin.display import DisplayPlugin
+from blackstart.plugin.display import TerminalOutputPlugin
 from tests.support.copies.twin_host import wait_until
 
 
@@ -11,7 +11,7 @@ def test_log_gets_the_current_step_after_a_silence(tmp_path, monkeypatch):
     log = tmp_path / "output"
     with log.open("w") as output, monkeypatch.context() as patch:
         patch.setattr("sys.stdout", output)
-        display = DisplayPlugin(config)
+        display = TerminalOutputPlugin(config)
     display._heartbeat.silence_s = 0.01
 
     with display.showing_status("connecting to the site"):

@@ -13,7 +13,7 @@ from blackstart.drills.invariants import guests_boot
 from blackstart.errors import Refusal
 from blackstart.model.results.verdict import Verdict
 from blackstart.plugin import known_state
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.findings.tracked_finding import run_of_verify
 from blackstart.reports.findings.update import save_findings
 from blackstart.verify.automation.schedule import DrillSchedule
@@ -50,7 +50,7 @@ def test_run_stops_after_a_drill_that_left_a_guest_down(pytester):
 
 
 def test_declined_drill_is_refused(tmp_path):
-    harness = Harness(tmp_path, World(small_site()))
+    harness = Harness(tmp_path, SimulatedSiteState(small_site()))
     terms = replace(harness.drill().options, blockers=lambda _: ["nginx"], confirm=lambda _: False)
     drill = Drill(harness.site, terms, harness.watcher)
     with pytest.raises(Refusal, match="not confirmed"), drill.fault(reboot("a1")):

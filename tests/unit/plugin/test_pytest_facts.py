@@ -13,7 +13,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import TimedOut, Unproven
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.plugin import fact_fixtures as pytest_facts
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.sites import proxmox_site as well
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -36,7 +36,7 @@ def looked(site: SiteDrivers) -> Any:
 
 
 def simulated() -> SiteDrivers:
-    return site_of(World(small_site(), SimulatedFailures()))
+    return site_of(SimulatedSiteState(small_site(), SimulatedFailures()))
 
 
 def test_both_are_looked_at_side_by_side() -> None:

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.plugin.service_source import RealServices
+from blackstart.plugin.service_source import LiveServiceLister
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import inventory_text
 from tests.support.hosts.stock_host import Runner, stock_host
@@ -29,7 +29,7 @@ def runner(monkeypatch: pytest.MonkeyPatch) -> Runner:
     site = nullcontext(SimpleNamespace(runner=runner))
     monkeypatch.setattr("blackstart.plugin.connect_site", lambda *_: site)
     clients = {("a1", "postgresql@15-main.service"): ["pantry"]}
-    monkeypatch.setattr(RealServices, "clients", lambda _: clients)
+    monkeypatch.setattr(LiveServiceLister, "clients", lambda _: clients)
     return runner
 
 

@@ -11,7 +11,7 @@ from blackstart.drills.engine import Drill
 from blackstart.drills.engine.observers import ProgressPrinter
 from blackstart.drills.safety.halt import halt
 from blackstart.plugin.unblocked import NonBlockingWriter
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 
@@ -76,7 +76,7 @@ def test_a_drill_whose_terminal_stands_still_hears_halt_and_reverts(
     tmp_path: Path, terminal: Terminal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("blackstart.plugin.unblocked.PATIENCE_S", 0.01)
-    harness = Harness(tmp_path, World(shared_site()))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
     write = NonBlockingWriter(terminal.write)
     drill = harness.drill()
     drill.observer = ProgressPrinter(harness.world.clock, write)

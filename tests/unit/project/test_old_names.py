@@ -14,12 +14,12 @@ from pydantic import BaseModel
 from blackstart import RestoreBatch, custom_fault, mains_return_event
 from blackstart._compat.table import FIELDS, KEYWORDS, NAMES
 from blackstart.checking import HostBootView
-from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
+from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
 from blackstart.facts import HostBootFacts, Observed
 from blackstart.model.values.observed import unknown_record
 from tests.support.drills.plugin_runner import run
 
-PLANNED = FaultPlan("reboot", "a1", Reversibility.SELF_HEALING, (), (), unreachable_s=5.0)
+PLANNED = FaultPlan("reboot", "a1", FaultReversibility.SELF_HEALING, (), (), unreachable_s=5.0)
 HEAD = "import pytest\nfrom blackstart import reboot, guests_boot\n"
 MARK = '@pytest.mark.drill(fault="reboot", budget="5m")\n'
 

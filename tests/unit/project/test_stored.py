@@ -17,7 +17,7 @@ from blackstart.copies.rehearsal.model import RestoreBatch
 from blackstart.drills.safety.open_faults import find_open_faults
 from blackstart.loader.inventory import load
 from blackstart.model.results.finding import FINDINGS
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
@@ -197,7 +197,7 @@ def test_released_rehearsals_pass_in_the_simulation(
     """``--simulated`` skips these scenarios, because only ``rehearse`` gives them a batch."""
     file = tmp_path / f"scenarios/{name}.py"
     scenario = runpy.run_path(str(file), run_name="released_scenario")[name]
-    harness = Harness(tmp_path, World(shared_site(), LiesOfCopies()))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site(), LiesOfCopies()))
     scenario(
         harness.drill(budget_s=900.0), RestoreBatch(host="a1", copies=copies("box"), lost=lost)
     )

@@ -23,11 +23,11 @@ import pytest
 sys.path.append({str(ROOT)!r})  # last: blackstart is that of the wheel
 sys.modules.setdefault("matplotlib", None)  # pictures have tests of their own, and take seconds
 from tests.support.sites.simulated import site_of
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 
 @pytest.fixture(scope="session")
 def site(inventory):
-    return site_of(World(inventory, SimulatedFailures()))
+    return site_of(SimulatedSiteState(inventory, SimulatedFailures()))
 
 def pytest_report_header():
     return "blackstart is " + sys.modules["blackstart"].__file__

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from blackstart.drills.safety.journal import FILE_NAME, Journal
+from blackstart.drills.safety.journal import FILE_NAME, DrillJournal
 from blackstart.model.results.verdict import MEASURED, Judgement, Verdict
 from blackstart.predict.forecast.model import STEP, Forecast, ForecastOperation
 from blackstart.reports.drill.previous_times import boot_recovery_history, past_drills
@@ -21,7 +21,7 @@ def drill(drills: Path, number: int, fault: str = "reboot", **held: Any) -> Path
     summary = directory / "summary.json"
     summary.write_text(json.dumps(json.loads(summary.read_text()) | {"fault": fault}))
     (directory / FILE_NAME).unlink()
-    journal = Journal(directory, ScriptedClock())
+    journal = DrillJournal(directory, ScriptedClock())
     journal.write("drill.begin", scenario="x")
     journal.write("fault.planned", plan={"later_s": held.get("later_s", {})})
     if "withheld_s" in held:

@@ -9,19 +9,19 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.engine.preflight import known_backups
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.journal_append import TOLD, append_to_finished_journal
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Refusal
-from blackstart.model.hypervisors.proxmox_facts import Volume
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxVolume
 from blackstart.model.hypervisors.restore_points import KNOWN
 from blackstart.model.values.observed import Observed
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.evidence.pack import PAGE, pack, unzip, verify_pack
-from blackstart.reports.history.record import MissedRun, missed_runs_file, note_missed
+from blackstart.reports.history.record import MissedScheduledRun, missed_runs_file, note_missed
 from tests.support.reports.drill_directory import ScriptedClock, Story, make
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -98,7 +98,7 @@ def backups_of(site: SiteDrivers) -> dict[str, tuple[str, float | None, str]]:
 
 
 def test_evidence_lists_the_newest_restorable_backup_with_its_age() -> None:
-    world = World(small_site())
+    world = SimulatedSiteState(small_site())
     found = backups_of(site_of(world))
     assert found["/etc/pve"] == ("a2:/srv/backups/etc-pve/etc-pve.tar", 86400.0, "")
     assert set(found) == {"/etc/pve", *world.inventory.guests}
@@ -108,15 +108,17 @@ def test_evidence_lists_the_newest_restorable_backup_with_its_age() -> None:
 def test_evidence_does_not_call_a_backup_missing_when_no_storage_could_be_listed(
     tmp_path: Path,
 ) -> None:
-    world = World(small_site())
+    world = SimulatedSiteState(small_site())
     now, vmid = world.clock.wall(), world.inventory.guests["box"].vmid
     old, bad = (
-        Volume(volid=name, content="backup", vmid=vmid, made_at=now - age_s, verified=verified)
+        ProxmoxVolume(
+            volid=name, content="backup", vmid=vmid, made_at=now - age_s, verified=verified
+        )
         for name, age_s, verified in (("old", 9 * 86400.0, "ok"), ("bad", 60.0, "failed"))
     )
     lists = {
         "a1/nas": Observed(source="api", value=(bad, old)),
-        "a2": Observed[tuple[Volume, ...]](source="api", error="no answer"),
+        "a2": Observed[tuple[ProxmoxVolume, ...]](source="api", error="no answer"),
     }
     site = site_of(world)
     object.__setattr__(site, "backups", lambda: lists)
@@ -126,7 +128,7 @@ def test_evidence_does_not_call_a_backup_missing_when_no_storage_could_be_listed
     assert found[other] == ("", None, "no backup was found; could not read a2 (no answer)")
 
     directory = make(tmp_path / "drills", REFUSED)
-    journal = Journal(directory, ScriptedClock())
+    journal = DrillJournal(directory, ScriptedClock())
     journal.write(KNOWN, backups=[item.model_dump(mode="json") for item in known_backups(site)])
     journal.close()
     cell = cells(packed(directory), "Backups known before the drill")
@@ -137,7 +139,9 @@ def test_evidence_does_not_call_a_backup_missing_when_no_storage_could_be_listed
 def test_evidence_pack_lists_scheduled_runs_that_never_started(tmp_path: Path) -> None:
     directory = make(tmp_path / "drills", REFUSED)
     seen = datetime(2026, 1, 3, 3, 20, tzinfo=UTC)
-    note_missed(directory.parent, "rack", MissedRun(schedule="weekly", seen=seen, why="it was off"))
+    note_missed(
+        directory.parent, "rack", MissedScheduledRun(schedule="weekly", seen=seen, why="it was off")
+    )
     with missed_runs_file(directory.parent, "rack").open("a") as torn:
         torn.write('{"schedule": "we')
     found = cells(packed(directory), "Missed scheduled runs")

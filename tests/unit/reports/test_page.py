@@ -21,7 +21,7 @@ from blackstart.reports.findings.store import (
     update_under_lock,
     with_new_runs,
 )
-from blackstart.reports.history.record import MissedRun, note_missed
+from blackstart.reports.history.record import MissedScheduledRun, note_missed
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.verify.automation import publish as monitoring
 from tests.support.reports.drill_directory import Story, make
@@ -55,7 +55,9 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Path:
     for days in (2, 200):
         seen = now - timedelta(days=days)
         note_missed(
-            drills, "rack", MissedRun(schedule=f"weekly{days}", seen=seen, why="it was off")
+            drills,
+            "rack",
+            MissedScheduledRun(schedule=f"weekly{days}", seen=seen, why="it was off"),
         )
     return folder
 

@@ -9,7 +9,7 @@ from rich.console import Console
 from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
 from blackstart.model.outages.service_outages import RESOLVERS_STEP, HostOutages, ServiceOutage
 from blackstart.model.results.coverage import ComparisonCoverage
-from blackstart.model.results.host_comparison import HostComparison, HostDifference
+from blackstart.model.results.host_comparison import HostStateDiff, HostStateDifference
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.values.observed import unknown_fact
@@ -24,7 +24,7 @@ from blackstart.predict.forecast.model import (
     ForecastScore,
     PredictionInterval,
     RecoveryForecast,
-    ScoredRecovery,
+    ScoredRecoveryForecast,
 )
 from blackstart.predict.forecast.report import measured_score, notes
 from blackstart.reports.drill.directory import read_directory
@@ -242,10 +242,10 @@ def test_failed_row_is_marked_and_red(recorded, monkeypatch):
 
 def test_each_warning_has_a_line_and_is_counted_in_the_headline(recorded):
     rows = [
-        HostDifference(result="warning", path="", before="", after="", details=text)
+        HostStateDifference(result="warning", path="", before="", after="", details=text)
         for text in "ab"
     ]
-    summary = judged(recorded, hosts=(HostComparison(host="nas", rows=rows),))
+    summary = judged(recorded, hosts=(HostStateDiff(host="nas", rows=rows),))
     headline, *others = brief_result_lines(summary, recorded.directory)
     assert headline.endswith("; 2 warnings")
     assert others[-2:] == ["warning   nas: a", "warning   nas: b"]
@@ -253,7 +253,7 @@ def test_each_warning_has_a_line_and_is_counted_in_the_headline(recorded):
 
 def test_gap_is_listed_once_for_a_run_even_if_its_port_changes(recorded):
     summaries = [
-        judged(recorded, hosts=(HostComparison(host="nas", uncompared=(f"mountd: port {port}",)),))
+        judged(recorded, hosts=(HostStateDiff(host="nas", uncompared=(f"mountd: port {port}",)),))
         for port in (1, 2)
     ]
     assert [*describe_gaps(summaries)] == ["nas: not compared: mountd: port 1"]
@@ -265,7 +265,7 @@ def test_gap_is_listed_once_for_a_run_even_if_its_port_changes(recorded):
 )
 def test_forecast_is_scored_only_if_it_rests_on_measurements(basis, is_shown):
     expected = PredictionInterval(lower_s=70, likely_s=90, upper_s=339)
-    hit = ScoredRecovery(
+    hit = ScoredRecoveryForecast(
         subject="node/a", outcome=ForecastOutcome.WITHIN, basis=basis, expected=expected
     )
     assert (measured_score(ForecastScore(returns=(hit,))) is not None) is is_shown
@@ -279,7 +279,7 @@ def test_forecast_that_is_too_wide_to_plan_with_is_neither_printed_nor_scored(up
     )
     forecast = Forecast.model_construct(returns=(item,), counted_from="start")
     assert ("4.7s" in " ".join(notes(ExplainedForecast(forecast=forecast)))) is is_shown
-    hit = ScoredRecovery(
+    hit = ScoredRecoveryForecast(
         subject="node/a", outcome=ForecastOutcome.WITHIN, basis=ForecastBasis.BOOTS, expected=back
     )
     assert (measured_score(ForecastScore(returns=(hit,))) is not None) is is_shown

@@ -5,13 +5,13 @@ from datetime import date
 import pytest
 
 from blackstart.loader.inventory import load
-from blackstart.model.results.host_comparison import HostComparison
+from blackstart.model.results.host_comparison import HostStateDiff
 from blackstart.reports.drill.allure_steps import html_description
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.key_points import key_points_of, recovery_s
 from blackstart.reports.drill.previous_times import past_drill
 from blackstart.reports.drill.summary import summary_of, write_summary
-from blackstart.reports.drill.terminal import LabelledLine, brief_result_lines, lines
+from blackstart.reports.drill.terminal import LabelledOutputLine, brief_result_lines, lines
 from blackstart.reports.drill.timeline_table import timeline_of
 from blackstart.reports.evidence.page import page
 from blackstart.reports.history.record import history
@@ -60,9 +60,9 @@ def test_service_that_recovers_after_the_boot_budget_of_its_host_is_a_warning(
 
 def test_terminal_lists_skipped_comparisons_even_for_a_guest_outside_the_drill_targets(tmp_path):
     recorded, summary = drill(tmp_path, ())
-    router = HostComparison(host="router", uncompared=("answers: no Python",))
+    router = HostStateDiff(host="router", uncompared=("answers: no Python",))
     result = lines(summary.model_copy(update={"hosts": (router,)}), recorded.directory)
-    assert LabelledLine("gaps", "router: not compared: answers: no Python") in result
+    assert LabelledOutputLine("gaps", "router: not compared: answers: no Python") in result
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from blackstart.cli.main import blackstart
 from blackstart.copies.twin import loss
 from blackstart.loader.inventory import load
 from blackstart.model.outages.operation import parse_act
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity, decide
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.results.verify_result import VerifyResult
@@ -150,7 +150,10 @@ def test_site_status_fails_on_a_failing_power_outage_forecast_even_if_verify_pas
 
 
 def test_power_outage_forecast_shows_the_error_and_fix_for_each_unreachable_host_once():
-    causes = [Cause(it, f"the key of {it} is unknown", f"trust {it}") for it in ("pve1", "pve2")]
+    causes = [
+        FindingRootCause(it, f"the key of {it} is unknown", f"trust {it}")
+        for it in ("pve1", "pve2")
+    ]
     hosts = {cause.name: unreachable(cause) for cause in causes}
     save_forecast(DRILLS, "rack", calculate(power_sites.HEALTHY.document(), hosts))
     history()

@@ -19,7 +19,7 @@ from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.survival import collect
 from blackstart.reports.survival.collect import survival_of_drills, survival_of_site
-from blackstart.reports.survival.model import ServiceDrillResult, SurvivalTable
+from blackstart.reports.survival.model import ServiceDrillResult, ServiceSurvivalTable
 from tests.support.reports import drill_directory
 from tests.support.reports.stored_site import (
     DAY_S,
@@ -39,16 +39,18 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StoredSite:
     return StoredSite(tmp_path / "reports/drills")
 
 
-def table_of(site: StoredSite) -> SurvivalTable:
+def table_of(site: StoredSite) -> ServiceSurvivalTable:
     return survival_of_site(INVENTORY, site.drills, TODAY)
 
 
-def results_of(table: SurvivalTable, fault: str) -> dict[str, tuple[ServiceDrillResult, ...]]:
+def results_of(
+    table: ServiceSurvivalTable, fault: str
+) -> dict[str, tuple[ServiceDrillResult, ...]]:
     rows = (row for row in table.rows if fault in row.results)
     return {row.service.removesuffix(".service"): row.results[fault] for row in rows}
 
 
-def outcomes(table: SurvivalTable, fault: str) -> dict[str, str]:
+def outcomes(table: ServiceSurvivalTable, fault: str) -> dict[str, str]:
     return {name: own[0].outcome.value for name, own in results_of(table, fault).items()}
 
 

@@ -11,7 +11,7 @@ from rich.console import Console
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.summary import summarise
-from blackstart.reports.drill.terminal import TerminalSummary, _next_step, show
+from blackstart.reports.drill.terminal import DrillSummaryPrinter, _next_step, show
 from blackstart.runtime.invocation import repeating_options
 from tests.support.reports import drill_directory as told
 from tests.support.reports.drill_directory import Story, make
@@ -166,7 +166,7 @@ def test_terminal_without_unicode_support_gets_ascii_output(tmp_path: Path) -> N
 
 def test_terminal_reporter_says_when_the_drill_summary_is_unavailable(tmp_path: Path) -> None:
     console = Console(file=io.StringIO())
-    TerminalSummary(console).drill_end(tmp_path)
+    DrillSummaryPrinter(console).drill_end(tmp_path)
     assert isinstance(console.file, io.StringIO)
     assert console.file.getvalue().startswith("error     the result of the drill cannot be shown: ")
 

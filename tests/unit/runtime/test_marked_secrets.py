@@ -12,7 +12,7 @@ from blackstart.drivers import notify
 from blackstart.loader.inventory import load
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.practice.simulation import drivers
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.verify.automation import notify as telling
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import CONFTEST, SCENARIO, inventory_text
@@ -40,7 +40,7 @@ def test_backups_have_a_place():
 turn, honest = count(), drivers.snapshot
 
 
-def telling_too_much(world: World) -> SiteFacts:
+def telling_too_much(world: SimulatedSiteState) -> SiteFacts:
     """Each look finds another failed unit, whose file has a password in its name."""
     facts = honest(world)
     names = (f"restore-password={MARK}-file-{next(turn)}.service",)

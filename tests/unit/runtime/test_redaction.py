@@ -13,16 +13,16 @@ from hypothesis import strategies as st
 from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
 from blackstart.drills.faults.nas import block_ports_on_nas
 from blackstart.drills.invariants import mounts_answer
-from blackstart.drills.safety.journal import ParsedJournal, read
+from blackstart.drills.safety.journal import ParsedDrillJournal, read
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.proxmox.responses import redacted_config_strings
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import Rejected
 from blackstart.model.snapshots.facts import Mount, SiteFacts
 from blackstart.observe.collect.rescue import SECTIONS, format_rescue_notes
 from blackstart.practice.simulation.snapshot import observed
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.runtime.redaction import mask, redact_config_lines, without_secrets
 from tests.support.common.text_strategies import CHARACTERS
 from tests.support.drills.fault_families import shared_site
@@ -191,11 +191,11 @@ def test_a_guests_notes_and_command_lines_are_no_facts() -> None:
 # -- a whole drill -----------------------------------------------------------------------------
 
 
-def talkative(world: World, secret: str) -> SiteDrivers:
+def talkative(world: SimulatedSiteState, secret: str) -> SiteDrivers:
     """A site, everything of which shows a secret in one of its shapes."""
     lines = tuple(shape.format(secret) for shape in (*SHAPES, *COMMANDS))
     notes = observed(
-        format_rescue_notes("nas1", {it.name: SectionOutput(lines=lines) for it in SECTIONS})
+        format_rescue_notes("nas1", {it.name: ScriptSectionOutput(lines=lines) for it in SECTIONS})
     )
     honest = site_of(world)
 
@@ -223,9 +223,9 @@ def test_no_file_of_a_drill_shows_one(
     tmp_path_factory: pytest.TempPathFactory, secret: str
 ) -> None:
     root = tmp_path_factory.mktemp("drill")
-    site = talkative(World(shared_site()), secret)
+    site = talkative(SimulatedSiteState(shared_site()), secret)
 
-    def run(name: str, error: str) -> ParsedJournal:
+    def run(name: str, error: str) -> ParsedDrillJournal:
         drills = root / "drills"
         terms = DrillOptions("test", 300.0, "lab", drills / name, drills, root / "leases")
         drill = Drill(site, terms, Watcher())

@@ -13,7 +13,7 @@ from ipaddress import IPv4Network, IPv6Network, ip_address
 from blackstart.copies.twin.blame.experiment import ServiceObservation
 from blackstart.copies.twin.blame.services import TwinServiceStatus
 from blackstart.copies.twin.blame.traffic import DNS_PORT, CapturedDnsQuery, UnansweredTraffic
-from blackstart.copies.twin.blame.usage import OpenResources, PeerAddress
+from blackstart.copies.twin.blame.usage import PeerAddress, ServiceOpenResources
 from blackstart.copies.twin.loss import NO_HARDWARE, NO_NAS, NO_NETWORK, TwinLimitation
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.changes import join_first_names
@@ -36,7 +36,7 @@ _ENUMERATED = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class MissingDependency(TwinLimitation):
+class MissingTwinDependency(TwinLimitation):
     """A lack that names what a service needs.
 
     Attributes:
@@ -50,11 +50,11 @@ class MissingDependency(TwinLimitation):
 
 def kind_of(lack: TwinLimitation | None) -> TwinLimitation | None:
     """Return the general lack behind one that names its dependency, and any other unchanged."""
-    return lack.kind if isinstance(lack, MissingDependency) else lack
+    return lack.kind if isinstance(lack, MissingTwinDependency) else lack
 
 
 @dataclass(frozen=True, slots=True)
-class MissingEnvironment:
+class TwinEnvironmentGaps:
     """What a twin lacks of its host's environment.
 
     Attributes:
@@ -97,7 +97,7 @@ class ServiceFailureEvidence:
         harmless: What it held on the host when it came back in an earlier twin.
     """
 
-    held: OpenResources = field(default_factory=OpenResources)
+    held: ServiceOpenResources = field(default_factory=ServiceOpenResources)
     status: TwinServiceStatus | None = None
     run: ServiceObservation | None = None
     log: Sequence[str] = ()
@@ -127,7 +127,7 @@ class FailureAttribution:
     evidence: tuple[str, ...] = ()
 
 
-def rule(case: ServiceFailureEvidence, around: MissingEnvironment) -> FailureAttribution:
+def rule(case: ServiceFailureEvidence, around: TwinEnvironmentGaps) -> FailureAttribution:
     """Return whether the twin's isolation explains the loss of a service."""
     if case.status is not None and not case.status.has_started:
         return FailureAttribution()
@@ -159,14 +159,14 @@ def _was_harmless(need: ServiceDependency, case: ServiceFailureEvidence) -> bool
     return all(it in case.harmless for it in peers or [need.name])
 
 
-def describe(needs: Sequence[ServiceDependency]) -> MissingDependency:
+def describe(needs: Sequence[ServiceDependency]) -> MissingTwinDependency:
     """Return the lack of these dependencies."""
     verbs = dict.fromkeys(it.verb for it in needs)
     clauses = (
         f"{verb} {join_first_names((it.name for it in needs if it.verb == verb), 3)}"
         for verb in verbs
     )
-    return MissingDependency(
+    return MissingTwinDependency(
         f"the twin {' and '.join(clauses)}",
         kind=needs[0].kind,
         machines=tuple(dict.fromkeys(machine for it in needs for machine in it.machines)),
@@ -184,7 +184,7 @@ def device_need(name: str, basis: str) -> ServiceDependency:
     return ServiceDependency(NO_HARDWARE, "lacks", name, basis)
 
 
-def mount_need(path: str, basis: str, around: MissingEnvironment) -> ServiceDependency:
+def mount_need(path: str, basis: str, around: TwinEnvironmentGaps) -> ServiceDependency:
     """Return the need of the network mount that holds a path."""
     mount = around.mount_of(path)
     return ServiceDependency(NO_NAS, "cannot mount", mount, basis, (around.mounts[mount],))
@@ -195,7 +195,7 @@ def _peer_need(peer: PeerAddress, basis: str) -> ServiceDependency:
 
 
 def _configured(
-    case: ServiceFailureEvidence, around: MissingEnvironment
+    case: ServiceFailureEvidence, around: TwinEnvironmentGaps
 ) -> Iterator[ServiceDependency]:
     """Yield what a container cannot be created without."""
     if case.status is None or case.status.result != "not created":
@@ -209,7 +209,7 @@ def _configured(
 
 
 def _reached_for(
-    case: ServiceFailureEvidence, around: MissingEnvironment
+    case: ServiceFailureEvidence, around: TwinEnvironmentGaps
 ) -> Iterator[ServiceDependency]:
     """Yield what the service was seen to ask for in vain."""
     if (run := case.run) is None:
@@ -231,7 +231,7 @@ def _reached_for(
 
 
 def _lookup_need(
-    lookup: CapturedDnsQuery, around: MissingEnvironment
+    lookup: CapturedDnsQuery, around: TwinEnvironmentGaps
 ) -> Iterator[ServiceDependency]:
     addresses = around.addresses.get(lookup.name) if lookup.is_address else None
     if around.is_outside(lookup.server) and lookup.server not in around.name_servers:
@@ -243,7 +243,7 @@ def _lookup_need(
         yield ServiceDependency(NO_NETWORK, "cannot resolve", lookup.name, basis, machines)
 
 
-def _held(case: ServiceFailureEvidence, around: MissingEnvironment) -> Iterator[ServiceDependency]:
+def _held(case: ServiceFailureEvidence, around: TwinEnvironmentGaps) -> Iterator[ServiceDependency]:
     """Yield what the service uses on the host, where an attempt in the twin would not be seen."""
     run, basis = case.run or ServiceObservation(restarted=False), "it uses this on the host"
     is_confined = case.is_container or (case.status is not None and case.status.runs_containers)
@@ -266,7 +266,7 @@ def _held(case: ServiceFailureEvidence, around: MissingEnvironment) -> Iterator[
             yield _peer_need(peer, basis)
 
 
-def _why_not(case: ServiceFailureEvidence, around: MissingEnvironment) -> Iterator[str]:
+def _why_not(case: ServiceFailureEvidence, around: TwinEnvironmentGaps) -> Iterator[str]:
     if case.run is None or not case.run.restarted:
         return
     unknown = sorted(it for it in failed_names([case.run]) if not around.addresses.get(it, True))

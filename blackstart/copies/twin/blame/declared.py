@@ -8,8 +8,8 @@ from ipaddress import ip_address
 
 from blackstart.copies.twin.blame.decision import (
     FailureAttribution,
-    MissingEnvironment,
     ServiceDependency,
+    TwinEnvironmentGaps,
     describe,
     device_need,
     mount_need,
@@ -38,7 +38,7 @@ def _ruling(needs: Iterable[ServiceDependency]) -> FailureAttribution:
 
 
 def needs_of_unit(
-    loss: TwinRegression, lines: Sequence[str], before: HostState, around: MissingEnvironment
+    loss: TwinRegression, lines: Sequence[str], before: HostState, around: TwinEnvironmentGaps
 ) -> FailureAttribution:
     """Return the devices and conditions without which systemd does not start a unit."""
     units = before.units.value.units if before.units.value else {}
@@ -66,7 +66,7 @@ def needs_of_unit(
     return _ruling(needs)
 
 
-def _conditions(lines: Sequence[str], around: MissingEnvironment) -> Iterator[ServiceDependency]:
+def _conditions(lines: Sequence[str], around: TwinEnvironmentGaps) -> Iterator[ServiceDependency]:
     for match in filter(None, map(_CONDITION.fullmatch, lines)):
         kind, value, basis = match[1], match[2], f"its unit has {match[0]}"
         pattern = re.compile(re.escape(value.rstrip("/")).replace(r"\*", ".*") + "(/.*)?")
@@ -86,14 +86,14 @@ def _path_of(unit: str) -> str:
     return re.sub(r"\\x([0-9a-f]{2})", lambda code: chr(int(code[1], 16)), path)
 
 
-def storage_of_guest(lines: Sequence[str], around: MissingEnvironment) -> FailureAttribution:
+def storage_of_guest(lines: Sequence[str], around: TwinEnvironmentGaps) -> FailureAttribution:
     """Return the network mounts among the lines ``Path=`` of a guest's configuration."""
     paths = (re.split("[=,]", it)[1] for it in lines if it.startswith("Path="))
     basis = "the guest has storage there"
     return _ruling(mount_need(it, basis, around) for it in paths if around.mount_of(it))
 
 
-def needs_of_unknown_backend(around: MissingEnvironment) -> FailureAttribution:
+def needs_of_unknown_backend(around: TwinEnvironmentGaps) -> FailureAttribution:
     """Return the local machines that the twin missed, for a proxy whose upstream has no owner."""
     basis = "something in the twin tried to reach this, and the upstream could not be observed"
     return _ruling(

@@ -10,12 +10,16 @@ from dataclasses import replace
 
 from blackstart.copies.twin.blame import declared
 from blackstart.copies.twin.blame.decision import FailureAttribution, own_fault
-from blackstart.copies.twin.blame.inquiry import TWIN_SECTIONS, SuspectObserver, SuspectService
-from blackstart.copies.twin.blame.live import LiveHost
+from blackstart.copies.twin.blame.inquiry import (
+    TWIN_SECTIONS,
+    SuspectService,
+    SuspectServiceObserver,
+)
+from blackstart.copies.twin.blame.live import LiveHostFacts
 from blackstart.copies.twin.blame.missing_resources import inherit_lacks, may_need_backend
 from blackstart.copies.twin.blame.services import (
-    ManagedService,
     TwinServiceStatus,
+    UnitOrContainer,
     parse_statuses,
     services_behind,
     status_sections,
@@ -45,7 +49,7 @@ from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE
 
-SH = sections.ShellFile(__file__)
+SH = sections.ShellScriptFile(__file__)
 MOST_EXPLAINED = 40
 OTHER_PROCESSOR = TwinLimitation("the twin's processor lacks an instruction")
 NOT_EXAMINED = TwinLimitation("the service could not be examined in the twin", transient=True)
@@ -94,7 +98,7 @@ _PROCESSES = ("units", "user_units", "containers", "podman")
 """The parts of a state whose items can be started again."""
 
 
-class FailureDiagnoser:
+class TwinFailureDiagnoser:
     """Explains the losses of one boot. It starts failed services again, so it changes the twin.
 
     Args:
@@ -107,11 +111,11 @@ class FailureDiagnoser:
         self,
         machine: TwinVm,
         before: HostState,
-        live: LiveHost | None = None,
+        live: LiveHostFacts | None = None,
         provoke: Callable[[], object] | None = None,
     ) -> None:
         self.machine, self.before, self._provoke = machine, before, provoke
-        self._inquiry = SuspectObserver(machine, before, live or LiveHost())
+        self._inquiry = SuspectServiceObserver(machine, before, live or LiveHostFacts())
         self._restarted: dict[tuple[str, str], TwinRegression] = {}
 
     def explain(
@@ -133,7 +137,7 @@ class FailureDiagnoser:
             it.key: logs.messages(lines[it.key], of_unit=bool(it.unit) or it.check == GUESTS)
             for it in new
         }
-        suspects: dict[ManagedService, SuspectService] = {}
+        suspects: dict[UnitOrContainer, SuspectService] = {}
         for loss in sorted(new, key=lambda it: it.check in (UNITS, CONTAINERS)):
             for service in behind.get(loss.key, ()):
                 status = statuses.get(service)
@@ -183,7 +187,7 @@ class FailureDiagnoser:
                 self._restarted[loss.key] = loss
         return [it for it in result if not _waits_for_lost_units(it, lines.get(it.key, ()), result)]
 
-    def _services(self, loss: TwinRegression) -> list[ManagedService]:
+    def _services(self, loss: TwinRegression) -> list[UnitOrContainer]:
         """Return the services whose dependencies could explain a loss."""
         problem = loss.problem
         if problem is None or loss.lack is not None or _HARDWARE_HELPERS.fullmatch(loss.unit):
@@ -197,10 +201,10 @@ class FailureDiagnoser:
     def _read(
         self,
         losses: Sequence[TwinRegression],
-        services: Sequence[ManagedService],
+        services: Sequence[UnitOrContainer],
         runner: CommandRunner,
         name: str,
-    ) -> tuple[dict[str, list[str]], dict[ManagedService, TwinServiceStatus]]:
+    ) -> tuple[dict[str, list[str]], dict[UnitOrContainer, TwinServiceStatus]]:
         """Return the logs, by the name of their section, and the status of each service."""
         queries = {f"loss{n}": self._query(it) for n, it in enumerate(losses)}
         queries["kernel"] = SH("kernel", PATTERN=shlex.quote(_KERNEL_TROUBLE))
@@ -236,7 +240,7 @@ class FailureDiagnoser:
         loss: TwinRegression,
         own: Sequence[SuspectService],
         losses: Sequence[TwinRegression],
-        suspects: Mapping[ManagedService, SuspectService],
+        suspects: Mapping[UnitOrContainer, SuspectService],
     ) -> Iterator[str]:
         """Yield the lost units and containers that a loss may follow from."""
         for suspect in own:
@@ -278,7 +282,7 @@ class FailureDiagnoser:
         lines: Sequence[str],
         log: Sequence[str],
         suspects: Sequence[SuspectService],
-        rulings: Mapping[ManagedService, FailureAttribution],
+        rulings: Mapping[UnitOrContainer, FailureAttribution],
     ) -> FailureAttribution:
         """Return why a loss may be the twin's own; ``lines`` is the output of its query."""
         around = self._inquiry.around

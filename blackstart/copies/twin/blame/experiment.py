@@ -15,8 +15,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from blackstart.copies.twin.blame.services import (
-    ManagedService,
     TwinServiceStatus,
+    UnitOrContainer,
     parse_statuses,
     status_sections,
 )
@@ -28,7 +28,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
 from blackstart.pace import paced
 
-SH = sections.ShellFile(__file__)
+SH = sections.ShellScriptFile(__file__)
 DIRECTORY = "/run/blackstart-observer"
 LIMIT_S = paced(45.0)
 """How long a service may take to fail again: longer than a lookup with two silent name servers."""
@@ -41,7 +41,7 @@ POLL_S = 2.0
 class ServiceToObserve:
     """A service to observe. One that is not ``restarted`` is watched while it runs."""
 
-    service: ManagedService
+    service: UnitOrContainer
     status: TwinServiceStatus
     cgroup: str
     restarted: bool
@@ -71,7 +71,7 @@ class ServiceObservation:
 
 
 @dataclass(frozen=True, slots=True)
-class ServiceExperiment:
+class TwinServiceObserver:
     """Observes services in a twin.
 
     Attributes:
@@ -89,7 +89,7 @@ class ServiceExperiment:
 
     def run(
         self, subjects: Sequence[ServiceToObserve], provoke: Callable[[], object] | None = None
-    ) -> dict[ManagedService, ServiceObservation]:
+    ) -> dict[UnitOrContainer, ServiceObservation]:
         """Return what each service did, or nothing if the twin stops answering.
 
         ``provoke`` makes running services use their backends.
@@ -100,7 +100,7 @@ class ServiceExperiment:
 
     def _run(
         self, subjects: Sequence[ServiceToObserve], provoke: Callable[[], object] | None
-    ) -> dict[ManagedService, ServiceObservation]:
+    ) -> dict[UnitOrContainer, ServiceObservation]:
         restarted = [it for it in subjects if it.restarted]
         runs = self._round(subjects, restarted, provoke)
         unclear = [
@@ -123,7 +123,7 @@ class ServiceExperiment:
         subjects: Sequence[ServiceToObserve],
         stopped: Sequence[ServiceToObserve],
         provoke: Callable[[], object] | None = None,
-    ) -> dict[ManagedService, ServiceObservation]:
+    ) -> dict[UnitOrContainer, ServiceObservation]:
         started = [it for it in subjects if it.restarted]
         arguments = [str(int(self.limit_s + paced(900)))]
         arguments += (f"cgroup={it.cgroup}" for it in subjects)
@@ -161,11 +161,11 @@ class ServiceExperiment:
 
     def _wait(
         self, subjects: Sequence[ServiceToObserve]
-    ) -> dict[ManagedService, TwinServiceStatus]:
+    ) -> dict[UnitOrContainer, TwinServiceStatus]:
         """Wait until each service has ended or the time is up, and return the last statuses."""
         deadline = time.monotonic() + self.limit_s
         waiting = [it.service for it in subjects]
-        statuses: dict[ManagedService, TwinServiceStatus] = {}
+        statuses: dict[UnitOrContainer, TwinServiceStatus] = {}
         while waiting and time.monotonic() < deadline:
             time.sleep(POLL_S)
             wanted = status_sections(waiting)
@@ -177,7 +177,7 @@ class ServiceExperiment:
     def _restore(
         self,
         subjects: Sequence[ServiceToObserve],
-        runs: Mapping[ManagedService, ServiceObservation],
+        runs: Mapping[UnitOrContainer, ServiceObservation],
     ) -> None:
         """Stop what was down and has come up, and resume the restart loops."""
         looping = [it for it in subjects if it.status.is_running or it.status.will_restart]
@@ -192,7 +192,7 @@ class ServiceExperiment:
 
     def _sections(
         self, wanted: Sequence[sections.ScriptSection]
-    ) -> Mapping[str, sections.SectionOutput]:
+    ) -> Mapping[str, sections.ScriptSectionOutput]:
         timeout_s = sections.max_duration_s(wanted)
         return sections.run(self.runner, self.name, wanted, timeout_s=timeout_s)
 

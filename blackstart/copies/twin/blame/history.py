@@ -15,7 +15,7 @@ from blackstart.runtime.permissions import private_directory, write_private
 
 FORMAT = 1
 Harmless = Mapping[str, Collection[str]]
-"""The peers and devices without which a service has come back, by ``ManagedService`` key."""
+"""The peers and devices without which a service has come back, by ``UnitOrContainer`` key."""
 
 
 def load(file: Path) -> Harmless:

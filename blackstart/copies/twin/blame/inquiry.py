@@ -12,19 +12,24 @@ from operator import or_
 from blackstart.copies.twin.blame import decision
 from blackstart.copies.twin.blame.decision import (
     FailureAttribution,
-    MissingEnvironment,
     ServiceFailureEvidence,
+    TwinEnvironmentGaps,
 )
 from blackstart.copies.twin.blame.experiment import (
     LIMIT_S,
-    ServiceExperiment,
     ServiceObservation,
     ServiceToObserve,
+    TwinServiceObserver,
 )
-from blackstart.copies.twin.blame.live import LiveHost
+from blackstart.copies.twin.blame.live import LiveHostFacts
 from blackstart.copies.twin.blame.missing_resources import remote_mounts, server_of
-from blackstart.copies.twin.blame.services import ManagedService, TwinServiceStatus
-from blackstart.copies.twin.blame.usage import SH, OpenResources, hardware_devices, with_prefix
+from blackstart.copies.twin.blame.services import TwinServiceStatus, UnitOrContainer
+from blackstart.copies.twin.blame.usage import (
+    SH,
+    ServiceOpenResources,
+    hardware_devices,
+    with_prefix,
+)
 from blackstart.copies.twin.machine import TwinVm
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
@@ -37,7 +42,7 @@ TWIN_SECTIONS = (
     sections.shell_section("devices", 60, SH("devices")),
     sections.builtin_section("mounts", SH("mounts")),
 )
-"""The commands whose output ``SuspectObserver.look_around`` takes."""
+"""The commands whose output ``SuspectServiceObserver.look_around`` takes."""
 _CONTAINER_BRIDGE = re.compile(r"docker(\d|_gwbridge)|br-[0-9a-f]{12}|(cni-)?podman\d+")
 _SUBSTITUTED = re.compile(r"/dev/(ttyS\d|dri/|bus/usb/|hidraw).*")
 """Matches the paths at which a twin has another device than its host."""
@@ -47,21 +52,21 @@ _SUBSTITUTED = re.compile(r"/dev/(ttyS\d|dri/|bus/usb/|hidraw).*")
 class SuspectService:
     """A service behind a loss. One that has not ``stopped`` runs, but does not work."""
 
-    service: ManagedService
+    service: UnitOrContainer
     stopped: bool
     status: TwinServiceStatus | None = None
     log: Sequence[str] = ()
 
 
 @dataclass(slots=True)
-class SuspectObserver:
+class SuspectServiceObserver:
     """Observes each suspect once in a boot of a twin; ``before`` is the host's state."""
 
     machine: TwinVm
     before: HostState
-    live: LiveHost
-    around: MissingEnvironment = field(default_factory=MissingEnvironment)
-    runs: dict[ManagedService, ServiceObservation] = field(default_factory=dict)
+    live: LiveHostFacts
+    around: TwinEnvironmentGaps = field(default_factory=TwinEnvironmentGaps)
+    runs: dict[UnitOrContainer, ServiceObservation] = field(default_factory=dict)
     _paths: Sequence[str] = ()
 
     def look_around(self, lines: Sequence[str]) -> None:
@@ -105,7 +110,7 @@ class SuspectObserver:
         runner: CommandRunner,
         name: str,
         provoke: Callable[[], object] | None,
-    ) -> dict[ManagedService, FailureAttribution]:
+    ) -> dict[UnitOrContainer, FailureAttribution]:
         """Observe the suspects that are new, and return the ruling on each."""
         cases = self._cases(suspects)
 
@@ -120,7 +125,7 @@ class SuspectObserver:
             if it.status and it.status.has_started and it.service not in self.runs
         ]
         factor = 1 if self.machine.plan.emulator.kvm else EMULATION_FACTOR
-        experiment = ServiceExperiment(
+        experiment = TwinServiceObserver(
             runner, name, self.machine.network, self._paths, explains, LIMIT_S * factor
         )
         self.runs |= experiment.run(subjects, provoke)
@@ -132,7 +137,7 @@ class SuspectObserver:
 
     def _cases(
         self, suspects: Sequence[SuspectService]
-    ) -> dict[ManagedService, ServiceFailureEvidence]:
+    ) -> dict[UnitOrContainer, ServiceFailureEvidence]:
         held = {it.service: self._held(it.service) for it in suspects}
         of_containers = [it for service, it in held.items() if service.manager != "systemd"]
         harmless, cases = self.live.harmless(), {}
@@ -147,7 +152,7 @@ class SuspectObserver:
             )
         return cases
 
-    def _held(self, service: ManagedService) -> OpenResources:
+    def _held(self, service: UnitOrContainer) -> ServiceOpenResources:
         """Return what a service has open on the host, and its directories on network mounts."""
         containers: Mapping[str, object] = {
             f"container {key}": it.name
@@ -159,11 +164,11 @@ class SuspectObserver:
             for it in (self.before.directories.value or {}).values()
             if it.is_remote and containers.get(it.owner, it.owner) == service.name
         )
-        return self.live.usage.held.get(service.holder, OpenResources()) | OpenResources(
-            files=frozenset(directories)
-        )
+        return self.live.usage.held.get(
+            service.holder, ServiceOpenResources()
+        ) | ServiceOpenResources(files=frozenset(directories))
 
-    def _cgroup(self, service: ManagedService, status: TwinServiceStatus) -> str:
+    def _cgroup(self, service: UnitOrContainer, status: TwinServiceStatus) -> str:
         return status.cgroup or self.live.usage.cgroups.get(service.holder, "").replace(
             "{id}", status.id
         )
@@ -179,7 +184,7 @@ class SuspectObserver:
         run, status = self.runs.get(suspect.service), suspect.status
         return bool(run and run.traffic is not None and status and not status.runs_containers)
 
-    def local_needs(self, service: ManagedService) -> set[str]:
+    def local_needs(self, service: UnitOrContainer) -> set[str]:
         """Return the units and containers of the same host that a service asked for in vain."""
         run = self.runs.get(service)
         if run is None or run.traffic is None or run.recovered:

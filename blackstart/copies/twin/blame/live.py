@@ -20,7 +20,7 @@ Resolver = Callable[[Collection[str]], Mapping[str, Sequence[str]]]
 
 
 @dataclass(frozen=True, slots=True)
-class LiveHost:
+class LiveHostFacts:
     """What is known about the real host, apart from its state.
 
     Attributes:
@@ -33,7 +33,9 @@ class LiveHost:
     record: Path | None = None
 
     @classmethod
-    def read(cls, runner: CommandRunner, name: str, state: HostState, records: Path) -> LiveHost:
+    def read(
+        cls, runner: CommandRunner, name: str, state: HostState, records: Path
+    ) -> LiveHostFacts:
         """Read a host that stays reachable while its twin runs."""
         usage = read_usage(runner, name, remote_mounts(state))
         return cls(usage, partial(resolve, runner, name), records / f"{name}.services")

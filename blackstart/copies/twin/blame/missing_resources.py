@@ -9,7 +9,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
-from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.copies.twin.loss import (
     CONTAINERS,
     GUESTS,
@@ -51,7 +51,7 @@ def remote_mounts(state: HostState) -> list[str]:
 
 
 def lack_of_problem(
-    problem: StateRegression, host: HostProfile, before: HostState, twin: HostState
+    problem: StateRegression, host: HostHardwareProfile, before: HostState, twin: HostState
 ) -> TwinLimitation | None:
     """Return why a twin has this problem even if its host is healthy."""
     if problem.part == "answers":
@@ -138,7 +138,7 @@ def _lack_of_database(
 
 
 def _lack_of_network(
-    problem: StateRegression, host: HostProfile, before: HostState, twin: HostState
+    problem: StateRegression, host: HostHardwareProfile, before: HostState, twin: HostState
 ) -> TwinLimitation | None:
     addresses = before.addresses.value or {}
     local = {"lo", *(nic.name for nic in host.nics), *(it.interface for it in host.segments)}

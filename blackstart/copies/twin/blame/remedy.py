@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 
-from blackstart.copies.twin.blame.decision import MissingDependency
+from blackstart.copies.twin.blame.decision import MissingTwinDependency
 from blackstart.copies.twin.blame.missing_resources import server_of, upstreams_of
 from blackstart.copies.twin.loss import TwinRegression
 from blackstart.model.site.hosting import node_of
@@ -15,7 +15,7 @@ from blackstart.runtime.invocation import blackstart_command
 
 def needed_machines(loss: TwinRegression, before: HostState, inventory: Inventory) -> list[str]:
     """Return the nodes and guests that an unproven loss depends on, and that can have a twin."""
-    wanted = {*loss.lack.machines} if isinstance(loss.lack, MissingDependency) else set()
+    wanted = {*loss.lack.machines} if isinstance(loss.lack, MissingTwinDependency) else set()
     mounts = before.mounts.value or {}
     for problem in filter(None, (loss.problem, *loss.consequences)):
         if problem.external and problem.part == "mounts" and problem.subject in mounts:

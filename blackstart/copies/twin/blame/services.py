@@ -19,7 +19,7 @@ from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.model import HostState
 
-SH = sections.ShellFile(__file__)
+SH = sections.ShellScriptFile(__file__)
 _COMMANDS = ("ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost")
 _PROPERTIES = (
     *("Id", "ActiveState", "SubState", "Job", "Result", "NRestarts", "Slice", "ExecMainCode"),
@@ -40,7 +40,7 @@ _EXIT_SIGILL = 128 + 4
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class ManagedService:
+class UnitOrContainer:
     """A unit or a container. ``manager`` is ``systemd``, ``docker`` or ``podman``."""
 
     name: str
@@ -68,7 +68,7 @@ class ManagedService:
 
 def services_behind(
     problem: StateRegression, before: HostState, sockets: Mapping[str, str]
-) -> list[ManagedService]:
+) -> list[UnitOrContainer]:
     """Return the services that may have caused a problem; for a proxy, its local upstreams.
 
     ``sockets`` has the unit that listens on each Unix socket.
@@ -80,12 +80,12 @@ def services_behind(
     for owner in sorted(owners):
         key = owner.removeprefix("container ")
         if docker := (before.containers.value or {}).get(key):
-            found.append(ManagedService(docker.name, "docker"))
+            found.append(UnitOrContainer(docker.name, "docker"))
         elif key != owner:
             known = (before.engines.value or {}).get(key)
-            found.append(ManagedService(known.name if known else key, "podman"))
+            found.append(UnitOrContainer(known.name if known else key, "podman"))
         elif owner.endswith(".service"):
-            found.append(ManagedService(owner, user=user))
+            found.append(UnitOrContainer(owner, user=user))
     return found
 
 
@@ -126,7 +126,7 @@ class TwinServiceStatus:
         return _ENGINE.search(self.commands) is not None
 
 
-def status_sections(services: Sequence[ManagedService]) -> list[sections.ScriptSection]:
+def status_sections(services: Sequence[UnitOrContainer]) -> list[sections.ScriptSection]:
     """Return the commands that print the status of these services."""
     scripts = {}
     for key, group in _batches(services).items():
@@ -144,8 +144,8 @@ def status_sections(services: Sequence[ManagedService]) -> list[sections.ScriptS
 
 
 def parse_statuses(
-    services: Sequence[ManagedService], answers: Mapping[str, sections.SectionOutput]
-) -> dict[ManagedService, TwinServiceStatus]:
+    services: Sequence[UnitOrContainer], answers: Mapping[str, sections.ScriptSectionOutput]
+) -> dict[UnitOrContainer, TwinServiceStatus]:
     """Return the status of each service that its manager knows."""
     found = {}
     for key, group in _batches(services).items():
@@ -159,15 +159,15 @@ def parse_statuses(
     return found
 
 
-def _batches(services: Iterable[ManagedService]) -> dict[str, list[ManagedService]]:
+def _batches(services: Iterable[UnitOrContainer]) -> dict[str, list[UnitOrContainer]]:
     """Group the units of one manager, which a single process can list."""
-    groups: dict[object, list[ManagedService]] = {}
+    groups: dict[object, list[UnitOrContainer]] = {}
     for it in services:
         groups.setdefault(it.user if it.manager == "systemd" else it, []).append(it)
     return {f"status{number}": group for number, group in enumerate(groups.values())}
 
 
-def _unit(service: ManagedService, shown: Mapping[str, str]) -> TwinServiceStatus:
+def _unit(service: UnitOrContainer, shown: Mapping[str, str]) -> TwinServiceStatus:
     began = int(shown["InactiveExitTimestampMonotonic"])
     ended = int(shown.get("ExecMainExitTimestampMonotonic", 0))
     is_waiting = shown["SubState"].startswith("auto-restart")

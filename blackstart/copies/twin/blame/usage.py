@@ -14,7 +14,7 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
 
-SH = sections.ShellFile(__file__)
+SH = sections.ShellScriptFile(__file__)
 MOST_LOOKUPS = 40
 _VIRTUAL_HARDWARE = re.compile(
     r"/dev/(kvm|kfd|vfio/.*|watchdog\d*|hwrng|nvidia.*|sgx.*|vchiq|vcio|gpiomem\d*|rfcomm\d+"
@@ -39,15 +39,15 @@ class PeerAddress:
 
 
 @dataclass(frozen=True, slots=True)
-class OpenResources:
+class ServiceOpenResources:
     """What one service has open. ``files`` are on network mounts; it connected to its ``peers``."""
 
     devices: frozenset[str] = frozenset()
     files: frozenset[str] = frozenset()
     peers: frozenset[PeerAddress] = frozenset()
 
-    def __or__(self, other: OpenResources) -> OpenResources:
-        return OpenResources(
+    def __or__(self, other: ServiceOpenResources) -> ServiceOpenResources:
+        return ServiceOpenResources(
             self.devices | other.devices, self.files | other.files, self.peers | other.peers
         )
 
@@ -64,7 +64,7 @@ class HostResourcesInUse:
         sockets: The unit that listens on each Unix socket, also by the links to it in /run.
     """
 
-    held: Mapping[str, OpenResources] = field(default_factory=dict)
+    held: Mapping[str, ServiceOpenResources] = field(default_factory=dict)
     cgroups: Mapping[str, str] = field(default_factory=dict)
     devices: Mapping[str, str] = field(default_factory=dict)
     entries: frozenset[str] = frozenset()
@@ -108,7 +108,7 @@ def parse_usage(lines: Sequence[str]) -> HostResourcesInUse:
         elif units:
             owners[match[1]] = units[-1]
     devices, peers = hardware_devices(lines), dict(_outgoing_connections(lines))
-    held: defaultdict[str, OpenResources] = defaultdict(OpenResources)
+    held: defaultdict[str, ServiceOpenResources] = defaultdict(ServiceOpenResources)
     sockets: dict[str, str] = {}
     listening = _listening_sockets(lines)
     for path, target in _pairs("link", lines):
@@ -116,13 +116,13 @@ def parse_usage(lines: Sequence[str]) -> HostResourcesInUse:
             continue
         if target in devices:
             aliases = (it for it, number in devices.items() if number == devices[target])
-            held[holder] |= OpenResources(devices=frozenset(aliases))
+            held[holder] |= ServiceOpenResources(devices=frozenset(aliases))
         elif target in peers:
-            held[holder] |= OpenResources(peers=frozenset({peers[target]}))
+            held[holder] |= ServiceOpenResources(peers=frozenset({peers[target]}))
         elif target in listening and holder.endswith(".service"):
             sockets |= dict.fromkeys(listening[target], holder)
         elif not target.startswith(("/dev/", "socket:")):
-            held[holder] |= OpenResources(files=frozenset({target}))
+            held[holder] |= ServiceOpenResources(files=frozenset({target}))
     return HostResourcesInUse(
         dict(held), cgroups, devices, frozenset(with_prefix("entry", lines)), sockets
     )

@@ -1,6 +1,6 @@
 """Apply an owner's change to a twin, reboot it, and report what the change adds and breaks.
 
-The entry point is ``trial.ChangeTrial``.
+The entry point is ``trial.TwinChangeTrial``.
 
 - The request and the checks: ``model``.
 - Applying it: ``runs`` (a script in the twin, or a command here), ``downloads`` (packages, images).

@@ -9,12 +9,12 @@ from dataclasses import replace
 
 from blackstart.copies.twin import judge
 from blackstart.copies.twin.blame.examiner import clean
-from blackstart.copies.twin.change.model import APPLIES, LOGIN, VARIABLE, ChangeCommand
-from blackstart.copies.twin.change.runs import RunningChange
+from blackstart.copies.twin.change.model import APPLIES, LOGIN, VARIABLE, TwinChangeCommand
+from blackstart.copies.twin.change.runs import TwinChangeProcess
 from blackstart.copies.twin.loss import SLOW, TwinLimitation, TwinRegression
 from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.copies.twin.upgrade.transport import NOT_A_SOURCE
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.drivers.ssh.connection import ConnectTimeout
 from blackstart.errors import DriverError, TimedOut, Unproven
 from blackstart.observe.hoststate.assessment import EVIDENCE_LINES
@@ -22,7 +22,7 @@ from blackstart.observe.hoststate.logs import best_line
 from blackstart.predict.upgrades import job_log
 from blackstart.runtime.echoes import without_excerpts
 
-SH = ShellFile(__file__)
+SH = ShellScriptFile(__file__)
 LAST_LINES = 40
 NO_ANSWER = "no answer, as when a firewall drops the packets or the address is gone"
 _APT_IS_OFFLINE = re.compile(
@@ -34,13 +34,13 @@ _NO_CONNECTION = re.compile(r"Connection refused|Timeout when waiting for|Could(
 _ANSIBLE_ERROR = re.compile(r'^(?:fatal|failed): \[.*?"(?:msg|stderr)": "((?:\\.|[^"])+)"')
 
 
-def lines_of(run: RunningChange) -> list[str]:
+def lines_of(run: TwinChangeProcess) -> list[str]:
     """Return a change's output, without sudo's complaints about the missing DNS."""
     return [it for it in run.output if it.strip() and not it.startswith("sudo: unable to resolve")]
 
 
 def failure_of(
-    run: RunningChange, change: ChangeCommand, name: str, new_ports: Collection[int]
+    run: TwinChangeProcess, change: TwinChangeCommand, name: str, new_ports: Collection[int]
 ) -> TwinRegression | None:
     """Return why a change that has ended was not applied completely, or ``None`` if it was.
 
@@ -74,7 +74,7 @@ def _is_offline(text: str) -> bool:
 
 
 def _lack(
-    output: str, change: ChangeCommand, new_ports: Collection[int], *, is_observed: bool = False
+    output: str, change: TwinChangeCommand, new_ports: Collection[int], *, is_observed: bool = False
 ) -> TwinLimitation | None:
     is_offline = job_log.NO_NETWORK.search(output)
     ports = [it for it in sorted(new_ports) if re.search(rf"\b{it}\b", output)]

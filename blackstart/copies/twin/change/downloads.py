@@ -7,16 +7,16 @@ from dataclasses import replace
 
 from blackstart.copies.twin.upgrade import transport
 from blackstart.copies.twin.upgrade.session import TwinSshSession
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import DriverError, Unproven
 from blackstart.predict.upgrades.collect_guest import parse_engine, query_registries, read_sources
 from blackstart.predict.upgrades.downloads import NOT_FOUND, HttpError
 from blackstart.predict.upgrades.file_transfer import FileBundle
 from blackstart.predict.upgrades.jobs import SHELL
 from blackstart.predict.upgrades.model import ContainerImage
-from blackstart.predict.upgrades.registry import ImageReference, fetch_image, remedy_for
+from blackstart.predict.upgrades.registry import OciImageReference, fetch_image, remedy_for
 
-SH = ShellFile(__file__)
+SH = ShellScriptFile(__file__)
 PACKAGES, IMAGES = "/var/cache/apt/blackstart-change", "/var/cache/blackstart-images"
 MOST_REQUESTS = 5000
 
@@ -58,7 +58,7 @@ def _find_image(session: TwinSshSession, text: str) -> ContainerImage:
         engine, platform = parse_engine(*session.run(SH("engine")).splitlines())
     except (Unproven, ValueError, LookupError, TypeError) as error:
         raise Unproven(f"--download-image needs a running Docker in the twin ({error})") from None
-    reference = ImageReference.parse(text)
+    reference = OciImageReference.parse(text)
     try:
         url, manifest = query_registries(engine, session.address, reference, set(), platform)
     except DriverError as error:

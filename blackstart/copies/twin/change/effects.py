@@ -7,21 +7,21 @@ from dataclasses import dataclass
 
 from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.changes import StateChanges, join_first_names
+from blackstart.observe.hoststate.changes import HostStateChanges, join_first_names
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.logs import edited_access_files
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.observe.hoststate.subjects.units import should_stay_active
 
 PARTS = ("system", "packages", "files", "units", "ports", "containers", "podman", "mounts")
 
 
 @dataclass(frozen=True, slots=True)
-class ChangeEffects:
+class TwinChangeDiff:
     """The differences between a twin before and after its change."""
 
-    changes: StateChanges
+    changes: HostStateChanges
     units: tuple[str, ...] = ()
     mounts: tuple[str, ...] = ()
 
@@ -46,10 +46,10 @@ class ChangeEffects:
 
 def read(session: TwinSshSession) -> HostState:
     """Read the parts of a twin's state that ``between`` needs. Raises ``DriverError``."""
-    return StateReader(session.runner, session.name, parts=PARTS).read()
+    return HostStateReader(session.runner, session.name, parts=PARTS).read()
 
 
-def between(before: HostState, after: HostState) -> ChangeEffects:
+def between(before: HostState, after: HostState) -> TwinChangeDiff:
     """Return what differs between two results of ``read``."""
     units: list[str] = []
     if before.units.value is not None and after.units.value is not None:
@@ -58,4 +58,4 @@ def between(before: HostState, after: HostState) -> ChangeEffects:
         units = sorted(it for it in started if should_stay_active(it, new))
     mounts = {*(after.mounts.value or ())} - {*(before.mounts.value or after.mounts.value or ())}
     changes = compare(before, after).model_copy(update={"warnings": ()})
-    return ChangeEffects(changes, tuple(units), tuple(sorted(mounts)))
+    return TwinChangeDiff(changes, tuple(units), tuple(sorted(mounts)))

@@ -7,7 +7,7 @@ from typing import Any
 
 from blackstart.copies.twin.blame.examiner import clean
 from blackstart.copies.twin.change.model import APPLIES, CLAIMS
-from blackstart.copies.twin.change.trial import ChangeTrial
+from blackstart.copies.twin.change.trial import TwinChangeTrial
 from blackstart.copies.twin.coverage import assess_modified_twin, coverage_document, describe_counts
 from blackstart.copies.twin.findings import FindingFactory
 from blackstart.copies.twin.loss import TwinRegression
@@ -18,7 +18,7 @@ from blackstart.observe.hoststate.changes import join_first_names
 NAMES_IN_SUMMARY = 3
 
 
-def findings(trial: ChangeTrial, command: str) -> Iterator[Finding]:
+def findings(trial: TwinChangeTrial, command: str) -> Iterator[Finding]:
     """Yield the findings of the change's checks; ``command`` runs the same test again."""
 
     report = FindingFactory(trial, CLAIMS, details=tuple(_effects(trial, 20)))
@@ -31,7 +31,7 @@ def findings(trial: ChangeTrial, command: str) -> Iterator[Finding]:
     yield from report.passes()
 
 
-def _fix(loss: TwinRegression, trial: ChangeTrial, command: str) -> str:
+def _fix(loss: TwinRegression, trial: TwinChangeTrial, command: str) -> str:
     if loss.fix:
         return f"add to the change: {loss.fix}"
     if trial.last.logged_in:
@@ -39,14 +39,14 @@ def _fix(loss: TwinRegression, trial: ChangeTrial, command: str) -> str:
     return f"do not apply the change to {trial.name}; correct it, then: {command}"
 
 
-def _effects(trial: ChangeTrial, most: int | None) -> Iterator[str]:
+def _effects(trial: TwinChangeTrial, most: int | None) -> Iterator[str]:
     if trial.effects is not None:
         yield from map(clean, trial.effects.lines(most))
     if trial.warnings:
         yield join_first_names(trial.warnings, most)
 
 
-def summary(trial: ChangeTrial) -> Iterator[str]:
+def summary(trial: TwinChangeTrial) -> Iterator[str]:
     """Yield what the change did to the twin."""
     run = trial.run_of_change
     if run is None or not run.has_reached_twin:
@@ -63,7 +63,7 @@ def summary(trial: ChangeTrial) -> Iterator[str]:
         yield f"the change repairs what {trial.name} would lose in a reboot today: {subjects}"
 
 
-def document(trial: ChangeTrial) -> dict[str, Any]:
+def document(trial: TwinChangeTrial) -> dict[str, Any]:
     """Return the change's part of a twin's JSON."""
     run, effects = trial.run_of_change, trial.effects
     changes = effects.changes if effects else None

@@ -19,7 +19,7 @@ VARIABLE = "BLACKSTART_TWIN"
 
 
 @dataclass(frozen=True, slots=True)
-class ChangeCommand:
+class TwinChangeCommand:
     """A script to run in a twin, or a shell command to run on this computer against it.
 
     Attributes:

@@ -20,19 +20,19 @@ from blackstart.copies.twin.change import client_files, sandbox
 from blackstart.copies.twin.change.model import VARIABLE
 from blackstart.copies.twin.link import TwinNetworkLink
 from blackstart.copies.twin.upgrade.session import TwinSshSession
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.pace import paced
 from blackstart.predict.upgrades.file_transfer import FileBundle
 from blackstart.predict.upgrades.jobs import SHELL
 
-SH = ShellFile(__file__)
+SH = ShellScriptFile(__file__)
 DIRECTORY = "/var/cache/blackstart-change"
 CONNECT_S = paced(10.0)
 MOST_LINES, LONGEST_LINE = 5000, 16 << 10
 
 
 @dataclass
-class RunningChange:
+class TwinChangeProcess:
     """A change that has been started.
 
     Attributes:
@@ -50,7 +50,7 @@ class RunningChange:
         raise NotImplementedError
 
 
-class _ScriptRun(RunningChange):
+class _ChangeScriptProcess(TwinChangeProcess):
     def __init__(self, session: TwinSshSession) -> None:
         super().__init__(has_reached_twin=True)
         self._session, self._last = session, ""
@@ -69,14 +69,14 @@ class _ScriptRun(RunningChange):
 @contextmanager
 def script(
     file: Path, session: TwinSshSession, echo: Callable[[str], None]
-) -> Iterator[RunningChange]:
+) -> Iterator[TwinChangeProcess]:
     """Start a script as root in the twin. It does not depend on the ssh connection."""
     with closing(FileBundle()) as parcel, file.open("rb") as content:
         parcel.add("script", content)
         parcel.add_job_and_digests(SHELL("prologue") + SH("job", NAME=shlex.quote(session.name)))
         session.transfer(parcel, DIRECTORY, "the script")
     session.run(SHELL("start"), "change", DIRECTORY)
-    run = _ScriptRun(session)
+    run = _ChangeScriptProcess(session)
     try:
         yield run
     finally:
@@ -84,7 +84,7 @@ def script(
             echo(line)
 
 
-class _CommandRun(RunningChange):
+class _ChangeCommandProcess(TwinChangeProcess):
     process: subprocess.Popen[bytes]
 
     def has_ended(self) -> bool:
@@ -99,12 +99,12 @@ def command(
     twin: TwinBootExpectations,
     ports: Collection[int],
     echo: Callable[[str], None],
-) -> Iterator[RunningChange]:
+) -> Iterator[TwinChangeProcess]:
     """Start a command in the sandbox, where the host's addresses lead to these ports of its twin.
 
     The run's output is complete once the block has ended.
     """
-    run, target = _CommandRun(), twin.target
+    run, target = _ChangeCommandProcess(), twin.target
 
     def connect(address: str, port: int) -> socket.socket:
         connection = network.connect(address, port, CONNECT_S)
@@ -124,7 +124,7 @@ def command(
     routes |= {(target.address, port): (twin.address, port) for port in ports}
     routes[target.address, target.port] = twin.address, twin.port
     agents = (os.environ.get("SSH_AUTH_SOCK"), target.agent)
-    access = sandbox.SandboxAccess(
+    access = sandbox.SandboxPermissions(
         ports={outside: partial(connect, *inside) for outside, inside in routes.items()},
         agents=[*dict.fromkeys(str(it) for it in agents if it)],
         files=client_files.files_for(client_files.names_of(twin.name, target), target),

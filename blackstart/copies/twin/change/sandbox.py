@@ -25,7 +25,7 @@ Endpoint = tuple[str, int]
 
 
 @dataclass(frozen=True, slots=True)
-class SandboxAccess:
+class SandboxPermissions:
     """What a command gets in its sandbox.
 
     Attributes:
@@ -44,7 +44,7 @@ class SandboxAccess:
 def require_support() -> None:
     """Raise ``Refusal`` with the remedy if this computer cannot isolate a command."""
     try:
-        with running("true", SandboxAccess()) as process:
+        with running("true", SandboxPermissions()) as process:
             output = process.communicate(timeout=START_S)[0].decode(errors="replace").strip()
     except Unproven as error:
         raise Refusal([str(error)]) from None
@@ -53,7 +53,7 @@ def require_support() -> None:
 
 
 @contextmanager
-def running(command: str, access: SandboxAccess) -> Iterator[subprocess.Popen[bytes]]:
+def running(command: str, access: SandboxPermissions) -> Iterator[subprocess.Popen[bytes]]:
     """Start a shell command, with its output and errors in one pipe. Raises ``Unproven``.
 
     All of its processes are killed when the block or the calling thread ends.

@@ -5,17 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from blackstart.copies.twin.findings import FindingFactory
-from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
+from blackstart.copies.twin.upgrade.modifying import ModifyingTwinTrial
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.suites.model import SuiteRun, SuiteTestOutcome
+from blackstart.observe.suites.model import PytestSuiteResult, SuiteTestOutcome
 from blackstart.predict.upgrades.job_log import NO_NETWORK
 
 CHECK = "twin_tests_pass"
 CLAIM = "The tests of --testinfra pass in the twin after its last boot."
 
 
-def findings(trial: ModifyingTrial, command: str, harms: tuple[str, ...] = ()) -> Iterator[Finding]:
+def findings(
+    trial: ModifyingTwinTrial, command: str, harms: tuple[str, ...] = ()
+) -> Iterator[Finding]:
     """Yield a finding for each test that does not pass, or else one pass."""
 
     report = FindingFactory(trial, {CHECK: CLAIM}, harms=harms)
@@ -36,7 +38,9 @@ def findings(trial: ModifyingTrial, command: str, harms: tuple[str, ...] = ()) -
         yield finding(Verdict.PASS, evidence=tuple(totals))
 
 
-def _problems(first: SuiteRun, last: SuiteRun, kind: str) -> Iterator[tuple[Verdict, str]]:
+def _problems(
+    first: PytestSuiteResult, last: PytestSuiteResult, kind: str
+) -> Iterator[tuple[Verdict, str]]:
     """Compare a suite's runs before and after the modification; without one they are the same."""
     passed = {it.test for it in first.results if it.outcome is SuiteTestOutcome.PASSED}
     failed = {it.test for it in first.results if it.outcome is SuiteTestOutcome.FAILED}

@@ -12,12 +12,12 @@ from blackstart.copies.twin import boot, judge
 from blackstart.copies.twin.blame.examiner import clean
 from blackstart.copies.twin.boot import Stuck, TwinBootResult, twin_target
 from blackstart.copies.twin.change import diagnosis, downloads, effects, runs
-from blackstart.copies.twin.change.model import APPLIES, BOOTS, KEEPS, LOGIN, ChangeCommand
+from blackstart.copies.twin.change.model import APPLIES, BOOTS, KEEPS, LOGIN, TwinChangeCommand
 from blackstart.copies.twin.loss import RESEMBLES, TwinLimitation, TwinRegression
 from blackstart.copies.twin.states import BootStateReader
 from blackstart.copies.twin.trial import TwinRunSettings, boot_until_confirmed
 from blackstart.copies.twin.upgrade import attribution
-from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
+from blackstart.copies.twin.upgrade.modifying import ModifyingTwinTrial
 from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.copies.twin.upgrade.transport import AptTransportServer
 from blackstart.drivers.ssh.connection import LoginRefused, SshTarget
@@ -26,8 +26,8 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, Unproven
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.outside import ExternalAccess
-from blackstart.observe.hoststate.read import NEEDS_NETWORK, RUNNING, StateReader
+from blackstart.observe.hoststate.outside import ExternalHostConnector
+from blackstart.observe.hoststate.read import NEEDS_NETWORK, RUNNING, HostStateReader
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(1800.0)
@@ -40,7 +40,7 @@ ALREADY_LOST = TwinLimitation(
 )
 
 
-class ChangeTrial(ModifyingTrial):
+class TwinChangeTrial(ModifyingTwinTrial):
     """The twin of one host, to which a change is applied.
 
     Attributes:
@@ -59,13 +59,13 @@ class ChangeTrial(ModifyingTrial):
         runner: SshRunner,
         settings: TwinRunSettings,
         *,
-        change: ChangeCommand,
+        change: TwinChangeCommand,
         echo: Callable[[str], None],
     ) -> None:
         super().__init__(name, target, runner, settings)
         self.change, self._echo = change, echo
-        self.run_of_change: runs.RunningChange | None = None
-        self.effects: effects.ChangeEffects | None = None
+        self.run_of_change: runs.TwinChangeProcess | None = None
+        self.effects: effects.TwinChangeDiff | None = None
         self.warnings: tuple[str, ...] = ()
         self.downloaded: list[str] = []
         self._check = ""
@@ -129,7 +129,7 @@ class ChangeTrial(ModifyingTrial):
 
     def _start(
         self, session: TwinSshSession, before: HostState
-    ) -> AbstractContextManager[runs.RunningChange]:
+    ) -> AbstractContextManager[runs.TwinChangeProcess]:
         def echo(line: str) -> None:
             if line := clean(line):
                 self._echo(f"change    {self.name}: {line}")
@@ -267,12 +267,12 @@ class ChangeTrial(ModifyingTrial):
         self.stage = "reading the changed twin"
         expected, baseline = self.expected, self.expected.baseline
         is_kvm = self.machine.plan.emulator.kvm
-        reader = StateReader(
+        reader = HostStateReader(
             session.runner,
             self.name,
             baseline.inventory.compare,
             RUNNING - NEEDS_NETWORK,
-            outside=ExternalAccess(self.machine.network, expected.address),
+            outside=ExternalHostConnector(self.machine.network, expected.address),
             slowness=boot.REQUEST_FACTOR_KVM if is_kvm else boot.REQUEST_FACTOR_EMULATED,
         )
         reader.hold_refusals(baseline.state)

@@ -11,6 +11,6 @@ the host, and ``change.py`` runs them under the journal and the dead-man timer.
 
 from blackstart.copies.twin.frozen.disks import SnapshotDiskReader
 from blackstart.copies.twin.frozen.holding import hold
-from blackstart.copies.twin.frozen.planning import CONSENT, SnapshotPlan, plan
+from blackstart.copies.twin.frozen.planning import CONSENT, DiskSnapshotPlan, plan
 
-__all__ = ["CONSENT", "SnapshotDiskReader", "SnapshotPlan", "hold", "plan"]
+__all__ = ["CONSENT", "DiskSnapshotPlan", "SnapshotDiskReader", "hold", "plan"]

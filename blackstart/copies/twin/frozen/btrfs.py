@@ -10,7 +10,7 @@ from pathlib import PurePosixPath
 from blackstart.copies.twin.frozen.btrfs_trees import MOST_BYTES, copy_unshared
 from blackstart.copies.twin.frozen.disks import Region
 from blackstart.copies.twin.frozen.layout import BlockDeviceLayout, DiskExtent, Query, Unsupported
-from blackstart.copies.twin.frozen.steps import TakeBtrfsSnapshots, script
+from blackstart.copies.twin.frozen.steps import TakeBtrfsSnapshotsStep, script
 from blackstart.copies.twin.reader import RemoteDiskReader
 
 MOST_SUBVOLUMES = 16
@@ -24,7 +24,7 @@ Mount = Mapping[str, str]
 class BtrfsFilesystem:
     """A mounted btrfs, with the places of its devices."""
 
-    change: TakeBtrfsSnapshots
+    change: TakeBtrfsSnapshotsStep
     devices: Sequence[str]
     places: Sequence[DiskExtent]
 
@@ -40,7 +40,7 @@ class BtrfsFilesystem:
         return [f"btrfs snapshot of {paths}; the file system's other metadata is copied"]
 
     @property
-    def changes(self) -> Sequence[TakeBtrfsSnapshots]:
+    def changes(self) -> Sequence[TakeBtrfsSnapshotsStep]:
         """The step that takes the snapshots."""
         return [self.change]
 
@@ -103,7 +103,7 @@ def _file_system(layout: BlockDeviceLayout, name: str, fields: Fields) -> BtrfsF
     home = min(set(subvolumes.values()) & {it["target"] for it in mounts}, key=len, default=None)
     if home is None:
         raise Unsupported("no writable subvolume is mounted")
-    change = TakeBtrfsSnapshots(mount=home, name=name, subvolumes=tuple(subvolumes.items()))
+    change = TakeBtrfsSnapshotsStep(mount=home, name=name, subvolumes=tuple(subvolumes.items()))
     return BtrfsFilesystem(change, fields["member"], places)
 
 

@@ -15,7 +15,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from blackstart.copies.twin.frozen.disks import InMemoryRegion
+from blackstart.copies.twin.frozen.disks import InMemoryDiskRegion
 from blackstart.copies.twin.frozen.layout import DiskExtent
 from blackstart.copies.twin.reader import LARGEST_READ, RemoteDiskReader
 from blackstart.errors import Unproven
@@ -36,13 +36,13 @@ class _Superseded(Exception):
     """The host has committed another transaction."""
 
 
-class _Pointer(NamedTuple):
+class _BtrfsBlockPointer(NamedTuple):
     address: int
     generation: int
     level: int
 
 
-class _Chunk(NamedTuple):
+class _BtrfsChunk(NamedTuple):
     address: int
     length: int
     copies: tuple[tuple[int, int], ...]
@@ -51,15 +51,15 @@ class _Chunk(NamedTuple):
 
 def copy_unshared(
     reader: RemoteDiskReader, places: Sequence[DiskExtent], snapshots: Mapping[int, int]
-) -> list[InMemoryRegion]:
+) -> list[InMemoryDiskRegion]:
     """Return what is needed, besides the snapshots, to show the file system at one transaction.
 
     ``snapshots`` maps the id of each subvolume to that of its snapshot. Raises ``Unproven``.
     """
-    nodes: dict[_Pointer, bytes] = {}
+    nodes: dict[_BtrfsBlockPointer, bytes] = {}
     for _ in range(ATTEMPTS):
         try:
-            return _TransactionCopier(reader, places, nodes).copy(snapshots)
+            return _BtrfsTransactionCopier(reader, places, nodes).copy(snapshots)
         except _Superseded:
             continue
         except (struct.error, LookupError) as error:
@@ -67,11 +67,14 @@ def copy_unshared(
     raise Unproven("btrfs commits transactions faster than its metadata can be copied")
 
 
-class _TransactionCopier:
+class _BtrfsTransactionCopier:
     """One attempt to copy the latest committed transaction. ``nodes`` outlives it."""
 
     def __init__(
-        self, reader: RemoteDiskReader, places: Sequence[DiskExtent], nodes: dict[_Pointer, bytes]
+        self,
+        reader: RemoteDiskReader,
+        places: Sequence[DiskExtent],
+        nodes: dict[_BtrfsBlockPointer, bytes],
     ) -> None:
         self._reader, self._nodes = reader, nodes
         self._superblocks = {place: self._read_superblock(place) for place in places}
@@ -85,17 +88,17 @@ class _TransactionCopier:
             raise Unproven("a device of btrfs is missing")
         self._node_size = int.from_bytes(self._super[148:152], "little")
         self._chunks = sorted(_system_chunks(self._super))
-        self._needed: set[_Pointer] = set()
+        self._needed: set[_BtrfsBlockPointer] = set()
 
-    def copy(self, snapshots: Mapping[int, int]) -> list[InMemoryRegion]:
+    def copy(self, snapshots: Mapping[int, int]) -> list[InMemoryDiskRegion]:
         """Return the saved regions. Raises ``_Superseded`` or ``Unproven``."""
         block = self._super
-        leaves = self._walk([_Pointer(_u64(block, 88), _u64(block, 164), block[199])])
+        leaves = self._walk([_BtrfsBlockPointer(_u64(block, 88), _u64(block, 164), block[199])])
         self._chunks = sorted(_chunk(at, item) for _, at, item in _items(leaves, _CHUNK))
         trees, subvolumes = [], {}
-        leaves = self._walk([_Pointer(_u64(block, 80), self._generation, block[198])])
+        leaves = self._walk([_BtrfsBlockPointer(_u64(block, 80), self._generation, block[198])])
         for number, _, item in _items(leaves, _ROOT):
-            root = _Pointer(_u64(item, 176), _u64(item, 160), item[238])
+            root = _BtrfsBlockPointer(_u64(item, 176), _u64(item, 160), item[238])
             if number != _TOP_LEVEL and not _FIRST_SUBVOLUME <= number <= _LAST_SUBVOLUME:
                 trees.append(root)
             elif item[216:220] == bytes(4):  # no references
@@ -112,11 +115,13 @@ class _TransactionCopier:
         copies = [(it.address, self._nodes[it]) for it in self._needed]
         copies += zip((address for address, _ in data), self._read(data), strict=True)
         regions = [
-            InMemoryRegion(*at, copy) for address, copy in copies for at in self._locate(address)
+            InMemoryDiskRegion(*at, copy)
+            for address, copy in copies
+            for at in self._locate(address)
         ]
         return [*regions, *self._superblock_copies()]
 
-    def _walk(self, pointers: Sequence[_Pointer]) -> list[bytes]:
+    def _walk(self, pointers: Sequence[_BtrfsBlockPointer]) -> list[bytes]:
         """Copy whole trees, and return their leaves."""
         leaves = []
         while pointers:
@@ -126,7 +131,7 @@ class _TransactionCopier:
             pointers = [child for it in pointers for child in self._children(it)]
         return leaves
 
-    def _compare(self, subvolume: _Pointer, snapshot: _Pointer) -> list[Range]:
+    def _compare(self, subvolume: _BtrfsBlockPointer, snapshot: _BtrfsBlockPointer) -> list[Range]:
         """Copy the nodes that only the subvolume has, and return the data that only it has."""
         ours, theirs = {subvolume}, {snapshot}
         while True:
@@ -142,22 +147,22 @@ class _TransactionCopier:
         extents = _file_extents(self._nodes[it] for it in ours)
         return [used for extent, used in extents if extent not in kept]
 
-    def _descend(self, pointers: set[_Pointer], level: int) -> set[_Pointer]:
+    def _descend(self, pointers: set[_BtrfsBlockPointer], level: int) -> set[_BtrfsBlockPointer]:
         return {
             below
             for it in pointers
             for below in (self._children(it) if it.level == level else [it])
         }
 
-    def _children(self, pointer: _Pointer) -> list[_Pointer]:
+    def _children(self, pointer: _BtrfsBlockPointer) -> list[_BtrfsBlockPointer]:
         node = self._nodes[pointer]
         entries = node[_HEADER : _HEADER + 33 * _count(node)] if pointer.level else b""
         return [
-            _Pointer(address, generation, pointer.level - 1)
+            _BtrfsBlockPointer(address, generation, pointer.level - 1)
             for address, generation in struct.iter_unpack("<17xQQ", entries)
         ]
 
-    def _load(self, pointers: Sequence[_Pointer]) -> None:
+    def _load(self, pointers: Sequence[_BtrfsBlockPointer]) -> None:
         missing = [it for it in pointers if it not in self._nodes]
         self._require_room((len(self._nodes) + len(missing)) * self._node_size)
         nodes = self._read([(it.address, self._node_size) for it in missing])
@@ -188,7 +193,7 @@ class _TransactionCopier:
     def _read_superblock(self, place: DiskExtent) -> bytes:
         return self._reader.read(place.disk, place.start + SUPERBLOCKS[0], SUPERBLOCK_SIZE).result()
 
-    def _superblock_copies(self) -> Iterator[InMemoryRegion]:
+    def _superblock_copies(self) -> Iterator[InMemoryDiskRegion]:
         """Yield every copy, since GRUB takes the newest, without the log of later fsync calls."""
         for place, original in self._superblocks.items():
             for offset in SUPERBLOCKS:
@@ -197,7 +202,7 @@ class _TransactionCopier:
                     struct.pack_into("<Q", block, 48, offset)
                     block[96:104], block[200] = bytes(8), 0  # log_root and its level
                     block[:4] = _checksum(block)
-                    yield InMemoryRegion(place.disk, place.start + offset, bytes(block))
+                    yield InMemoryDiskRegion(place.disk, place.start + offset, bytes(block))
 
     def _require_room(self, size: int) -> None:
         if size > MOST_BYTES:
@@ -231,14 +236,16 @@ def _file_extents(leaves: Iterable[bytes]) -> Iterator[tuple[int, Range]]:
                 yield address, (address, size) if is_compressed else (address + offset, length)
 
 
-def _chunk(address: int, item: bytes) -> _Chunk:
+def _chunk(address: int, item: bytes) -> _BtrfsChunk:
     length, flags, count = struct.unpack_from("<Q16xQ12xH", item)
     if flags & _STRIPED:
         raise Unproven("btrfs has striped chunks, which are not supported")
-    return _Chunk(address, length, tuple(struct.iter_unpack("<QQ16x", item[48 : 48 + 32 * count])))
+    return _BtrfsChunk(
+        address, length, tuple(struct.iter_unpack("<QQ16x", item[48 : 48 + 32 * count]))
+    )
 
 
-def _system_chunks(superblock: bytes) -> Iterator[_Chunk]:
+def _system_chunks(superblock: bytes) -> Iterator[_BtrfsChunk]:
     array = superblock[811 : 811 + int.from_bytes(superblock[160:164], "little")]
     while array:
         chunk = _chunk(_u64(array, 9), array[17:])

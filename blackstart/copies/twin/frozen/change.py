@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import ClassVar
 
 from blackstart.copies.twin.frozen.planning import CONSENT
-from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility, manual_command
-from blackstart.drills.safety.deadman import DeadManRenewer, DeadManTimers
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility, manual_command
+from blackstart.drills.safety.deadman import DeadManTimerDriver, DeadManTimerRenewer
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.open_drills import read_open_drills, register_open_drill
 from blackstart.drills.safety.open_faults import CLOSED, PLANNED, unregister_closed_drills
 from blackstart.drills.safety.site_lock import hold_site_lock
@@ -65,7 +65,7 @@ class SiteLock:
             return lock.pop_all()
 
 
-class GuardedHost:
+class HostChangeTransaction:
     """A host on which the planned changes may be made, and are undone whatever happens."""
 
     def __init__(
@@ -76,13 +76,13 @@ class GuardedHost:
         changes: Sequence[FaultStep],
     ) -> None:
         self._runner, self._inventory, self._deadman = runner, inventory, deadman
-        self._deadmen = DeadManTimers(runner)
-        self._renewal: DeadManRenewer | None = None
+        self._deadmen = DeadManTimerDriver(runner)
+        self._renewal: DeadManTimerRenewer | None = None
         undo = tuple(action for change in reversed(changes) for action in change.undo())
         self._plan = FaultPlan(
             fault=CONSENT,
             target=deadman.host,
-            reversibility=Reversibility.REVERSIBLE,
+            reversibility=FaultReversibility.REVERSIBLE,
             blast_radius=(),
             manual_undo_commands=tuple(
                 manual_command(inventory, deadman.host, it.by_hand()) for it in undo
@@ -100,7 +100,7 @@ class GuardedHost:
         ``Unproven`` if the undo is not confirmed. The journal then stays for ``recover``.
         """
         site, state, clock = self._inventory.site, machine_directory(), SystemClock()
-        with closing(Journal(directory, clock)) as journal:
+        with closing(DrillJournal(directory, clock)) as journal:
             journal.write(
                 "drill.begin",
                 scenario="snapshots for twins",
@@ -115,7 +115,9 @@ class GuardedHost:
             try:
                 register_open_drill(state, site, journal.path, [self._plan])
                 self._deadmen.arm(self._deadman, self._plan.undo)
-                self._renewal = DeadManRenewer(self._deadmen, self._deadman, clock, lambda: False)
+                self._renewal = DeadManTimerRenewer(
+                    self._deadmen, self._deadman, clock, lambda: False
+                )
                 with every(self._renewal.period_s, self._renewal.renew):
                     yield
             finally:

@@ -16,7 +16,7 @@ PROBE = 4096
 
 
 @dataclass(frozen=True, slots=True)
-class InMemoryRegion:
+class InMemoryDiskRegion:
     """A region of a disk that is served from a copy in memory."""
 
     disk: int
@@ -30,7 +30,7 @@ class InMemoryRegion:
 
 
 @dataclass(frozen=True, slots=True)
-class SnapshotRegion:
+class SnapshotDiskRegion:
     """A region of a disk that is read from ``offset`` in the snapshot device ``path``."""
 
     disk: int
@@ -40,7 +40,7 @@ class SnapshotRegion:
     offset: int
 
 
-Region = InMemoryRegion | SnapshotRegion
+Region = InMemoryDiskRegion | SnapshotDiskRegion
 
 
 class _ByteRange(NamedTuple):
@@ -67,7 +67,7 @@ class SnapshotDiskReader(RemoteDiskReader):
         regions: Sequence[Region] = (),
         trouble: Callable[[], str | None] = lambda: None,
     ) -> None:
-        snapshots = sorted({it.path for it in regions if isinstance(it, SnapshotRegion)})
+        snapshots = sorted({it.path for it in regions if isinstance(it, SnapshotDiskRegion)})
         super().__init__(open_stream, [*paths, *snapshots])
         self.lines, self.is_frozen = tuple(lines), bool(regions)
         self._disk_count, self._trouble = len(paths), trouble
@@ -99,7 +99,7 @@ class SnapshotDiskReader(RemoteDiskReader):
                 yield _ByteRange(disk, offset, region.start - offset)
                 offset = region.start
             skip, size = offset - region.start, min(end, self._ends[index][1]) - offset
-            if isinstance(region, InMemoryRegion):
+            if isinstance(region, InMemoryDiskRegion):
                 yield region.data[skip : skip + size]
             else:
                 yield _ByteRange(self._devices[region.path], region.offset + skip, size)

@@ -8,11 +8,11 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path
 
-from blackstart.copies.twin.frozen.change import GuardedHost, SiteLock
+from blackstart.copies.twin.frozen.change import HostChangeTransaction, SiteLock
 from blackstart.copies.twin.frozen.disks import Region, SnapshotDiskReader
-from blackstart.copies.twin.frozen.layout import SnapshotSource
+from blackstart.copies.twin.frozen.layout import SnapshottableStorage
 from blackstart.copies.twin.frozen.planning import plan
-from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.copies.twin.reader import OpenStream, RemoteDiskReader
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.state_directory import machine_directory
@@ -32,7 +32,7 @@ def hold(
     runner: CommandRunner,
     inventory: Inventory,
     name: str,
-    host: HostProfile,
+    host: HostHardwareProfile,
     open_stream: OpenStream,
 ) -> Iterator[SnapshotDiskReader]:
     """Yield a host's disks, read from snapshots as far as its owner and its storage allow.
@@ -53,8 +53,8 @@ def hold(
             planned.name.removeprefix("blackstart-"), name, round(inventory.dead_man)
         )
         changes = [change for source in planned.sources for change in source.changes]
-        guarded = GuardedHost(runner, inventory, deadman, changes)
-        snapshots = _Snapshots(guarded, inventory.site, name)
+        guarded = HostChangeTransaction(runner, inventory, deadman, changes)
+        snapshots = _HostDiskSnapshots(guarded, inventory.site, name)
         with ExitStack() as stack:
             try:
                 stack.enter_context(SiteLock.share(inventory.site))
@@ -73,17 +73,19 @@ def hold(
         yield disks
 
 
-class _Snapshots:
+class _HostDiskSnapshots:
     """The snapshots of one host."""
 
-    def __init__(self, host: GuardedHost, site: str, name: str) -> None:
+    def __init__(self, host: HostChangeTransaction, site: str, name: str) -> None:
         self._host, self._site, self._name = host, site, name
-        self._statuses: list[tuple[SnapshotSource, str]] = []
+        self._statuses: list[tuple[SnapshottableStorage, str]] = []
         self._lost: str | None = None
         self._checking = threading.Lock()
         self._has_ended = False
 
-    def take(self, sources: Sequence[SnapshotSource], reader: RemoteDiskReader) -> list[Region]:
+    def take(
+        self, sources: Sequence[SnapshottableStorage], reader: RemoteDiskReader
+    ) -> list[Region]:
         """Take the snapshots and return their regions. Raises ``DriverError`` or ``Unproven``."""
         self._host.query("sync")  # for what no snapshot covers, and to keep each freeze short
         return [
@@ -92,7 +94,7 @@ class _Snapshots:
             for region in source.freeze(reader, partial(self._take, source), self._host.query)
         ]
 
-    def _take(self, source: SnapshotSource) -> str:
+    def _take(self, source: SnapshottableStorage) -> str:
         try:
             self._host.query(" && ".join(dict.fromkeys(it.possible() for it in source.changes)))
         except Rejected as error:

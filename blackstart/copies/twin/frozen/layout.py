@@ -8,20 +8,20 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
 from blackstart.copies.twin.frozen.disks import Region
-from blackstart.copies.twin.frozen.steps import TakeSnapshot
-from blackstart.copies.twin.host import SECTOR, HostProfile
+from blackstart.copies.twin.frozen.steps import TakeSnapshotStep
+from blackstart.copies.twin.host import SECTOR, HostHardwareProfile
 from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
     FOUND,
-    ShellFile,
+    ShellScriptFile,
     only_if_installed,
     program_section,
     shell_section,
 )
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _EXTENTS = (
     "pv_name,pv_major,pv_minor,pe_start,pv_pe_count,pvseg_start,pvseg_size,"
     "vg_name,vg_attr,vg_extent_size,vg_free,vg_seqno,"
@@ -64,7 +64,7 @@ class HostBlockDevice:
     place: DiskExtent | None
 
 
-class SnapshotSource(Protocol):
+class SnapshottableStorage(Protocol):
     """A volume group, pool or file system that can be snapshotted."""
 
     @property
@@ -80,7 +80,7 @@ class SnapshotSource(Protocol):
         """The block devices that the snapshots cover."""
 
     @property
-    def changes(self) -> Sequence[TakeSnapshot]:
+    def changes(self) -> Sequence[TakeSnapshotStep]:
         """The steps that take the snapshots."""
 
     @property
@@ -102,7 +102,7 @@ class BlockDeviceLayout:
     """A host's block devices by kernel name, and the output of the other ``SECTIONS``."""
 
     devices: Mapping[str, HostBlockDevice]
-    answers: Mapping[str, sections.SectionOutput]
+    answers: Mapping[str, sections.ScriptSectionOutput]
 
     def place(self, name: str) -> DiskExtent:
         """Locate a disk or partition. Raises ``Unsupported`` for any other device."""
@@ -120,13 +120,15 @@ class BlockDeviceLayout:
         return json.loads("\n".join(self.answers[section].output()) or "null")
 
 
-def read_layout(runner: CommandRunner, name: str, host: HostProfile) -> BlockDeviceLayout:
+def read_layout(runner: CommandRunner, name: str, host: HostHardwareProfile) -> BlockDeviceLayout:
     """Read a host's storage without changing it. Raises ``DriverError``."""
     timeout_s = sections.max_duration_s(SECTIONS)
     return parse(sections.run(runner, name, SECTIONS, timeout_s=timeout_s), host)
 
 
-def parse(answers: Mapping[str, sections.SectionOutput], host: HostProfile) -> BlockDeviceLayout:
+def parse(
+    answers: Mapping[str, sections.ScriptSectionOutput], host: HostHardwareProfile
+) -> BlockDeviceLayout:
     """Build the layout from the output of ``SECTIONS``."""
     starts = {
         line.split("/")[-2]: int(line.rpartition(":")[2]) * SECTOR

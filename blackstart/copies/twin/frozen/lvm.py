@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from blackstart.copies.twin.frozen.disks import InMemoryRegion, Region, SnapshotRegion
+from blackstart.copies.twin.frozen.disks import InMemoryDiskRegion, Region, SnapshotDiskRegion
 from blackstart.copies.twin.frozen.layout import BlockDeviceLayout, DiskExtent, Query, Unsupported
-from blackstart.copies.twin.frozen.steps import TakeLvmSnapshot, script
+from blackstart.copies.twin.frozen.steps import TakeLvmSnapshotStep, script
 from blackstart.copies.twin.reader import LARGEST_READ, RemoteDiskReader
 
 MIB = 1 << 20
@@ -20,15 +20,15 @@ Row = Mapping[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class VolumeGroup:
+class LvmVolumeGroup:
     """A volume group. ``metadata`` is what lies before and after the extents of its disks."""
 
     title: str
     lines: Sequence[str]
     devices: Sequence[str]
-    changes: Sequence[TakeLvmSnapshot]
+    changes: Sequence[TakeLvmSnapshotStep]
     metadata: Sequence[DiskExtent]
-    extents: Sequence[SnapshotRegion]
+    extents: Sequence[SnapshotDiskRegion]
 
     @property
     def status(self) -> str:
@@ -41,7 +41,7 @@ class VolumeGroup:
     ) -> Sequence[Region]:
         """Save the metadata first, so that the twin knows nothing of the snapshots."""
         saved = [
-            InMemoryRegion(
+            InMemoryDiskRegion(
                 disk, at, reader.read(disk, at, min(LARGEST_READ, start + size - at)).result()
             )
             for disk, start, size in self.metadata
@@ -51,7 +51,7 @@ class VolumeGroup:
         return [*saved, *self.extents]
 
 
-def find(layout: BlockDeviceLayout, name: str) -> Iterator[VolumeGroup | str]:
+def find(layout: BlockDeviceLayout, name: str) -> Iterator[LvmVolumeGroup | str]:
     """Yield each volume group that can be snapshotted, and a line for what cannot."""
     groups: dict[str, list[Row]] = {}
     for report in (layout.document("extents") or {}).get("report", ()):
@@ -65,7 +65,7 @@ def find(layout: BlockDeviceLayout, name: str) -> Iterator[VolumeGroup | str]:
             yield f"no snapshot of LVM group {group}: {reason}"
 
 
-def _group(layout: BlockDeviceLayout, name: str, group: str, rows: Sequence[Row]) -> VolumeGroup:
+def _group(layout: BlockDeviceLayout, name: str, group: str, rows: Sequence[Row]) -> LvmVolumeGroup:
     places = _physical_volumes(layout, rows)
     extent, free = int(rows[0]["vg_extent_size"]), int(rows[0]["vg_free"])
     volumes, lines = _choose_volumes(layout, group, rows)
@@ -76,7 +76,7 @@ def _group(layout: BlockDeviceLayout, name: str, group: str, rows: Sequence[Row]
         raise Unsupported(f"it has {free // MIB} MiB of free extents and needs {needed // MIB} MiB")
     changes, extents, devices = [], [], []
     for index, (volume, runs) in enumerate(volumes.items()):
-        change = TakeLvmSnapshot(
+        change = TakeLvmSnapshotStep(
             group=group,
             volume=volume,
             name=f"{name}-{index}",
@@ -94,11 +94,11 @@ def _group(layout: BlockDeviceLayout, name: str, group: str, rows: Sequence[Row]
             disk, start, _ = places[run["pv_name"]]
             start += int(run["pe_start"]) + int(run["pvseg_start"]) * extent
             length, path = int(run["pvseg_size"]) * extent, f"/dev/{group}/{change.name}"
-            extents.append(SnapshotRegion(disk, start, length, path, int(run["seg_start"])))
+            extents.append(SnapshotDiskRegion(disk, start, length, path, int(run["seg_start"])))
     metadata = list(dict.fromkeys(it for row in rows for it in _metadata(row, places)))
     if sum(it.size for it in metadata) > MOST_METADATA:
         raise Unsupported("its metadata areas are too large to copy")
-    return VolumeGroup(f"LVM group {group}", lines, devices, changes, metadata, extents)
+    return LvmVolumeGroup(f"LVM group {group}", lines, devices, changes, metadata, extents)
 
 
 def _physical_volumes(layout: BlockDeviceLayout, rows: Sequence[Row]) -> dict[str, DiskExtent]:

@@ -8,8 +8,12 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from blackstart.copies.twin.frozen import btrfs, lvm, zfs
-from blackstart.copies.twin.frozen.layout import BlockDeviceLayout, SnapshotSource, read_layout
-from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.frozen.layout import (
+    BlockDeviceLayout,
+    SnapshottableStorage,
+    read_layout,
+)
+from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.base import CommandRunner
@@ -22,7 +26,7 @@ CONSENT = "twin-snapshot"
 
 
 @dataclass(frozen=True, slots=True)
-class SnapshotPlan:
+class DiskSnapshotPlan:
     """What would be snapshotted on a host.
 
     Attributes:
@@ -32,29 +36,31 @@ class SnapshotPlan:
     """
 
     lines: tuple[str, ...]
-    sources: tuple[SnapshotSource, ...] = ()
+    sources: tuple[SnapshottableStorage, ...] = ()
     name: str = ""
 
 
-def plan(runner: CommandRunner, inventory: Inventory, name: str, host: HostProfile) -> SnapshotPlan:
+def plan(
+    runner: CommandRunner, inventory: Inventory, name: str, host: HostHardwareProfile
+) -> DiskSnapshotPlan:
     """Plan the snapshots of a host. Without consent, no command runs on it.
 
     Raises ``Unreachable`` if the host does not answer.
     """
     if reason := _refusal(inventory, name):
-        return SnapshotPlan((f"no snapshot: {reason}",))
+        return DiskSnapshotPlan((f"no snapshot: {reason}",))
     try:
         return plan_layout(read_layout(runner, name, host))
     except Unreachable:
         raise
     except (DriverError, ValueError, LookupError) as error:
-        return SnapshotPlan((f"no snapshot: could not read the storage layout: {error}",))
+        return DiskSnapshotPlan((f"no snapshot: could not read the storage layout: {error}",))
 
 
-def plan_layout(layout: BlockDeviceLayout) -> SnapshotPlan:
+def plan_layout(layout: BlockDeviceLayout) -> DiskSnapshotPlan:
     """Plan the snapshots of everything in a layout that supports them."""
     name = f"blackstart-twin-{secrets.token_hex(6)}"
-    found: list[SnapshotSource | str] = [
+    found: list[SnapshottableStorage | str] = [
         *lvm.find(layout, name),
         *zfs.find(layout, name),
         *btrfs.find(layout, name),
@@ -63,12 +69,12 @@ def plan_layout(layout: BlockDeviceLayout) -> SnapshotPlan:
     lines = [line for source in sources for line in source.lines]
     lines += [it for it in found if isinstance(it, str)]
     if not sources:
-        return SnapshotPlan(tuple(lines) or ("no snapshot: the host has no LVM, ZFS or btrfs",))
+        return DiskSnapshotPlan(tuple(lines) or ("no snapshot: the host has no LVM, ZFS or btrfs",))
     covered = {it for source in sources for name in source.devices for it in _mounts(layout, name)}
     local = (name for name, device in layout.devices.items() if device.place is not None)
     if live := sorted({it for name in local for it in _mounts(layout, name)} - covered):
         lines.append(f"read from the running host: {', '.join(live)}")
-    return SnapshotPlan(tuple(lines), sources, name)
+    return DiskSnapshotPlan(tuple(lines), sources, name)
 
 
 def _mounts(layout: BlockDeviceLayout, name: str) -> tuple[str, ...]:

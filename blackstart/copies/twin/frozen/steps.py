@@ -7,12 +7,12 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.model.faults.deadman import HOME
 from blackstart.model.faults.steps import FaultStep, UndoStep
 from blackstart.pace import paced_seconds
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _NAME = r"blackstart-twin-[0-9a-f]{12}"
 Name = Annotated[str, Field(pattern=rf"^{_NAME}$")]
 NumberedName = Annotated[str, Field(pattern=rf"^{_NAME}-\d+$")]
@@ -28,14 +28,14 @@ def script(part: str, **values: object) -> str:
     return f"({_SH('prologue')}{_SH(part, **quoted)})"
 
 
-class TakeSnapshot(FaultStep):
+class TakeSnapshotStep(FaultStep):
     """Base of the changes that take a snapshot."""
 
     def cuts_network(self) -> bool:
         return False
 
 
-class RemoveLvmSnapshot(UndoStep):
+class RemoveLvmSnapshotStep(UndoStep):
     """Undo step: remove an LVM snapshot, after ending any disk reader that keeps it open."""
 
     kind: Literal["remove-lvm-snapshot"] = "remove-lvm-snapshot"
@@ -52,7 +52,7 @@ class RemoveLvmSnapshot(UndoStep):
         return f"lvremove -y {self.group}/{self.name}"
 
 
-class TakeLvmSnapshot(TakeSnapshot):
+class TakeLvmSnapshotStep(TakeSnapshotStep):
     """Take a read-only snapshot of a logical volume, with room for ``size`` bytes of changes."""
 
     kind: Literal["take-lvm-snapshot"] = "take-lvm-snapshot"
@@ -72,7 +72,7 @@ class TakeLvmSnapshot(TakeSnapshot):
         )
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (RemoveLvmSnapshot(group=self.group, name=self.name),)
+        return (RemoveLvmSnapshotStep(group=self.group, name=self.name),)
 
 
 def _checkpoint_script(part: str, pool: str, name: str) -> str:
@@ -87,7 +87,7 @@ def _checkpoint_script(part: str, pool: str, name: str) -> str:
     return f"({_SH('prologue')}{shared}{_SH(part)})"
 
 
-class DiscardZfsCheckpoint(UndoStep):
+class DiscardZfsCheckpointStep(UndoStep):
     """Undo step: discard a pool's checkpoint if it is the one that this run created.
 
     The undo is confirmed only if ``zpool`` shows no checkpoint, or one that is known to be another.
@@ -108,7 +108,7 @@ class DiscardZfsCheckpoint(UndoStep):
         return f"zpool checkpoint -d {self.pool}  # unless the checkpoint is your own"
 
 
-class TakeZfsCheckpoint(TakeSnapshot):
+class TakeZfsCheckpointStep(TakeSnapshotStep):
     """Checkpoint a pool. A checkpoint has no name, so its time is kept with the timer's files."""
 
     kind: Literal["take-zfs-checkpoint"] = "take-zfs-checkpoint"
@@ -122,10 +122,10 @@ class TakeZfsCheckpoint(TakeSnapshot):
         return _checkpoint_script("zfs_create", self.pool, self.name)
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (DiscardZfsCheckpoint(pool=self.pool, name=self.name),)
+        return (DiscardZfsCheckpointStep(pool=self.pool, name=self.name),)
 
 
-class RemoveBtrfsSnapshots(UndoStep):
+class RemoveBtrfsSnapshotsStep(UndoStep):
     """Undo step: delete blackstart's directory below a mount point, with the snapshots in it."""
 
     kind: Literal["remove-btrfs-snapshots"] = "remove-btrfs-snapshots"
@@ -148,7 +148,7 @@ class RemoveBtrfsSnapshots(UndoStep):
         return f"btrfs subvolume delete {directory}/* && rmdir {directory}"
 
 
-class TakeBtrfsSnapshots(TakeSnapshot):
+class TakeBtrfsSnapshotsStep(TakeSnapshotStep):
     """Take read-only snapshots of subvolumes, each named after the id of its subvolume."""
 
     kind: Literal["take-btrfs-snapshots"] = "take-btrfs-snapshots"
@@ -159,7 +159,7 @@ class TakeBtrfsSnapshots(TakeSnapshot):
     @property
     def directory(self) -> str:
         """The directory that holds the snapshots."""
-        return RemoveBtrfsSnapshots(mount=self.mount, name=self.name).directory
+        return RemoveBtrfsSnapshotsStep(mount=self.mount, name=self.name).directory
 
     def possible(self) -> str:
         tests = (script("btrfs_is", path=path, id=number) for number, path in self.subvolumes)
@@ -172,4 +172,4 @@ class TakeBtrfsSnapshots(TakeSnapshot):
         return " && ".join([*commands, script("btrfs_sync", directory=self.directory)])
 
     def undo(self) -> tuple[UndoStep, ...]:
-        return (RemoveBtrfsSnapshots(mount=self.mount, name=self.name),)
+        return (RemoveBtrfsSnapshotsStep(mount=self.mount, name=self.name),)

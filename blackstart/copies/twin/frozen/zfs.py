@@ -16,9 +16,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from blackstart.copies.twin.frozen.disks import InMemoryRegion, Region
+from blackstart.copies.twin.frozen.disks import InMemoryDiskRegion, Region
 from blackstart.copies.twin.frozen.layout import BlockDeviceLayout, DiskExtent, Query, Unsupported
-from blackstart.copies.twin.frozen.steps import TakeZfsCheckpoint, script
+from blackstart.copies.twin.frozen.steps import TakeZfsCheckpointStep, script
 from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.errors import Unproven
 
@@ -32,7 +32,7 @@ _UBERBLOCK_MAGIC = struct.pack("<Q", 0x00BAB10C)
 _TXG, _CHECKPOINT_TXG = 16, 200
 
 
-class _Uberblock(NamedTuple):
+class _ZfsUberblock(NamedTuple):
     txg: int
     at: int
     size: int
@@ -42,7 +42,7 @@ class _Uberblock(NamedTuple):
 class ZfsPoolLayout:
     """A pool, with the places of its devices."""
 
-    change: TakeZfsCheckpoint
+    change: TakeZfsCheckpointStep
     devices: Sequence[str]
     places: Sequence[DiskExtent]
 
@@ -60,7 +60,7 @@ class ZfsPoolLayout:
         ]
 
     @property
-    def changes(self) -> Sequence[TakeZfsCheckpoint]:
+    def changes(self) -> Sequence[TakeZfsCheckpointStep]:
         """The step that takes the checkpoint."""
         return [self.change]
 
@@ -85,7 +85,7 @@ class ZfsPoolLayout:
         if last is None:
             raise Unproven(f"{self.title} overwrote the uberblock of its checkpoint too quickly")
         return [
-            InMemoryRegion(it.disk, it.start + at, rewind(label, at, last))
+            InMemoryDiskRegion(it.disk, it.start + at, rewind(label, at, last))
             for it, at, label in labels
         ]
 
@@ -149,13 +149,13 @@ def rewind(label: bytes, offset: int, txg: int) -> bytes:
     return bytes(rewound)
 
 
-def _uberblocks(label: bytes, offset: int) -> Iterator[_Uberblock]:
+def _uberblocks(label: bytes, offset: int) -> Iterator[_ZfsUberblock]:
     """Yield the intact uberblocks of the label at this offset of its device."""
     for at in range(LABEL - RING, LABEL, _SLOT_SIZES[0]):
         if label[at : at + 8] == _UBERBLOCK_MAGIC:
             for size in _SLOT_SIZES:
                 if with_checksum(slot := label[at : at + size], offset + at) == slot:
-                    yield _Uberblock(struct.unpack_from("<Q", slot, _TXG)[0], at, size)
+                    yield _ZfsUberblock(struct.unpack_from("<Q", slot, _TXG)[0], at, size)
                     break
 
 
@@ -179,7 +179,7 @@ def find(layout: BlockDeviceLayout, name: str) -> Iterator[ZfsPoolLayout | str]:
         try:
             _require_suitable(properties)
             places = [layout.place(member) for member in dict.fromkeys(members)]
-            yield ZfsPoolLayout(TakeZfsCheckpoint(pool=pool, name=name), members, places)
+            yield ZfsPoolLayout(TakeZfsCheckpointStep(pool=pool, name=name), members, places)
         except Unsupported as reason:
             yield f"no checkpoint of ZFS pool {pool}: {reason}"
 

@@ -15,14 +15,19 @@ from blackstart.copies.twin.guests.libvirt import VIRSH
 from blackstart.copies.twin.guests.model import RunningVm
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import ScriptSection, SectionOutput, program_section, shell_section
+from blackstart.drivers.sections import (
+    ScriptSection,
+    ScriptSectionOutput,
+    program_section,
+    shell_section,
+)
 from blackstart.model.site.compare_options import Comparing
 
 PORTS = (22, 80, 443, 445, 3389, 8123)
 """Where guests are administered: ssh, web interfaces, Windows, and Home Assistant."""
 MOST_ADDRESSES = 4
 ARP_TABLE = Path("/proc/net/arp")
-_SH = sections.ShellFile(__file__)
+_SH = sections.ShellScriptFile(__file__)
 _NEIGHBOURS = program_section("neighbours", 30, "ip", "-j", "-4", "neighbour")
 _LOCAL = (
     program_section("addresses", 30, "ip", "-j", "-4", "address"),
@@ -48,7 +53,7 @@ class LiveVmAddress:
 
 
 @dataclass(frozen=True, slots=True)
-class LiveVmResponses:
+class LiveVmProbeResults:
     """What a live virtual machine shows to the outside.
 
     One of ``presences`` must come back; the others may be virtual addresses of a cluster.
@@ -64,13 +69,13 @@ def read(
     vms: Sequence[RunningVm],
     declared: Mapping[str, str],
     options: Comparing,
-) -> dict[str, LiveVmResponses]:
+) -> dict[str, LiveVmProbeResults]:
     """Return the answers by ``RunningVm.id``. Raises ``DriverError``.
 
     ``declared`` has the inventory's address for each MAC address.
     """
 
-    def run(wanted: Sequence[ScriptSection]) -> Mapping[str, SectionOutput]:
+    def run(wanted: Sequence[ScriptSection]) -> Mapping[str, ScriptSectionOutput]:
         return sections.run(runner, host, wanted, timeout_s=sections.max_duration_s(wanted))
 
     agents = {f"agent{n}": it for n, it in enumerate(vms) if it.has_agent and options.enter_guests}
@@ -95,7 +100,7 @@ def read(
     second = run([connect, _NEIGHBOURS])
     alive = {*_neighbours(second["neighbours"])}
     return {
-        vm.id: LiveVmResponses(
+        vm.id: LiveVmProbeResults(
             tuple(
                 _confirmed(
                     candidates[vm.id], second["connect"].lines, alive, reports.get(vm.id), own
@@ -116,14 +121,14 @@ def _agent_section(key: str, vm: RunningVm) -> ScriptSection:
     return program_section(key, 60, *words, "--domain", vm.id)
 
 
-def _json(answer: SectionOutput) -> list[Any]:
+def _json(answer: ScriptSectionOutput) -> list[Any]:
     with suppress(ValueError):
         if isinstance(found := json.loads("\n".join(answer.lines)), list):
             return found
     return []
 
 
-def _reported(answer: SectionOutput) -> list[tuple[str, str]] | None:
+def _reported(answer: ScriptSectionOutput) -> list[tuple[str, str]] | None:
     """Return the MAC and IPv4 addresses that a guest agent lists; ``None`` without an answer."""
     if answer.error is not None:
         return None
@@ -135,12 +140,12 @@ def _reported(answer: SectionOutput) -> list[tuple[str, str]] | None:
     ]
 
 
-def _local_addresses(answer: SectionOutput) -> Iterator[str]:
+def _local_addresses(answer: ScriptSectionOutput) -> Iterator[str]:
     for link in _json(answer):
         yield from (f"{it['local']}/{it['prefixlen']}" for it in link.get("addr_info", ()))
 
 
-def _neighbours(answer: SectionOutput) -> list[tuple[str, str]]:
+def _neighbours(answer: ScriptSectionOutput) -> list[tuple[str, str]]:
     entries = (it for it in _json(answer) if not _GONE & {*it.get("state", ())})
     return [(it["lladdr"], it["dst"]) for it in entries if "lladdr" in it]
 

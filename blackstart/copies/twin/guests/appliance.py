@@ -7,10 +7,10 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from blackstart.copies.twin import judge, probes
-from blackstart.copies.twin.blame.examiner import FailureDiagnoser, clean
+from blackstart.copies.twin.blame.examiner import TwinFailureDiagnoser, clean
 from blackstart.copies.twin.boot import LOADER_BYTES, MOST_RESETS, TwinBootResult
 from blackstart.copies.twin.console import LOGIN_PROMPT, TwinConsole
-from blackstart.copies.twin.guests.answers import LiveVmAddress, LiveVmResponses
+from blackstart.copies.twin.guests.answers import LiveVmAddress, LiveVmProbeResults
 from blackstart.copies.twin.guests.model import AGENT, RunningVm
 from blackstart.copies.twin.judge import ApplianceObservation
 from blackstart.copies.twin.loss import TwinRegression
@@ -36,7 +36,7 @@ class ApplianceBootWatcher:
         self,
         machine: TwinVm,
         vm: RunningVm,
-        answers: LiveVmResponses,
+        answers: LiveVmProbeResults,
         declared: Sequence[probes.TwinProbe],
         report: Callable[[str], None],
     ) -> None:
@@ -63,7 +63,7 @@ class ApplianceBootWatcher:
             time.sleep(POLL_S)
 
     def _explain(self, loss: TwinRegression) -> TwinRegression:
-        examiner = FailureDiagnoser(self._machine, HostState())
+        examiner = TwinFailureDiagnoser(self._machine, HostState())
         return with_console(loss, self._machine, self._console, examiner)
 
     def _observe(self, *, timed_out: bool) -> ApplianceObservation:

@@ -7,12 +7,12 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from ipaddress import IPv4Interface, ip_interface
 
-from blackstart.copies.twin.blame.examiner import FailureDiagnoser, clean
-from blackstart.copies.twin.blame.live import LiveHost
+from blackstart.copies.twin.blame.examiner import TwinFailureDiagnoser, clean
+from blackstart.copies.twin.blame.live import LiveHostFacts
 from blackstart.copies.twin.blame.missing_resources import remote_mounts
 from blackstart.copies.twin.blame.usage import read_usage, resolve
 from blackstart.copies.twin.comparison import NOT_COMPARED, MachineBaseline
-from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.copies.twin.loss import GUESTS, TwinRegression
 from blackstart.copies.twin.machine import TwinVm
 from blackstart.copies.twin.segments import NetworkSegment
@@ -21,8 +21,8 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.guest_shell import GuestCommandRunner
 from blackstart.errors import DriverError
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import StateReader
-from blackstart.observe.hoststate.readers import GuestReader
+from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.readers import GuestStateReader
 from blackstart.pace import paced
 
 CONTAINER = "container "
@@ -50,7 +50,7 @@ class LiveContainer:
     node: str
     baseline: MachineBaseline
     segments: tuple[NetworkSegment, ...]
-    live: LiveHost
+    live: LiveHostFacts
     uncompared: list[str] = field(default_factory=list, compare=False)
 
     @property
@@ -64,7 +64,7 @@ class LiveContainer:
     def compare(self, runner: CommandRunner, slowness: float) -> list[TwinRegression]:
         """Return what it has lost in the twin that ``runner`` reaches."""
         options = self.baseline.inventory.compare
-        reader = StateReader(self._inside(runner), self.name, options, _PARTS, None, slowness)
+        reader = HostStateReader(self._inside(runner), self.name, options, _PARTS, None, slowness)
         try:
             state = reader.read(self.baseline.state)
         except DriverError as error:
@@ -78,7 +78,7 @@ class LiveContainer:
         self, losses: Sequence[TwinRegression], runner: CommandRunner, machine: TwinVm
     ) -> list[TwinRegression]:
         """Add the causes from the container's own logs."""
-        examiner = FailureDiagnoser(machine, self.baseline.state, self.live)
+        examiner = TwinFailureDiagnoser(machine, self.baseline.state, self.live)
         return examiner.explain(losses, self._inside(runner), self.name)
 
     def qualify(self, loss: TwinRegression) -> TwinRegression:
@@ -94,7 +94,7 @@ class LiveContainer:
 def read(runner: CommandRunner, node: MachineBaseline, tool: str, name: str) -> LiveContainer:
     """Read a live container through its hypervisor. Raises ``DriverError``."""
     inside = GuestCommandRunner(runner, node.name, name, tool)
-    state = GuestReader(inside, name, node.inventory.compare, _PARTS).read_baseline()
+    state = GuestStateReader(inside, name, node.inventory.compare, _PARTS).read_baseline()
     listed = inside.run(name, "grep . /sys/class/net/*/address /dev/null", timeout_s=COMMAND_S)
     macs = {line.split("/")[4]: line[-17:] for line in listed.stdout.split() if line.count("/") > 4}
     subnets = [ip_interface(it).network for it in node.state.addresses.value or ()]
@@ -105,12 +105,14 @@ def read(runner: CommandRunner, node: MachineBaseline, tool: str, name: str) -> 
     omit = _OF_THE_HOST | (set() if is_known else {"addresses", "routes"})
     leases = [(IPv4Interface(it), macs.get(nic, "")) for it, nic in on_nics.items()]
     baseline = MachineBaseline(name, state, node.host, node.inventory, omit)
-    live = LiveHost(read_usage(inside, name, remote_mounts(state)), partial(resolve, inside, name))
+    live = LiveHostFacts(
+        read_usage(inside, name, remote_mounts(state)), partial(resolve, inside, name)
+    )
     return LiveContainer(tool, node.name, baseline, tuple(_segments(name, leases, node.host)), live)
 
 
 def _segments(
-    name: str, leases: Collection[tuple[IPv4Interface, str]], host: HostProfile
+    name: str, leases: Collection[tuple[IPv4Interface, str]], host: HostHardwareProfile
 ) -> Iterator[NetworkSegment]:
     for address, mac in leases:
         for shared in host.segments:

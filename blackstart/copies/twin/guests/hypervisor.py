@@ -33,7 +33,7 @@ OTHER_MANAGER = TwinLimitation(
 )
 
 
-class LiveHypervisor:
+class RunningGuestReader:
     """A host's running guests. Creating it reads the live host, and raises ``DriverError``.
 
     Attributes:
@@ -59,7 +59,7 @@ class LiveHypervisor:
         for name in containers.running(baseline.state):
             self._read_container(runner, name)
         self._machine: TwinVm | None = None
-        self._starts: starts.NestedVmStarts | None = None
+        self._starts: starts.NestedVmStartTracker | None = None
         self._has_quorum = False
         self._inner: dict[tuple[str, str], tuple[LiveContainer, TwinRegression]] = {}
 
@@ -117,7 +117,7 @@ class LiveHypervisor:
             if vms:
                 is_emulated = not machine.plan.emulator.kvm
                 restored = self._survey.restored
-                self._starts = starts.NestedVmStarts(
+                self._starts = starts.NestedVmStartTracker(
                     self._name, vms, self._lacks, restored, is_emulated=is_emulated
                 )
         if self._starts is not None:

@@ -13,12 +13,12 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import Unproven
 
-_SH = sections.ShellFile(__file__)
+_SH = sections.ShellScriptFile(__file__)
 _GIB = 1 << 30
 
 
 @dataclass(frozen=True, slots=True)
-class ImageLayer:
+class DiskImageLayer:
     """One file of an image. The guest sees ``size`` bytes, and the file has at most ``extent``."""
 
     path: str
@@ -32,7 +32,7 @@ class Remote(Unproven):
     """A drive is on a storage server to which QEMU connects by itself, as with Ceph."""
 
 
-Image = tuple[ImageLayer, ...]
+Image = tuple[DiskImageLayer, ...]
 """A file, followed by its backing files."""
 
 
@@ -83,15 +83,15 @@ def parse(drive: VmDrive, lines: Sequence[str]) -> Image:
         ) from None
 
 
-def _layer(info: Mapping[str, Any]) -> ImageLayer:
+def _layer(info: Mapping[str, Any]) -> DiskImageLayer:
     path, kind, size = str(info["filename"]), info["format"], int(info["virtual-size"])
     # QEMU would open the extents of a VMDK or a qcow2 data file by name, on this computer.
     has_other_files = "data-file" in info.get("format-specific", {}).get("data", {})
     if kind not in ("raw", "qcow2") or has_other_files or info.get("encrypted") or path[:1] != "/":
         raise Unproven(f"{path} is not a raw image or a plain qcow2 image")
     if kind == "raw":
-        return ImageLayer(path, kind, size, size)
+        return DiskImageLayer(path, kind, size, size)
     # The file grows while it is read, and each internal snapshot may hold a whole disk.
     # The bound stays the same from run to run, because it identifies the cached blocks.
     copies = 2 + len(info.get("snapshots", ()))
-    return ImageLayer(path, kind, size, (size // _GIB + 1) * _GIB * copies)
+    return DiskImageLayer(path, kind, size, (size // _GIB + 1) * _GIB * copies)

@@ -17,7 +17,7 @@ from blackstart.copies.twin.guests.model import (
 )
 from blackstart.copies.twin.hardware import escape
 from blackstart.copies.twin.host import HostNic
-from blackstart.copies.twin.judge import OmittedDevices
+from blackstart.copies.twin.judge import OmittedVmDevices
 
 VIRSH = ("virsh", "-c", "qemu:///system")
 _QEMU = "{http://libvirt.org/schemas/domain/qemu/1.0}"
@@ -65,7 +65,7 @@ def parse(name: str, saved: str, running: str) -> RunningVm:
     try:
         domain = _xml(saved)
         vm = replace(vm, has_remote_disk=domain.find("devices/disk[@type='network']") is not None)
-        return _DomainDeviceMapper(domain, _xml(running).find("domain")).describe(vm)
+        return _LibvirtPciAllocator(domain, _xml(running).find("domain")).describe(vm)
     except Unsupported as error:
         return replace(vm, obstacle=str(error))
     except (ParseError, ValueError, LookupError) as error:
@@ -110,7 +110,7 @@ def _get(element: Element | None, path: str, key: str, default: str = "") -> str
     return default if found is None else found.get(key, default)
 
 
-class _DomainDeviceMapper:
+class _LibvirtPciAllocator:
     """Gives each device its PCI address, which decides NIC names and UEFI boot entries."""
 
     def __init__(self, saved: Element, running: Element | None) -> None:
@@ -287,7 +287,7 @@ class _DomainDeviceMapper:
         template = _get(firmware, "nvram", "template") or code.replace("CODE", "VARS")
         yield VmDrive("template", template, _get(firmware, "nvram", "templateFormat", code_format))
 
-    def _omitted(self) -> OmittedDevices:
+    def _omitted(self) -> OmittedVmDevices:
         saved = self._saved
         usb = self._all("hostdev[@type='usb']")
         others = [it for it in self._all("hostdev") if it not in usb]
@@ -298,7 +298,7 @@ class _DomainDeviceMapper:
             or (first is not None and first.tag != "disk")
             or not (self._drives or saved.findtext("os/kernel"))
         )
-        return OmittedDevices(
+        return OmittedVmDevices(
             boot_medium=has_other_medium,
             pci=bool(others),
             usb=bool(usb or self._all("serial[@type='dev']")),

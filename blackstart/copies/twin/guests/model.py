@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from blackstart.copies.twin.host import HostNic
-from blackstart.copies.twin.judge import OmittedDevices
+from blackstart.copies.twin.judge import OmittedVmDevices
 
 Manager = Literal["libvirt", "proxmox"]
 Role = Literal["disk", "cdrom", "firmware", "variables", "template", "kernel", "initrd"]
@@ -65,7 +65,7 @@ class RunningVm:
     nics: tuple[HostNic, ...] = ()
     devices: tuple[str, ...] = ()
     kernel_parameters: str = ""
-    omitted: OmittedDevices = field(default_factory=OmittedDevices)
+    omitted: OmittedVmDevices = field(default_factory=OmittedVmDevices)
     needs_smm: bool = False
     has_agent: bool = False
     agent_runs: bool = False

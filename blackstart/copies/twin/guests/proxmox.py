@@ -19,7 +19,7 @@ from blackstart.copies.twin.guests.model import (
 )
 from blackstart.copies.twin.hardware import escape
 from blackstart.copies.twin.host import HostNic
-from blackstart.copies.twin.judge import OmittedDevices
+from blackstart.copies.twin.judge import OmittedVmDevices
 
 _FIRMWARE = "/usr/share/pve-edk2-firmware/OVMF"
 _DRIVE = re.compile(r"(ide|sata|scsi|virtio)(\d+)")
@@ -62,7 +62,7 @@ def parse(vmid: str, text: str) -> RunningVm:
     if not config:
         return replace(vm, obstacle="its configuration is missing")
     try:
-        return _ProxmoxDeviceMapper(config).describe(vm)
+        return _ProxmoxPciAllocator(config).describe(vm)
     except Unsupported as error:
         return replace(vm, obstacle=str(error))
     except (ValueError, LookupError) as error:
@@ -106,7 +106,7 @@ def _drive(role: Role, options: Mapping[str, str]) -> VmDrive:
     return VmDrive(role, source, options.get("format", suffix[1] if suffix else "raw"))
 
 
-class _ProxmoxDeviceMapper:
+class _ProxmoxPciAllocator:
     """Uses the PCI addresses of qemu-server, which decide NIC names and UEFI boot entries."""
 
     def __init__(self, config: Config) -> None:
@@ -251,7 +251,7 @@ class _ProxmoxDeviceMapper:
             texts = {name: b64decode(it).decode(errors="replace") for name, it in texts.items()}
         return {"sys_vendor": "QEMU", **texts, "product_uuid": options.get("uuid", "")}
 
-    def _omitted(self) -> OmittedDevices:
+    def _omitted(self) -> OmittedVmDevices:
         def has(pattern: str) -> bool:
             return any(re.match(pattern, f"{key}: {it}") for key, it in self._config.items())
 
@@ -260,7 +260,7 @@ class _ProxmoxDeviceMapper:
             for it in self._order
             if it in self._config and ",media=cdrom" not in self._config[it]
         ]
-        return OmittedDevices(
+        return OmittedVmDevices(
             boot_medium=has("args:") or not (media[0] in self._drives if media else self._drives),
             pci=has(r"hostpci\d|args:"),
             usb=has(r"usb\d+: (?!spice)|serial\d+: /dev/"),

@@ -9,10 +9,10 @@ from ipaddress import IPv4Interface, ip_address
 
 from blackstart.copies.twin import hardware
 from blackstart.copies.twin.emulator import X86, QemuBuild, machine_types
-from blackstart.copies.twin.guests.answers import LiveVmAddress, LiveVmResponses
-from blackstart.copies.twin.guests.images import Image, ImageLayer
+from blackstart.copies.twin.guests.answers import LiveVmAddress, LiveVmProbeResults
+from blackstart.copies.twin.guests.images import DiskImageLayer, Image
 from blackstart.copies.twin.guests.model import AGENT, Role, RunningVm, VmDrive
-from blackstart.copies.twin.host import HostDisk, HostProfile, SshEndpoints
+from blackstart.copies.twin.host import HostDisk, HostHardwareProfile, SshEndpoints
 from blackstart.copies.twin.machine import TwinVmSpec
 from blackstart.copies.twin.reader import MAY_GROW
 from blackstart.copies.twin.segments import NetworkSegment, NicVlan
@@ -30,7 +30,7 @@ class VmWithDisks:
     images: Mapping[VmDrive, Image]
 
     @property
-    def _layers(self) -> list[ImageLayer]:
+    def _layers(self) -> list[DiskImageLayer]:
         return [*dict.fromkeys(layer for image in self.images.values() for layer in image)]
 
     @property
@@ -44,7 +44,7 @@ class VmWithDisks:
         return [HostDisk(it.path, it.extent, "", serial=it.path) for it in self._layers]
 
     def plan(
-        self, host: HostProfile, emulator: QemuBuild, memory_mib: int, cpus: int
+        self, host: HostHardwareProfile, emulator: QemuBuild, memory_mib: int, cpus: int
     ) -> TwinVmSpec:
         """Return what QEMU runs; ``host`` describes the guest. Raises ``Unproven``."""
         vm, attached = self.vm, [it for it in self.vm.drives if it.is_attached]
@@ -106,11 +106,13 @@ def _machine_type(wanted: str, emulator: QemuBuild) -> str:
     return "q35" if "q35" in wanted else "pc"
 
 
-def as_host(vm: RunningVm, answers: LiveVmResponses, hypervisor: HostProfile) -> HostProfile:
+def as_host(
+    vm: RunningVm, answers: LiveVmProbeResults, hypervisor: HostHardwareProfile
+) -> HostHardwareProfile:
     """Describe a guest without a login, and a network that offers it its present addresses."""
     first = next(iter(answers.presences), None)
     client = first and (first.client or _main_address(hypervisor))
-    return HostProfile(
+    return HostHardwareProfile(
         architecture=X86,
         memory_mib=vm.memory_mib,
         used_mib=vm.memory_mib,
@@ -124,13 +126,13 @@ def as_host(vm: RunningVm, answers: LiveVmResponses, hypervisor: HostProfile) ->
     )
 
 
-def _main_address(hypervisor: HostProfile) -> str:
+def _main_address(hypervisor: HostHardwareProfile) -> str:
     addresses = (it for segment in hypervisor.segments for it in segment.addresses)
     return next((str(it.ip) for it in addresses if it.version == 4), "")
 
 
 def _segment(
-    index: int, vm: RunningVm, answers: LiveVmResponses, hypervisor: HostProfile
+    index: int, vm: RunningVm, answers: LiveVmProbeResults, hypervisor: HostHardwareProfile
 ) -> NetworkSegment:
     nic = vm.nics[index]
     own = [it for it in answers.presences if it.mac == nic.mac]
@@ -151,7 +153,7 @@ def _segment(
     )
 
 
-def with_own_nics(vm: RunningVm, host: HostProfile) -> HostProfile:
+def with_own_nics(vm: RunningVm, host: HostHardwareProfile) -> HostHardwareProfile:
     """Describe a guest with a login, whose NICs must be in the order of its configuration."""
     by_mac = {it.mac: it for it in host.nics}
     nics = tuple(replace(by_mac.get(it.mac, it), carrier=it.carrier) for it in vm.nics)

@@ -20,16 +20,16 @@ from blackstart.copies.twin.guests.model import RunningVm
 from blackstart.copies.twin.loss import GUESTS, NO_HARDWARE, SLOW, TwinLimitation, TwinRegression
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import DriverError
 
 STEP_S = 660
-_SH = sections.ShellFile(__file__)
+_SH = sections.ShellScriptFile(__file__)
 _PARK = {"libvirt": libvirt.park, "proxmox": proxmox.park}
 _NOT_PARKED = TwinLimitation("the twin could not adapt its definition to run without KVM")
 
 
-def _run(runner: CommandRunner, host: str, scripts: Sequence[str]) -> list[SectionOutput]:
+def _run(runner: CommandRunner, host: str, scripts: Sequence[str]) -> list[ScriptSectionOutput]:
     wanted = [sections.shell_section(f"step{n}", STEP_S, it) for n, it in enumerate(scripts)]
     if not wanted:
         return []
@@ -49,7 +49,7 @@ def grant_quorum(runner: CommandRunner, host: str) -> bool:
     return False
 
 
-class NestedVmStarts:
+class NestedVmStartTracker:
     """The virtual machines in one twin, over all of its boots. Methods raise ``DriverError``.
 
     Args:

@@ -13,7 +13,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.observe.hoststate.guests.model import VIRTUAL_MACHINE
 from blackstart.observe.hoststate.model import HostState
 
-_SH = sections.ShellFile(__file__)
+_SH = sections.ShellScriptFile(__file__)
 SECTIONS = (
     sections.shell_section("machines", 120, _SH("machines")),
     sections.shell_section("facts", 30, _SH("facts")),

@@ -10,14 +10,14 @@ from pathlib import Path
 from urllib.parse import quote
 
 from blackstart.copies.twin import probes
-from blackstart.copies.twin.blocks import BlockCache
+from blackstart.copies.twin.blocks import DiskBlockCache
 from blackstart.copies.twin.boot import TwinBootResult
 from blackstart.copies.twin.emulator import QemuBuild
 from blackstart.copies.twin.guests import answers, sibling
 from blackstart.copies.twin.guests.appliance import ApplianceBootWatcher
 from blackstart.copies.twin.guests.model import RunningVm
 from blackstart.copies.twin.guests.sibling import VmWithDisks
-from blackstart.copies.twin.host import HostProfile, describe
+from blackstart.copies.twin.host import HostHardwareProfile, describe
 from blackstart.copies.twin.loss import BOOTS, GUESTS, RESEMBLES, TwinLimitation, TwinRegression
 from blackstart.copies.twin.machine import TwinVm, TwinVmSpec
 from blackstart.copies.twin.trial import (
@@ -76,14 +76,14 @@ def _as_loss_of_node(vm: RunningVm, loss: TwinRegression) -> TwinRegression:
 
 
 def _boot(
-    node: TwinTrial, disks: VmWithDisks, live: answers.LiveVmResponses
+    node: TwinTrial, disks: VmWithDisks, live: answers.LiveVmProbeResults
 ) -> Sequence[TwinRegression]:
     inventory = node.settings.inventory
     macs = {it.mac for it in disks.vm.nics}
     name = next((key for key, it in inventory.guests.items() if it.mac.lower() in macs), None)
     unread: list[TwinRegression] = []
     if name is not None and inventory.ssh_of(name) is not None:
-        trial = _TrialWithLogin(node, disks, name, node.runner.target(name))
+        trial = _SshGuestTwinTrial(node, disks, name, node.runner.target(name))
         trial.run()
         if trial.boots:
             node.guest_gaps[disks.vm.id] = trial.assessment.uncompared if trial.assessment else ()
@@ -92,7 +92,7 @@ def _boot(
     node.guest_gaps[disks.vm.id] = ["its inside (its twin was tested without a login)"]
     budget_s = inventory.guests[name].budget if name is not None else 0
     timeout_s = paced(max(LEAST_BOOT_S, 2 * budget_s))
-    return [*_ApplianceTrial(node, disks, live).run(timeout_s), *unread]
+    return [*_ApplianceTwinTrial(node, disks, live).run(timeout_s), *unread]
 
 
 def _with_screenshot(loss: TwinRegression, file: Path | None) -> TwinRegression:
@@ -107,7 +107,7 @@ def _reporter(node: TwinTrial, vm: RunningVm) -> Callable[[str], None]:
     return lambda stage: setattr(node, "stage", f"{VIRTUAL_MACHINE}{vm.label}: {stage}")
 
 
-class _TrialWithLogin(TwinTrial):
+class _SshGuestTwinTrial(TwinTrial):
     """A guest that is compared like a host. Its disks are read through its node."""
 
     def __init__(self, node: TwinTrial, disks: VmWithDisks, name: str, target: SshTarget) -> None:
@@ -118,21 +118,23 @@ class _TrialWithLogin(TwinTrial):
         super()._report(stage)
         _reporter(self._node, self._disks.vm)(self.stage)
 
-    def _describe(self) -> HostProfile:
+    def _describe(self) -> HostHardwareProfile:
         return sibling.with_own_nics(self._disks.vm, describe(self.runner, self.name))
 
-    def _open_disks(self, host: HostProfile) -> BlockCache:  # noqa: ARG002
+    def _open_disks(self, host: HostHardwareProfile) -> DiskBlockCache:  # noqa: ARG002
         self._sync()
         return self._node.open_files(self._disks.paths, self._disks.files, self.name)
 
-    def _plan_for(self, host: HostProfile, qemu: QemuBuild, memory_mib: int) -> TwinVmSpec:
+    def _plan_for(self, host: HostHardwareProfile, qemu: QemuBuild, memory_mib: int) -> TwinVmSpec:
         return self._disks.plan(host, qemu, memory_mib, self.settings.resources.cpus)
 
 
-class _ApplianceTrial:
+class _ApplianceTwinTrial:
     """A guest without a login. It boots as after a power cut, and again to confirm a failure."""
 
-    def __init__(self, node: TwinTrial, disks: VmWithDisks, live: answers.LiveVmResponses) -> None:
+    def __init__(
+        self, node: TwinTrial, disks: VmWithDisks, live: answers.LiveVmProbeResults
+    ) -> None:
         assert node.emulator is not None
         self._node, self._disks, self._live, self._qemu = node, disks, live, node.emulator
         self._host = sibling.as_host(disks.vm, live, node.expected.baseline.host)
@@ -159,7 +161,9 @@ class _ApplianceTrial:
             losses.append(TwinRegression(RESEMBLES, BOOTS, "the network was not tested", lack=lack))
         return losses
 
-    def _power_on(self, plan: TwinVmSpec, blocks: BlockCache, timeout_s: float) -> TwinBootResult:
+    def _power_on(
+        self, plan: TwinVmSpec, blocks: DiskBlockCache, timeout_s: float
+    ) -> TwinBootResult:
         node, vm, settings = self._node, self._disks.vm, self._node.settings
         if self._boots:
             blocks.refresh()

@@ -9,10 +9,10 @@ from shlex import join, quote
 
 from blackstart.checking.fixes import DAEMON_RELOAD_COMMAND
 from blackstart.copies.twin.races.model import (
-    ConsumerFailure,
-    ProviderKind,
-    RaceFix,
+    DependencyProviderKind,
+    DependentServiceFailure,
     ServiceDependencyGraph,
+    StartupRaceFix,
 )
 from blackstart.model.hosts.races import NETWORK
 
@@ -22,8 +22,8 @@ TARGET = "multi-user.target"
 
 
 def propose_fixes(
-    topology: ServiceDependencyGraph, consumer: str, provider: str, failure: ConsumerFailure
-) -> tuple[RaceFix, ...]:
+    topology: ServiceDependencyGraph, consumer: str, provider: str, failure: DependentServiceFailure
+) -> tuple[StartupRaceFix, ...]:
     """Return the fixes to try, the best first."""
     unit = topology.managers.get(consumer, consumer)
     earlier = topology.predecessors(_unit_of(topology, provider))
@@ -49,7 +49,7 @@ def address_test(address: str) -> str:
     return f"ip -o address show to {address} -tentative | grep -q ."
 
 
-def _order(topology: ServiceDependencyGraph, consumer: str, provider: str) -> RaceFix:
+def _order(topology: ServiceDependencyGraph, consumer: str, provider: str) -> StartupRaceFix:
     unit, awaited = topology.managers.get(consumer, consumer), _unit_of(topology, provider)
     files = {}
     if _ready_test(topology, consumer, provider):
@@ -58,7 +58,9 @@ def _order(topology: ServiceDependencyGraph, consumer: str, provider: str) -> Ra
         awaited = waiting_unit(address or provider)
         files[f"{UNITS}/{awaited}"] = _wait(topology, consumer, provider)
     # One missing disk must not stop all containers.
-    is_essential = topology.providers[provider].kind is ProviderKind.MOUNT and unit == consumer
+    is_essential = (
+        topology.providers[provider].kind is DependencyProviderKind.MOUNT and unit == consumer
+    )
     settings = [
         "[Unit]",
         f"{'Requires' if is_essential else 'Wants'}={awaited}",
@@ -66,17 +68,19 @@ def _order(topology: ServiceDependencyGraph, consumer: str, provider: str) -> Ra
     ]
     files[f"{UNITS}/{unit}.d/after-{_slug(awaited).removeprefix('wait-for-')}.conf"] = settings
     orderings = ((unit, provider), (unit, _unit_of(topology, provider)))
-    return RaceFix(f"{_write(files)} && {DAEMON_RELOAD_COMMAND}", tuple(files), orderings)
+    return StartupRaceFix(f"{_write(files)} && {DAEMON_RELOAD_COMMAND}", tuple(files), orderings)
 
 
-def _restart_on_exit(topology: ServiceDependencyGraph, unit: str) -> RaceFix:
+def _restart_on_exit(topology: ServiceDependencyGraph, unit: str) -> StartupRaceFix:
     policy = "on-failure" if unit in topology.oneshots else "always"
     settings = ["[Unit]", "StartLimitIntervalSec=0", "[Service]", f"Restart={policy}"]
     files = {f"{UNITS}/{unit}.d/keep-restarting.conf": [*settings, "RestartSec=15"]}
-    return RaceFix(f"{_write(files)} && {DAEMON_RELOAD_COMMAND}", tuple(files))
+    return StartupRaceFix(f"{_write(files)} && {DAEMON_RELOAD_COMMAND}", tuple(files))
 
 
-def _restart_once_ready(topology: ServiceDependencyGraph, consumer: str, provider: str) -> RaceFix:
+def _restart_once_ready(
+    topology: ServiceDependencyGraph, consumer: str, provider: str
+) -> StartupRaceFix:
     name = f"restart-{_slug(consumer)}-after-{_slug(provider)}.service"
     separator = "-- " if consumer.startswith("-") else ""
     command = f"systemctl --no-block restart {separator}" + consumer.replace("\\", "\\\\")
@@ -85,7 +89,7 @@ def _restart_once_ready(topology: ServiceDependencyGraph, consumer: str, provide
     lines = _wait(topology, consumer, provider, topology.managers.get(consumer, consumer))
     files = {f"{UNITS}/{name}": [*lines, f"ExecStart={command}", "[Install]", f"WantedBy={TARGET}"]}
     link = f"{UNITS}/{TARGET}.wants/{name}"
-    return RaceFix(f"{_write(files)} && systemctl enable {name}", (*files, link))
+    return StartupRaceFix(f"{_write(files)} && systemctl enable {name}", (*files, link))
 
 
 def _wait(topology: ServiceDependencyGraph, consumer: str, provider: str, *after: str) -> list[str]:

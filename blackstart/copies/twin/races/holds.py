@@ -13,17 +13,17 @@ from dataclasses import dataclass
 from blackstart.copies.twin.races.model import (
     DELAY_S,
     DelayedBootPlan,
-    RaceFix,
     ServiceDependencyGraph,
+    StartupRaceFix,
 )
 from blackstart.copies.twin.upgrade.session import TwinSshSession
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Unproven
 from blackstart.model.hosts.races import NETWORK
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.timeline import BootTimeline, read_timeline
 
-SH = ShellFile(__file__)
+SH = ShellScriptFile(__file__)
 SIGNAL = "blackstart: providers released"
 """What the twin writes to its serial port at the end of a hold."""
 PATIENCE_S = 80
@@ -73,7 +73,7 @@ def install(
 
 
 def replace_fixes(
-    session: TwinSshSession, old: Collection[RaceFix], new: Collection[RaceFix]
+    session: TwinSshSession, old: Collection[StartupRaceFix], new: Collection[StartupRaceFix]
 ) -> None:
     """Undo the fixes that are no longer wanted, and run the new ones as they are printed."""
     kept = {file for fix in new for file in fix.files}

@@ -14,7 +14,7 @@ Pair = tuple[str, str]
 """A consumer and a provider."""
 
 
-class ProviderKind(Enum):
+class DependencyProviderKind(Enum):
     """What a provider offers, which determines who may use it without leaving a trace."""
 
     NETWORK = auto()
@@ -31,14 +31,14 @@ class ProviderKind(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class DelayableProvider:
+class DelayableDependency:
     """Something that can be held back.
 
     Attributes:
         ready_test: A shell command that succeeds once it is usable, if systemd does not know that.
     """
 
-    kind: ProviderKind
+    kind: DependencyProviderKind
     ready_test: str = ""
 
 
@@ -59,7 +59,7 @@ class ServiceDependencyGraph:
             in every boot, but none is planned for them.
     """
 
-    providers: Mapping[str, DelayableProvider]
+    providers: Mapping[str, DelayableDependency]
     consumers: tuple[str, ...]
     uses: frozenset[Pair] = frozenset()
     after: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -102,7 +102,7 @@ class ServiceDependencyGraph:
 
 
 @dataclass(frozen=True, slots=True)
-class RaceFix:
+class StartupRaceFix:
     """A shell command that should end a race. It creates ``files`` and adds ``orderings``."""
 
     command: str
@@ -123,11 +123,11 @@ class DelayedBootPlan:
     held: frozenset[str]
     awaited: frozenset[str] = frozenset()
     timed: frozenset[str] = frozenset()
-    fixes: tuple[RaceFix, ...] = ()
+    fixes: tuple[StartupRaceFix, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class ConsumerFailure:
+class DependentServiceFailure:
     """A consumer that did not recover.
 
     Attributes:
@@ -170,6 +170,6 @@ class DelayedBootResult:
     late: frozenset[str]
     early: frozenset[str]
     waiting: frozenset[str] = frozenset()
-    failures: Mapping[str, ConsumerFailure] = field(default_factory=dict)
+    failures: Mapping[str, DependentServiceFailure] = field(default_factory=dict)
     affected: frozenset[str] = frozenset()
     other_losses: tuple[str, ...] = ()

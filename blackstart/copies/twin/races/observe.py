@@ -9,7 +9,11 @@ from blackstart.copies.twin.blame.examiner import clean
 from blackstart.copies.twin.comparison import MachineBaseline
 from blackstart.copies.twin.loss import GUESTS, RESEMBLES, TwinLimitation, TwinRegression
 from blackstart.copies.twin.races.holds import BootEventLog
-from blackstart.copies.twin.races.model import ConsumerFailure, DelayedBootPlan, DelayedBootResult
+from blackstart.copies.twin.races.model import (
+    DelayedBootPlan,
+    DelayedBootResult,
+    DependentServiceFailure,
+)
 from blackstart.model.hosts.races import NAMES
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate import logs
@@ -28,7 +32,7 @@ _STILL_RUNS = TwinLimitation(
 
 
 @dataclass(frozen=True, slots=True)
-class ControlBoot:
+class UndelayedBootBaseline:
     """A twin's last boot without a delay. What that has lost is not the result of a race.
 
     Attributes:
@@ -45,7 +49,7 @@ class ControlBoot:
     @classmethod
     def of(
         cls, baseline: MachineBaseline, twin: HostState, losses: Iterable[TwinRegression]
-    ) -> ControlBoot:
+    ) -> UndelayedBootBaseline:
         """Describe the boot that led to the state ``twin``, and to these losses."""
         # What the shutdown has killed is a result of the previous round.
         # A delayed boot does not read the kernel modules.
@@ -109,7 +113,7 @@ def observe(
             lost.setdefault(consumer, (clean(loss.text), loss.lack is not None))
     for consumer, (text, is_inconclusive) in lost.items():
         lines = [*map(clean, log.get(consumer, ()))]
-        failures[consumer] = ConsumerFailure(
+        failures[consumer] = DependentServiceFailure(
             ": ".join(filter(None, (text, logs.best_line(lines)))),
             tuple(lines[-EVIDENCE_LINES:]),
             journal.gave_up_s(consumer),

@@ -10,18 +10,22 @@ from dataclasses import dataclass
 
 from blackstart.copies.twin.races.model import (
     DelayedBootPlan,
+    DependencyProviderKind,
     Pair,
-    ProviderKind,
     ServiceDependencyGraph,
 )
 
-_USED_BY_ALL = (ProviderKind.NETWORK, ProviderKind.DNS)
+_USED_BY_ALL = (DependencyProviderKind.NETWORK, DependencyProviderKind.DNS)
 """These get boots of their own, because no observation could attribute a loss to them."""
-_INFRASTRUCTURE = (ProviderKind.DNS, ProviderKind.ADDRESS, ProviderKind.DATABASE)
+_INFRASTRUCTURE = (
+    DependencyProviderKind.DNS,
+    DependencyProviderKind.ADDRESS,
+    DependencyProviderKind.DATABASE,
+)
 
 
 @dataclass(frozen=True, slots=True)
-class DelayRequest:
+class BootDelayRequest:
     """What a boot must hold, and leave ``free``, to answer one question about a consumer."""
 
     consumer: str
@@ -46,18 +50,20 @@ def pairs_to_test(topology: ServiceDependencyGraph) -> Iterator[Pair]:
 
 def precedes_all_services(topology: ServiceDependencyGraph, provider: str) -> bool:
     """Return whether the whole boot waits for a provider, as for a mount without ``nofail``."""
-    is_network = topology.providers[provider].kind is ProviderKind.NETWORK
+    is_network = topology.providers[provider].kind is DependencyProviderKind.NETWORK
     return not is_network and provider in topology.predecessors("basic.target")
 
 
-def _may_use(topology: ServiceDependencyGraph, consumer: str, provider: ProviderKind) -> bool:
+def _may_use(
+    topology: ServiceDependencyGraph, consumer: str, provider: DependencyProviderKind
+) -> bool:
     own = topology.providers[consumer].kind if consumer in topology.providers else None
     if provider in _USED_BY_ALL:
         return own is not provider
-    if provider is ProviderKind.SETUP:
+    if provider is DependencyProviderKind.SETUP:
         return True
     is_application = own not in _INFRASTRUCTURE and consumer not in topology.helpers
-    return is_application and provider is not ProviderKind.SERVICE
+    return is_application and provider is not DependencyProviderKind.SERVICE
 
 
 def is_required(topology: ServiceDependencyGraph, pair: Pair) -> bool:
@@ -67,7 +73,7 @@ def is_required(topology: ServiceDependencyGraph, pair: Pair) -> bool:
 
 def request_pair(
     topology: ServiceDependencyGraph, pair: Pair, *, alone: bool = False
-) -> DelayRequest:
+) -> BootDelayRequest:
     """Return the request that tests a pair."""
     consumer, name = pair
     blockers, kind = topology.blockers(consumer), topology.providers[name].kind
@@ -76,7 +82,7 @@ def request_pair(
         free.update(topology.providers)
     elif kind in _USED_BY_ALL:
         free.update(key for key, other in topology.providers.items() if other.kind is not kind)
-    return DelayRequest(consumer, frozenset({name}), frozenset(free - {name}))
+    return BootDelayRequest(consumer, frozenset({name}), frozenset(free - {name}))
 
 
 def split(
@@ -93,8 +99,8 @@ def split(
 
 
 def pack(
-    topology: ServiceDependencyGraph, requests: Iterable[DelayRequest]
-) -> tuple[DelayedBootPlan, set[DelayRequest]]:
+    topology: ServiceDependencyGraph, requests: Iterable[BootDelayRequest]
+) -> tuple[DelayedBootPlan, set[BootDelayRequest]]:
     """Return a boot that grants the first request and each later one that fits, and those."""
     held: set[str] = set()
     free: set[str] = set()

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Iterator
 
 from blackstart.copies.twin.races.model import DELAY_S, Pair
 from blackstart.copies.twin.races.planner import precedes_all_services
-from blackstart.copies.twin.races.search import RaceInvestigation, RaceSearch
+from blackstart.copies.twin.races.search import StartupRaceInvestigation, StartupRaceSearch
 from blackstart.copies.twin.races.survey import ENGINES
-from blackstart.model.hosts.races import NETWORK, ConfirmedRace, RaceTestResult, StartupRace
+from blackstart.model.hosts.races import NETWORK, ConfirmedStartupRace, RaceTestResult, StartupRace
 from blackstart.model.results.coverage import count_items
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.model import HostState
@@ -20,7 +20,7 @@ NOT_TESTED = "not tested for races: "
 
 def build(
     empty: RaceTestResult,
-    search: RaceSearch,
+    search: StartupRaceSearch,
     real_boot: BootTimeline,
     suspected: Iterable[str] = (),
 ) -> RaceTestResult:
@@ -61,7 +61,9 @@ def remote_name_servers(servers: Iterable[str], state: HostState) -> Iterator[st
         yield f"name servers on other machines ({', '.join(remote)})"
 
 
-def _confirmed(host: str, case: RaceInvestigation, real_boot: BootTimeline) -> ConfirmedRace:
+def _confirmed(
+    host: str, case: StartupRaceInvestigation, real_boot: BootTimeline
+) -> ConfirmedStartupRace:
     # network-online.target does not show when the link or the lease really came.
     margin_s = (
         None if case.provider == NETWORK else real_boot.margin_s(case.consumer, case.provider)
@@ -86,10 +88,10 @@ def _confirmed(host: str, case: RaceInvestigation, real_boot: BootTimeline) -> C
         *(f"log: {line}" for line in failure.evidence),
         *(f"did not help: {tried.command}" for tried in case.fixes[: case.failed_fixes]),
     )
-    return ConfirmedRace(race=race, fix=fix, outcome=outcome, evidence=evidence)
+    return ConfirmedStartupRace(race=race, fix=fix, outcome=outcome, evidence=evidence)
 
 
-def _summary(host: str, search: RaceSearch) -> str:
+def _summary(host: str, search: StartupRaceSearch) -> str:
     held = sorted({name for plan in search.rounds for name in plan.held})
     if not held:
         return f"no provider of {host} was delayed"
@@ -100,7 +102,7 @@ def _summary(host: str, search: RaceSearch) -> str:
     )
 
 
-def _gaps(search: RaceSearch) -> Iterator[str]:
+def _gaps(search: StartupRaceSearch) -> Iterator[str]:
     yield from search.topology.gaps
     for provider, consumers in _by_provider(search.untested).items():
         yield f"{', '.join(consumers)} before {provider}"

@@ -11,14 +11,14 @@ from dataclasses import dataclass, field, replace
 from blackstart.copies.twin.races import planner
 from blackstart.copies.twin.races.fixes import propose_fixes
 from blackstart.copies.twin.races.model import (
-    ConsumerFailure,
     DelayedBootPlan,
     DelayedBootResult,
+    DependentServiceFailure,
     Pair,
-    RaceFix,
     ServiceDependencyGraph,
+    StartupRaceFix,
 )
-from blackstart.copies.twin.races.planner import DelayRequest
+from blackstart.copies.twin.races.planner import BootDelayRequest
 from blackstart.observe.hoststate.changes import join_first_names
 
 SPARE_ROUNDS = 3
@@ -29,7 +29,7 @@ MOST_ATTEMPTS = 2
 
 
 @dataclass(slots=True)
-class RaceInvestigation:
+class StartupRaceInvestigation:
     """A lost consumer, from its first failure to the test of its fix.
 
     Attributes:
@@ -43,12 +43,12 @@ class RaceInvestigation:
     """
 
     consumer: str
-    failure: ConsumerFailure
+    failure: DependentServiceFailure
     suspects: frozenset[str]
     suspended: set[str] = field(default_factory=set)
     is_confirmed: bool = False
     provider: str = ""
-    fixes: tuple[RaceFix, ...] = ()
+    fixes: tuple[StartupRaceFix, ...] = ()
     failed_fixes: int = 0
     is_fixed: bool = False
     is_isolated: bool = False
@@ -56,12 +56,12 @@ class RaceInvestigation:
     attempts: int = 0
 
     @property
-    def fix(self) -> RaceFix | None:
+    def fix(self) -> StartupRaceFix | None:
         """The fix that has helped, or is tried next."""
         return next(iter(self.fixes[self.failed_fixes :]), None)
 
 
-class RaceSearch:
+class StartupRaceSearch:
     """The state of one host's test. Call ``next_round`` and ``record`` in turn.
 
     Attributes:
@@ -75,7 +75,7 @@ class RaceSearch:
         self._original = self.topology = topology
         self.pairs = tuple(planner.pairs_to_test(topology))
         self.rounds: list[DelayedBootPlan] = []
-        self.races: list[RaceInvestigation] = []
+        self.races: list[StartupRaceInvestigation] = []
         self.survived: set[Pair] = set()
         self.unproven: list[str] = []
         self._passed: set[Pair] = set()
@@ -84,13 +84,13 @@ class RaceSearch:
         self._recovered: set[str] = set()
         self._abandoned: set[str] = set()
         self._attempts: Counter[Pair] = Counter()
-        self._cases: dict[str, RaceInvestigation] = {}
+        self._cases: dict[str, StartupRaceInvestigation] = {}
         self._deferred: dict[Pair, frozenset[str]] = {}
         self._asked_pairs: list[Pair] = []
         self._asked_cases: set[str] = set()
 
     @property
-    def confirmed(self) -> list[RaceInvestigation]:
+    def confirmed(self) -> list[StartupRaceInvestigation]:
         """The races that the test of their fix can no longer attribute to another provider."""
         return [
             race
@@ -152,7 +152,7 @@ class RaceSearch:
         limit = MOST_ATTEMPTS if is_retried else 1
         return consumer not in self._abandoned and self._attempts[pair] < limit
 
-    def _request(self, case: RaceInvestigation) -> DelayRequest:
+    def _request(self, case: StartupRaceInvestigation) -> BootDelayRequest:
         topology, consumer = self.topology, case.consumer
         if case.provider:
             held, free = frozenset({case.provider}), topology.used_by(consumer)
@@ -167,13 +167,13 @@ class RaceSearch:
             on_time = topology.providers.keys() - cleared - topology.delayed_by(held)
             free = frozenset(name for other in on_time for name in topology.blockers(other))
         free |= frozenset(topology.providers) if case.is_isolated else topology.blockers(consumer)
-        return DelayRequest(consumer, held, free - held, case.failure.may_be_timeout)
+        return BootDelayRequest(consumer, held, free - held, case.failure.may_be_timeout)
 
-    def _likely(self, case: RaceInvestigation) -> frozenset[str]:
+    def _likely(self, case: StartupRaceInvestigation) -> frozenset[str]:
         """Return the suspects that a consumer is known to use, or that its log mentions."""
         return (self.topology.used_by(case.consumer) | case.failure.mentions) & case.suspects
 
-    def _fixes(self) -> tuple[RaceFix, ...]:
+    def _fixes(self) -> tuple[StartupRaceFix, ...]:
         return tuple(dict.fromkeys(race.fix for race in self.races if race.fix))
 
     # --- Results.
@@ -262,11 +262,13 @@ class RaceSearch:
         return frozenset(name for name in providers if (consumer, name) not in self._passed)
 
     def _record_failure(
-        self, consumer: str, failure: ConsumerFailure, boot: DelayedBootResult
+        self, consumer: str, failure: DependentServiceFailure, boot: DelayedBootResult
     ) -> None:
         plan, is_repeated = self.rounds[-1], consumer in self._cases
         suspects = self._uncleared(consumer, boot.late - {consumer})
-        case = self._cases.setdefault(consumer, RaceInvestigation(consumer, failure, suspects))
+        case = self._cases.setdefault(
+            consumer, StartupRaceInvestigation(consumer, failure, suspects)
+        )
         case.suspended |= boot.late
         if not suspects:
             case.failure, case.suspended = failure, set(plan.held)
@@ -291,7 +293,7 @@ class RaceSearch:
         else:
             self._conclude(case)
 
-    def _eliminate_suspects(self, case: RaceInvestigation) -> None:
+    def _eliminate_suspects(self, case: StartupRaceInvestigation) -> None:
         remaining = self._uncleared(case.consumer, case.suspects)
         if remaining == case.suspects and case.consumer in self._asked_cases:
             case.attempts += 1
@@ -300,7 +302,7 @@ class RaceSearch:
         case.suspects = remaining
         self._conclude(case)
 
-    def _conclude(self, case: RaceInvestigation) -> None:
+    def _conclude(self, case: StartupRaceInvestigation) -> None:
         is_excused = case.is_masked or (case.failure.may_be_timeout and not case.is_confirmed)
         if case.is_confirmed and len(case.suspects) == 1:
             self._attribute(case, *case.suspects)
@@ -311,13 +313,13 @@ class RaceSearch:
         elif case.attempts >= MOST_ATTEMPTS:
             self._abandon(case, "further boots did not prove that the order is the cause")
 
-    def _attribute(self, case: RaceInvestigation, provider: str) -> None:
+    def _attribute(self, case: StartupRaceInvestigation, provider: str) -> None:
         case.provider, case.attempts = provider, 0
         case.fixes = propose_fixes(self.topology, case.consumer, provider, case.failure)
         self.races.append(case)
         self._update_fixes(case)
 
-    def _judge_fix(self, case: RaceInvestigation, boot: DelayedBootResult) -> None:
+    def _judge_fix(self, case: StartupRaceInvestigation, boot: DelayedBootResult) -> None:
         consumer = case.consumer
         if consumer not in self._asked_cases:
             return
@@ -339,7 +341,7 @@ class RaceSearch:
         else:
             self._abandon(case)
 
-    def _update_fixes(self, case: RaceInvestigation) -> None:
+    def _update_fixes(self, case: StartupRaceInvestigation) -> None:
         """Adopt the next fix of a case, or close the case if none is left."""
         if case.failed_fixes and case.fix is None and case.consumer not in self._recovered:
             self.races.remove(case)
@@ -349,7 +351,7 @@ class RaceSearch:
         if case.fix is None:
             self._abandon(case, "it failed in every later boot too, whatever the order")
 
-    def _abandon(self, case: RaceInvestigation, reason: str = "") -> None:
+    def _abandon(self, case: StartupRaceInvestigation, reason: str = "") -> None:
         """Stop testing a consumer. Its failure is unproven, unless the provider is known."""
         del self._cases[case.consumer]
         self._abandoned.add(case.consumer)

@@ -9,13 +9,13 @@ from functools import cached_property
 
 from blackstart.copies.twin.races.fixes import ONLINE, address_test, waiting_unit
 from blackstart.copies.twin.races.model import (
-    DelayableProvider,
+    DelayableDependency,
+    DependencyProviderKind,
     Pair,
-    ProviderKind,
     ServiceDependencyGraph,
 )
 from blackstart.copies.twin.upgrade.session import TwinSshSession
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Unproven
 from blackstart.linux.mounts import is_remote as is_remote_type
 from blackstart.model.hosts.races import NETWORK, DependencyKind, ObservedDependency
@@ -25,11 +25,11 @@ from blackstart.observe.hoststate.behaviour.connections import is_remote
 from blackstart.observe.hoststate.behaviour.model import ServiceBehaviour
 from blackstart.observe.hoststate.model import HostState, SystemdUnit
 from blackstart.observe.hoststate.startup import dependencies
-from blackstart.observe.hoststate.startup.ordering import UnitOrdering, read_ordering
+from blackstart.observe.hoststate.startup.ordering import SystemdUnitOrdering, read_ordering
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 from blackstart.observe.hoststate.subjects.units import should_stay_active
 
-SH = ShellFile(__file__)
+SH = ShellScriptFile(__file__)
 ENGINES = ("docker.service", "snap.docker.dockerd.service")
 _SYSTEM = re.compile(
     r"(systemd-.*|dbus(-broker)?|polkit|.*getty.*|user(-runtime-dir)?@.*)\.service"
@@ -63,15 +63,15 @@ def read_topology(
         output += session.run(functions + SH("containers"), "\n".join([*names, *services]), *names)
     rows = (line.split() for line in output.splitlines())
     references = {(row[0], row[1]): row[2:] for row in rows if len(row) > 1}
-    return RaceHostFacts(state, ordering, references, lost).topology()
+    return StartupRaceHostFacts(state, ordering, references, lost).topology()
 
 
 @dataclass(frozen=True)
-class RaceHostFacts:
+class StartupRaceHostFacts:
     """What is known about a host. The ``lost`` units and containers do not run in its twin."""
 
     state: HostState
-    ordering: UnitOrdering
+    ordering: SystemdUnitOrdering
     references: References
     lost: Collection[str] = ()
 
@@ -83,10 +83,12 @@ class RaceHostFacts:
             for consumer, provider in self._uses()
             if consumer in consumers and consumer not in (provider, self._holder(provider))
         }
-        kinds = {provider: ProviderKind.SERVICE for _, provider in uses} | dict(self._kinds())
+        kinds = {provider: DependencyProviderKind.SERVICE for _, provider in uses} | dict(
+            self._kinds()
+        )
         kinds = {name: kind for name, kind in kinds.items() if not _SYSTEM.fullmatch(name)}
         providers = {
-            name: DelayableProvider(kind, self._ready_test(name, kind))
+            name: DelayableDependency(kind, self._ready_test(name, kind))
             for name, kind in sorted(kinds.items())
             if self._can_hold(name)
         }
@@ -177,27 +179,32 @@ class RaceHostFacts:
                 if other in named or alias in words:
                     yield name, other
 
-    def _kinds(self) -> Iterator[tuple[str, ProviderKind]]:
+    def _kinds(self) -> Iterator[tuple[str, DependencyProviderKind]]:
         """Yield the providers that may have unknown consumers. A later kind replaces an earlier."""
         state, early = self.state, self.ordering.predecessors("network.target")
         for name, unit in self._units.items():
             is_setup = unit.local and unit.sub == "exited" and name not in early
             if is_setup and ("starter", name) not in self.references:
-                yield name, ProviderKind.SETUP
+                yield name, DependencyProviderKind.SETUP
         databases = [server.owner for server in (state.databases.value or {}).values()]
         databases += (name for name in self._services if _DATABASE_PORTS & {*self._listeners(name)})
-        yield from ((self._holder(name), ProviderKind.DATABASE) for name in databases if name)
+        yield from (
+            (self._holder(name), DependencyProviderKind.DATABASE) for name in databases if name
+        )
         for point in state.mounts.value or {}:
             unit_name = mount_unit(point)
             is_data = dependencies.mount_holding(point, state) and not point.startswith("/boot")
             if is_data and unit_name in self._units and self._units[unit_name].file:
-                yield unit_name, ProviderKind.MOUNT
+                yield unit_name, DependencyProviderKind.MOUNT
         creators = dependencies.address_providers(state).values()
-        yield from ((name, ProviderKind.ADDRESS) for name in creators if name not in ENGINES)
         yield from (
-            (self._holder(name), ProviderKind.DNS) for name in dependencies.name_servers(state)
+            (name, DependencyProviderKind.ADDRESS) for name in creators if name not in ENGINES
         )
-        yield NETWORK, ProviderKind.NETWORK
+        yield from (
+            (self._holder(name), DependencyProviderKind.DNS)
+            for name in dependencies.name_servers(state)
+        )
+        yield NETWORK, DependencyProviderKind.NETWORK
 
     def _can_hold(self, name: str) -> bool:
         if name in self.lost:
@@ -227,11 +234,16 @@ class RaceHostFacts:
         creators = dependencies.address_providers(self.state)
         return [address for address, creator in creators.items() if creator == name]
 
-    def _ready_test(self, name: str, kind: ProviderKind) -> str:
-        if kind is ProviderKind.NETWORK and any("." in own for own in self.state.uplink_addresses):
+    def _ready_test(self, name: str, kind: DependencyProviderKind) -> str:
+        if kind is DependencyProviderKind.NETWORK and any(
+            "." in own for own in self.state.uplink_addresses
+        ):
             return "ip route show default | grep -qv linkdown"
         unit_type = self._units[name].type if name in self._units else ""
-        if kind in (ProviderKind.NETWORK, ProviderKind.ADDRESS) and unit_type != "oneshot":
+        if (
+            kind in (DependencyProviderKind.NETWORK, DependencyProviderKind.ADDRESS)
+            and unit_type != "oneshot"
+        ):
             return next(map(address_test, self._addresses(name)), "")
         if unit_type in _REPORTS_READINESS:
             return ""
@@ -246,7 +258,7 @@ class RaceHostFacts:
         return f"nsenter -n -t {pid} {test or 'true'}"
 
     def _weak_orderings(
-        self, uses: set[Pair], providers: Mapping[str, DelayableProvider]
+        self, uses: set[Pair], providers: Mapping[str, DelayableDependency]
     ) -> Iterator[str]:
         """Yield the pairs whose ``After=`` waits for a provider's start, and not for its port."""
         for consumer, name in sorted(uses):

@@ -11,20 +11,20 @@ from blackstart.copies.twin import judge
 from blackstart.copies.twin.boot import (
     COMMAND_S,
     POLL_S,
-    TwinBoot,
     TwinBootExpectations,
     TwinBootResult,
+    TwinBootWatcher,
 )
 from blackstart.copies.twin.loss import TwinRegression
 from blackstart.copies.twin.races import holds, report
 from blackstart.copies.twin.races.model import (
     DELAY_S,
     DelayedBootPlan,
-    RaceFix,
     ServiceDependencyGraph,
+    StartupRaceFix,
 )
-from blackstart.copies.twin.races.observe import ControlBoot, consumer_of, observe
-from blackstart.copies.twin.races.search import RaceSearch
+from blackstart.copies.twin.races.observe import UndelayedBootBaseline, consumer_of, observe
+from blackstart.copies.twin.races.search import StartupRaceSearch
 from blackstart.copies.twin.races.survey import read_topology
 from blackstart.copies.twin.trial import TwinTrial
 from blackstart.errors import DriverError, Unproven
@@ -39,18 +39,18 @@ SURVEYING = "finding the providers to hold back"
 
 def find_races(trial: TwinTrial, *, is_of_change: bool = False) -> None:
     """Test a twin whose usual boots have ended, and keep ``trial.races`` up to date."""
-    RaceTrial(trial, is_of_change=is_of_change).run()
+    StartupRaceTrial(trial, is_of_change=is_of_change).run()
 
 
-class RaceTrial:
+class StartupRaceTrial:
     """The delayed boots of one twin."""
 
     def __init__(self, trial: TwinTrial, *, is_of_change: bool) -> None:
         self._trial = trial
         self._empty = RaceTestResult(host=trial.name, is_of_change=is_of_change)
-        self._search = RaceSearch(ServiceDependencyGraph({}, ()))
+        self._search = StartupRaceSearch(ServiceDependencyGraph({}, ()))
         self._real_boot = BootTimeline()
-        self._applied: tuple[RaceFix, ...] = ()
+        self._applied: tuple[StartupRaceFix, ...] = ()
         self._suspicions: dict[str, TwinRegression] = {}
 
     def run(self) -> None:
@@ -85,12 +85,12 @@ class RaceTrial:
         if not state.runs_systemd:
             raise Unproven("the host does not run systemd")
         baseline = replace(trial.expected.baseline, state=state)
-        self._control = ControlBoot.of(baseline, last.assessment.after, last.losses)
+        self._control = UndelayedBootBaseline.of(baseline, last.assessment.after, last.losses)
         self._expected = replace(trial.expected, baseline=self._control.baseline)
         with trial.session() as session:
             topology = read_topology(session, state, self._control.stopped)
         servers = report.remote_name_servers(baseline.host.name_servers, state)
-        self._search = RaceSearch(replace(topology, gaps=(*servers, *topology.gaps)))
+        self._search = StartupRaceSearch(replace(topology, gaps=(*servers, *topology.gaps)))
         if not state.behaviour.known:
             self._search.unproven.append("the connections between services could not be read")
         with suppress(DriverError):  # it only adds a detail to each finding
@@ -130,7 +130,7 @@ class RaceTrial:
         label += (
             f"{', with fixes' if plan.fixes else ''}; {tested} of {len(search.pairs)} pairs done)"
         )
-        boot = DelayedBoot(trial, self._expected, label, self._control.is_new)
+        boot = DelayedBootWatcher(trial, self._expected, label, self._control.is_new)
         trial.machine.set_links(up=NETWORK not in plan.held)
         return boot.follow()
 
@@ -144,7 +144,7 @@ class RaceTrial:
             raise Unproven(loss.explanation)
 
 
-class DelayedBoot(TwinBoot):
+class DelayedBootWatcher(TwinBootWatcher):
     """A boot with a hold. Its comparison begins after the release, and has only the new losses."""
 
     ENDS_AT_FIRST_FAILURE = False

@@ -19,8 +19,8 @@ from datetime import UTC, datetime
 from functools import partial
 
 from blackstart.copies.twin.blame.decision import kind_of
-from blackstart.copies.twin.blame.examiner import FailureDiagnoser
-from blackstart.copies.twin.blame.live import LiveHost
+from blackstart.copies.twin.blame.examiner import TwinFailureDiagnoser
+from blackstart.copies.twin.blame.live import LiveHostFacts
 from blackstart.copies.twin.frozen import CONSENT as SNAPSHOTS
 from blackstart.copies.twin.judge import WARM_UP_S, excuse_late, may_warm_up
 from blackstart.copies.twin.loss import (
@@ -35,7 +35,7 @@ from blackstart.copies.twin.loss import (
     TwinLimitation,
     TwinRegression,
 )
-from blackstart.copies.twin.site.running import RunningTwins
+from blackstart.copies.twin.site.running import TwinVmSupervisor
 from blackstart.copies.twin.states import TWIN_PARTS
 from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import SiteDrivers
@@ -46,10 +46,10 @@ from blackstart.model.site.hosting import node_of
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.readers import reader_for
 from blackstart.observe.hoststate.recovery import (
-    PendingReason,
+    RecoveryPendingReason,
     RecoverySample,
     RecoveryWaitPolicy,
-    WaitFinished,
+    StopPollingDecision,
     next_step,
 )
 from blackstart.pace import paced
@@ -83,7 +83,9 @@ class FirstBootDifferences:
     is_usable: bool = True
 
 
-def is_accepted(twins: RunningTwins, machine: str, check: str = COMPLETE, item: str = "") -> bool:
+def is_accepted(
+    twins: TwinVmSupervisor, machine: str, check: str = COMPLETE, item: str = ""
+) -> bool:
     """Report whether the inventory's ``accept:`` covers a check's item on a machine today."""
     today = datetime.now(UTC).date()
     accepted = (it for it in twins.plan.real.accept if it.item in (None, item))
@@ -99,7 +101,7 @@ class TwinStateReconciler:
     """
 
     def __init__(
-        self, twins: RunningTwins, site: SiteDrivers, report: Callable[[str], None]
+        self, twins: TwinVmSupervisor, site: SiteDrivers, report: Callable[[str], None]
     ) -> None:
         self._twins, self._site, self._report = twins, site, report
         self._plan, self._originals = twins.plan, twins.plan.survey.originals
@@ -154,12 +156,14 @@ class TwinStateReconciler:
                 samples = []  # what depends on a repaired service gets its time anew
             # Whatever could be started by hand has been, so only a warm-up is left to wait for.
             problems = {
-                "/".join(key): PendingReason.MISSING if may_warm_up(loss) else PendingReason.FINAL
+                "/".join(key): RecoveryPendingReason.MISSING
+                if may_warm_up(loss)
+                else RecoveryPendingReason.FINAL
                 for key, loss in losses.items()
             }
             samples.append(RecoverySample(began, now, problems, has_retried=retry))
             step = next_step(samples, policy)
-            if isinstance(step, WaitFinished):
+            if isinstance(step, StopPollingDecision):
                 return losses
             retry = step.retries
             time.sleep(max(step.at - time.monotonic(), 0.0))
@@ -306,7 +310,7 @@ class TwinStateReconciler:
             return losses
         machine = self._twins.machines[node_of(self._plan.inventory, name)]
         original = self._originals[name]
-        examiner = FailureDiagnoser(machine, original.state, LiveHost(original.usage))
+        examiner = TwinFailureDiagnoser(machine, original.state, LiveHostFacts(original.usage))
         explained = examiner.explain(losses, self._site.runner, name)
         found = (self._without_false_lack(name, loss) for loss in explained)
         found = (self._with_name_dependency(name, loss) for loss in found)

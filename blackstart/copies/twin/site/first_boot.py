@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from dataclasses import replace
 
-from blackstart.copies.twin.boot import TwinBoot, TwinBootExpectations
+from blackstart.copies.twin.boot import TwinBootExpectations, TwinBootWatcher
 from blackstart.copies.twin.judge import confirm
 from blackstart.copies.twin.loss import (
     TwinRegression,
@@ -17,14 +17,14 @@ from blackstart.copies.twin.site.catch_up import (
     FirstBootDifferences,
     TwinStateReconciler,
 )
-from blackstart.copies.twin.site.running import RunningTwins
+from blackstart.copies.twin.site.running import TwinVmSupervisor
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.pace import paced
 
 
 def boot_site(
-    twins: RunningTwins,
+    twins: TwinVmSupervisor,
     targets: Mapping[str, SshTarget],
     connect: Callable[[], AbstractContextManager[SiteDrivers]],
     report: Callable[[str], None],
@@ -65,7 +65,7 @@ def boot_site(
 
 
 def wait_for_logins(
-    twins: RunningTwins, targets: Mapping[str, SshTarget]
+    twins: TwinVmSupervisor, targets: Mapping[str, SshTarget]
 ) -> list[tuple[str, TwinRegression]]:
     """Follow all boots until ssh and systemd are up, and return why some twins did not get there.
 
@@ -85,7 +85,9 @@ def wait_for_logins(
             hold_s=0,
             timeout_s=max(LEAST_BOOT_S, paced(2 * node.boot_budget)),
         )
-        boot = TwinBoot(twins.machines[name], expected, lambda _stage: None, lambda _prompt: None)
+        boot = TwinBootWatcher(
+            twins.machines[name], expected, lambda _stage: None, lambda _prompt: None
+        )
         return boot.wait_until_started()
 
     pool = ThreadPoolExecutor(len(twins.machines))

@@ -20,7 +20,7 @@ from ipaddress import (
     ip_interface,
 )
 
-from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.copies.twin.segments import NetworkSegment
 
 Ip = IPv4Address | IPv6Address
@@ -31,7 +31,7 @@ Port = tuple[str, str, int]
 
 
 @dataclass(frozen=True, slots=True)
-class Lan:
+class BroadcastDomain:
     """One broadcast domain.
 
     Attributes:
@@ -76,7 +76,7 @@ class Lan:
         return ", ".join(map(str, self.subnets)) + tags
 
 
-def find_lans(hosts: Mapping[str, HostProfile]) -> tuple[Lan, ...]:
+def find_lans(hosts: Mapping[str, HostHardwareProfile]) -> tuple[BroadcastDomain, ...]:
     """Group the interfaces of all hosts into networks."""
     groups: list[tuple[set[object], list[tuple[str, NetworkSegment]]]] = []
     for name, host in hosts.items():
@@ -87,7 +87,9 @@ def find_lans(hosts: Mapping[str, HostProfile]) -> tuple[Lan, ...]:
             groups = [group for group in groups if group not in related]
             merged = [member for _, earlier in related for member in earlier] + members
             groups.insert(position, (traits.union(*(group[0] for group in related)), merged))
-    return tuple(Lan(f"twin{index}", tuple(group[1])) for index, group in enumerate(groups))
+    return tuple(
+        BroadcastDomain(f"twin{index}", tuple(group[1])) for index, group in enumerate(groups)
+    )
 
 
 def _traits(host: str, segment: NetworkSegment) -> Iterator[object]:

@@ -10,7 +10,14 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Interface, ip_address, ip_interface, ip_network
 
-from blackstart.copies.twin.site.lans import Interface, Ip, Lan, Subnet, find_lans, free_address
+from blackstart.copies.twin.site.lans import (
+    BroadcastDomain,
+    Interface,
+    Ip,
+    Subnet,
+    find_lans,
+    free_address,
+)
 from blackstart.copies.twin.site.survey import TwinCandidates
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.ip_addresses import address_or_none
@@ -44,7 +51,7 @@ class TwinNetworkLayout:
         assumed: The subnets of guests whose size and router had to be guessed.
     """
 
-    lans: tuple[Lan, ...]
+    lans: tuple[BroadcastDomain, ...]
     twin_addresses: frozenset[Ip]
     sources: Mapping[Subnet, tuple[str, Ip]]
     addresses: Mapping[Interface, str]
@@ -152,7 +159,7 @@ def _resolvers(inventory: Inventory, survey: TwinCandidates) -> tuple[Ip, ...]:
 
 
 def _leases(
-    inventory: Inventory, survey: TwinCandidates, lan: Lan, twins: frozenset[Ip]
+    inventory: Inventory, survey: TwinCandidates, lan: BroadcastDomain, twins: frozenset[Ip]
 ) -> Iterator[tuple[str, DhcpOffer]]:
     """Yield the present address of each machine on a network whose DHCP server has no twin."""
     servers: list[Ip] = [it.address for it in inventory.dhcp.values()]

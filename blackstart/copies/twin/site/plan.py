@@ -9,7 +9,7 @@ from pathlib import Path
 
 from blackstart.copies.twin import emulator, generic_kernel, hardware
 from blackstart.copies.twin.comparison import MachineBaseline
-from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.copies.twin.machine import TwinVmSpec
 from blackstart.copies.twin.resources import (
     OVERHEAD_MIB,
@@ -185,7 +185,7 @@ def plan_site(
     return TwinSitePlan(inventory, twins, survey, layout, machines, options)
 
 
-def share_memory(hosts: Mapping[str, HostProfile], available: int) -> dict[str, int]:
+def share_memory(hosts: Mapping[str, HostHardwareProfile], available: int) -> dict[str, int]:
     """Return each twin's memory in MiB: its host's if all fit, or else by what the host uses.
 
     The smallest result, a quarter more than each host uses, is returned even if it does not fit.

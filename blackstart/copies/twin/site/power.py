@@ -7,19 +7,21 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 
 from blackstart.copies.twin.machine import TwinVm
-from blackstart.copies.twin.site.switch import SwitchLink
+from blackstart.copies.twin.site.switch import VirtualSwitchLink
 from blackstart.drivers.base import BackOn, PowerControl, PowerState
 from blackstart.errors import DriverError, Rejected, Unproven
 
 
-class TwinPower:
+class TwinPowerDriver:
     """The ``PowerControl`` of running twins. Thread-safe.
 
     A power cut stops QEMU's processors and later resets them, so whatever the twin had not written
     to its disks is lost.
     """
 
-    def __init__(self, machines: Mapping[str, TwinVm], links: Mapping[str, SwitchLink]) -> None:
+    def __init__(
+        self, machines: Mapping[str, TwinVm], links: Mapping[str, VirtualSwitchLink]
+    ) -> None:
         self._machines, self._links = machines, links
         self._lock = threading.RLock()
         self._timers: dict[str, threading.Timer] = {}

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from blackstart.drills.engine.preflight import STAND_INS
-from blackstart.drills.safety.journal import Journal, site_fields
+from blackstart.drills.safety.journal import DrillJournal, site_fields
 from blackstart.drills.safety.options import unused_path
 from blackstart.drills.safety.state_directory import user_at_host
 from blackstart.drivers.time import SystemClock
@@ -38,7 +38,7 @@ def record_failed_boot(
     by_node: dict[str, list[str]] = {}
     for machine, problem in failures:
         by_node.setdefault(node_of(inventory, machine), []).append(problem)
-    with closing(Journal(directory, SystemClock())) as journal:
+    with closing(DrillJournal(directory, SystemClock())) as journal:
         journal.write(
             "drill.begin",
             scenario=f"{SCENARIO}[{site}]",

@@ -12,14 +12,14 @@ from dataclasses import replace
 
 from blackstart.copies.twin import hardware, overlay, stored
 from blackstart.copies.twin.blame.examiner import DAMAGED_FILE_SYSTEM, clean
-from blackstart.copies.twin.blocks import BlockCache
+from blackstart.copies.twin.blocks import DiskBlockCache
 from blackstart.copies.twin.machine import TwinVm
 from blackstart.copies.twin.reader import CHUNK
 from blackstart.copies.twin.site import substitutes, uplink
 from blackstart.copies.twin.site.disk_relay import relayed_reader
 from blackstart.copies.twin.site.plan import TwinSitePlan
-from blackstart.copies.twin.site.power import TwinPower
-from blackstart.copies.twin.site.switch import SwitchLink, VirtualSwitch
+from blackstart.copies.twin.site.power import TwinPowerDriver
+from blackstart.copies.twin.site.switch import VirtualSwitch, VirtualSwitchLink
 from blackstart.copies.twin.trial import boot_order
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unproven
@@ -29,7 +29,7 @@ WATCH_S = 2.0
 COMMAND_S = paced(30.0)
 
 
-class RunningTwins:
+class TwinVmSupervisor:
     """A site's twins in QEMU, and their switch. Only the thread that stays alive may start them.
 
     Attributes:
@@ -37,12 +37,12 @@ class RunningTwins:
     """
 
     def __init__(
-        self, plan: TwinSitePlan, caches: Mapping[str, BlockCache], taps: Mapping[str, int]
+        self, plan: TwinSitePlan, caches: Mapping[str, DiskBlockCache], taps: Mapping[str, int]
     ) -> None:
         self.plan, self._caches, self._taps = plan, caches, taps
         self.machines: dict[str, TwinVm] = {}
-        self._links: dict[str, SwitchLink] = {}
-        self.power = TwinPower(self.machines, self._links)
+        self._links: dict[str, VirtualSwitchLink] = {}
+        self.power = TwinPowerDriver(self.machines, self._links)
         self.broken: dict[str, str] = {}
         self._running = ExitStack()
 
@@ -124,7 +124,7 @@ class RunningTwins:
 
 
 @contextmanager
-def running_twins(plan: TwinSitePlan, descriptors: Mapping[str, int]) -> Iterator[RunningTwins]:
+def running_twins(plan: TwinSitePlan, descriptors: Mapping[str, int]) -> Iterator[TwinVmSupervisor]:
     """Fetch the blocks that the last run needed, and power all twins on. Raises ``Unproven``.
 
     ``descriptors`` has the socket through which each host's disks are read.
@@ -133,7 +133,7 @@ def running_twins(plan: TwinSitePlan, descriptors: Mapping[str, int]) -> Iterato
         enter, caches = stack.enter_context, {}
         for name, host in plan.survey.hosts.items():
             reader = relayed_reader(enter(socket.socket(fileno=descriptors[name])), host.disks)
-            caches[name] = enter(closing(BlockCache(reader, host.disks, plan.options.limit)))
+            caches[name] = enter(closing(DiskBlockCache(reader, host.disks, plan.options.limit)))
         pool = ThreadPoolExecutor(len(caches))
         stack.callback(pool.shutdown, wait=False)  # after an interrupt, closing the caches ends it
         list(pool.map(lambda name: _prefetch(plan, name, caches[name]), caches))
@@ -141,12 +141,12 @@ def running_twins(plan: TwinSitePlan, descriptors: Mapping[str, int]) -> Iterato
             stack.callback(_store, plan, name, cache)
         taps = enter(uplink.attached(plan.layout))
         enter(substitutes.serving(plan.real, plan.layout))
-        twins = enter(closing(RunningTwins(plan, caches, taps)))
+        twins = enter(closing(TwinVmSupervisor(plan, caches, taps)))
         twins.start()
         yield twins
 
 
-def _prefetch(plan: TwinSitePlan, name: str, cache: BlockCache) -> None:
+def _prefetch(plan: TwinSitePlan, name: str, cache: DiskBlockCache) -> None:
     """Fetch the blocks that earlier runs needed, as they are at one moment."""
     options = plan.options
     if options.keep_blocks is not None:
@@ -157,7 +157,7 @@ def _prefetch(plan: TwinSitePlan, name: str, cache: BlockCache) -> None:
         cache.refresh()
 
 
-def _store(plan: TwinSitePlan, name: str, cache: BlockCache) -> None:
+def _store(plan: TwinSitePlan, name: str, cache: DiskBlockCache) -> None:
     """Keep the list of blocks for the next run, including those that only earlier drills read."""
     file = plan.options.records / f"{name}.chunks"
     cache.used.update(dict.fromkeys(filter(cache.exists, stored.load_order(cache, file))))

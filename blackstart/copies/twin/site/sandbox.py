@@ -24,7 +24,7 @@ _LAUNCHER = Path(__file__).with_name("sandbox_launcher.py")
 
 
 @dataclass(frozen=True, slots=True)
-class SandboxHandover:
+class TwinSandboxInputs:
     """What the reader process gives to the drill process.
 
     Attributes:
@@ -73,7 +73,7 @@ def run_isolated(
     """
     descriptors = {name: it.fileno() for name, it in sockets.items()}
     with open(os.memfd_create("twins"), "w+b") as file:  # noqa: PTH123
-        pickle.dump(SandboxHandover(content, descriptors, _network_namespace()), file)
+        pickle.dump(TwinSandboxInputs(content, descriptors, _network_namespace()), file)
         file.seek(0)
         inherited = {
             key: value
@@ -86,7 +86,7 @@ def run_isolated(
         return run_forwarding_signals(words, inherited, [file.fileno(), *descriptors.values()])
 
 
-def take_handover() -> SandboxHandover | None:
+def take_handover() -> TwinSandboxInputs | None:
     """Return the handover in the drill process, and ``None`` in any other.
 
     Raises ``Refusal`` if this process has a handover, but could reach a network.
@@ -98,7 +98,7 @@ def take_handover() -> SandboxHandover | None:
     if routes or not os.environ[VARIABLE].isdecimal():
         raise refusal
     with open(int(os.environ.pop(VARIABLE)), "rb") as file:  # noqa: PTH123
-        handover: SandboxHandover = pickle.load(file)  # noqa: S301 - our parent wrote it
+        handover: TwinSandboxInputs = pickle.load(file)  # noqa: S301 - our parent wrote it
     if handover.outside == _network_namespace():
         raise refusal
     for descriptor in handover.descriptors.values():

@@ -13,7 +13,7 @@ from blackstart.copies.twin.blame.missing_resources import remote_mounts
 from blackstart.copies.twin.blame.usage import HostResourcesInUse, read_usage
 from blackstart.copies.twin.emulator import ARM
 from blackstart.copies.twin.host import SECTIONS as HARDWARE
-from blackstart.copies.twin.host import HostProfile, describe
+from blackstart.copies.twin.host import HostHardwareProfile, describe
 from blackstart.copies.twin.site.lans import Ip
 from blackstart.drills.faults.running_guests import RunningGuest, list_running_guests
 from blackstart.drivers import sections
@@ -31,13 +31,13 @@ from blackstart.observe.hoststate.read import READ_S
 from blackstart.observe.hoststate.readers import reader_for
 from blackstart.observe.hoststate.subject import lines_with_tag
 
-_EXTRAS = (sections.shell_section("extras", 30, sections.ShellFile(__file__)("extras")),)
+_EXTRAS = (sections.shell_section("extras", 30, sections.ShellScriptFile(__file__)("extras")),)
 NO_LOGIN = "the inventory has no ssh login for it"
 NO_NESTED_KVM = "it is a virtual machine, and an arm64 twin has no KVM"
 
 
 @dataclass(frozen=True, slots=True)
-class OriginalMachine:
+class TwinSourceMachine:
     """A real node or guest, as it runs now.
 
     Attributes:
@@ -54,7 +54,7 @@ class OriginalMachine:
     has_kvm: bool = False
     is_leased: bool = False
     mount_servers: Mapping[str, Ip] = field(default_factory=dict)
-    host: HostProfile | None = None
+    host: HostHardwareProfile | None = None
     guests: Mapping[str, RunningGuest] = field(default_factory=dict)
     usage: HostResourcesInUse = field(default_factory=HostResourcesInUse)
 
@@ -73,11 +73,11 @@ class TwinCandidates:
     A guest without a login runs in its node's twin, but is not among the ``originals``.
     """
 
-    originals: Mapping[str, OriginalMachine]
+    originals: Mapping[str, TwinSourceMachine]
     missing: Mapping[str, str]
 
     @property
-    def hosts(self) -> dict[str, HostProfile]:
+    def hosts(self) -> dict[str, HostHardwareProfile]:
         """The hardware of each node that gets a twin."""
         return {name: it.host for name, it in self.originals.items() if it.host is not None}
 
@@ -112,11 +112,11 @@ def survey_site(
 
 
 def _read_all(
-    readers: Mapping[str, Callable[[], OriginalMachine]], missing: dict[str, str]
-) -> dict[str, OriginalMachine]:
+    readers: Mapping[str, Callable[[], TwinSourceMachine]], missing: dict[str, str]
+) -> dict[str, TwinSourceMachine]:
     """Run the readers in parallel, and add each machine that cannot be read to ``missing``."""
 
-    def attempt(read: Callable[[], OriginalMachine]) -> OriginalMachine | Unproven:
+    def attempt(read: Callable[[], TwinSourceMachine]) -> TwinSourceMachine | Unproven:
         try:
             return read()
         except Unproven as error:
@@ -126,12 +126,12 @@ def _read_all(
     attempts = {name: partial(attempt, read) for name, read in readers.items()}
     found = gather(attempts, workers=AT_ONCE, timeout_s=timeout_s)
     for name, result in found.items():
-        if not isinstance(result, OriginalMachine):
+        if not isinstance(result, TwinSourceMachine):
             missing[name] = str(result).removeprefix(f"{name}: ")
-    return {name: it for name, it in found.items() if isinstance(it, OriginalMachine)}
+    return {name: it for name, it in found.items() if isinstance(it, TwinSourceMachine)}
 
 
-def _read_node(inventory: Inventory, runner: CommandRunner, name: str) -> OriginalMachine:
+def _read_node(inventory: Inventory, runner: CommandRunner, name: str) -> TwinSourceMachine:
     host = describe(runner, name)
     if not host.segments:
         raise Unproven("the host has no address on a wired NIC, and a twin has no Wi-Fi")
@@ -143,7 +143,7 @@ def _read_node(inventory: Inventory, runner: CommandRunner, name: str) -> Origin
     return replace(_read_system(inventory, runner, name), host=host, guests=guests)
 
 
-def _read_system(inventory: Inventory, runner: CommandRunner, name: str) -> OriginalMachine:
+def _read_system(inventory: Inventory, runner: CommandRunner, name: str) -> TwinSourceMachine:
     state = reader_for(inventory, runner, name).read_baseline()
     answers = sections.run(runner, name, _EXTRAS, timeout_s=sections.max_duration_s(_EXTRAS))
     lines, servers = answers["extras"].output(), {}
@@ -151,7 +151,7 @@ def _read_system(inventory: Inventory, runner: CommandRunner, name: str) -> Orig
         with suppress(ValueError):
             servers[mount.path] = ip_address(option_values(mount.options).get("addr", ""))
     usage = read_usage(runner, name, remote_mounts(state))
-    return OriginalMachine(state, "kvm" in lines, "leased" in lines, servers, usage=usage)
+    return TwinSourceMachine(state, "kvm" in lines, "leased" in lines, servers, usage=usage)
 
 
 def nested_kvm_enabled(modules: Path = Path("/sys/module")) -> bool:

@@ -17,9 +17,9 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address
 
 from blackstart.copies.twin import packets
-from blackstart.copies.twin.host import HostProfile
+from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.copies.twin.link import count_unanswered
-from blackstart.copies.twin.site.lans import Lan
+from blackstart.copies.twin.site.lans import BroadcastDomain
 from blackstart.copies.twin.site.layout import GUEST_VLANS
 
 _BACKLOG = 1 << 20
@@ -27,21 +27,21 @@ _LOOP_S = 1.0
 """A frame whose sender was on another machine this recently has come round a bridge there."""
 _MOST_REMEMBERED = 4096
 Domain = str | int
-"""A broadcast domain: the interface of a ``Lan``, or a VLAN tag in which no host has an address."""
+"""The interface of a ``BroadcastDomain``, or a VLAN tag in which no host has an address."""
 
 
 @dataclass(eq=False)
-class _Port:
+class _SwitchPort:
     """Our end of a NIC or of a TAP device. QEMU puts its length before each frame."""
 
     descriptor: int
-    link: SwitchLink | None = None
+    link: VirtualSwitchLink | None = None
     domains: dict[int, Domain] = field(default_factory=dict)
     incoming: bytearray = field(default_factory=bytearray)
     outgoing: bytearray = field(default_factory=bytearray)
 
 
-class SwitchLink:
+class VirtualSwitchLink:
     """One twin's connection to the switch; see ``TwinNetworkLink``.
 
     Frames pass only while ``is_on``.
@@ -94,19 +94,23 @@ class VirtualSwitch:
     """A learning switch with VLANs, which runs in a thread until ``close``.
 
     Args:
-        taps: The descriptor of this computer's TAP device on each ``Lan``, and on ``GUEST_VLANS``.
+        taps: The descriptor of this computer's TAP device on each ``BroadcastDomain``, and on
+            ``GUEST_VLANS``.
 
     Attributes:
         links: The connection of each twin.
     """
 
     def __init__(
-        self, hosts: Mapping[str, HostProfile], lans: Sequence[Lan], taps: Mapping[str, int]
+        self,
+        hosts: Mapping[str, HostHardwareProfile],
+        lans: Sequence[BroadcastDomain],
+        taps: Mapping[str, int],
     ) -> None:
         self._used: set[bytes] = set()
-        self.links = {name: SwitchLink(self._used) for name in hosts}
-        self._taps = {name: _Port(descriptor) for name, descriptor in taps.items()}
-        self._nics: list[_Port] = []
+        self.links = {name: VirtualSwitchLink(self._used) for name in hosts}
+        self._taps = {name: _SwitchPort(descriptor) for name, descriptor in taps.items()}
+        self._nics: list[_SwitchPort] = []
         by_tag = {tag: lan.interface for lan in lans for tag in lan.tags}
         for name, host in hosts.items():
             for nic in host.nics:
@@ -117,10 +121,10 @@ class VirtualSwitch:
                     if any(port[0] == name for port in lan.ports):  # it needs no second path
                         domains = {tag: it for tag, it in domains.items() if it != lan.interface}
                     domains |= dict.fromkeys(own, lan.interface)
-                self._nics.append(_Port(ours.detach(), self.links[name], domains))
+                self._nics.append(_SwitchPort(ours.detach(), self.links[name], domains))
         self._by_tag = by_tag
         self._guest_vlans: set[int] = set()
-        self._learnt: dict[tuple[Domain, bytes], tuple[_Port, int, float]] = {}
+        self._learnt: dict[tuple[Domain, bytes], tuple[_SwitchPort, int, float]] = {}
         self._closed = False
         self._thread = threading.Thread(target=self._run, name="twin-switch", daemon=True)
         self._thread.start()
@@ -149,7 +153,7 @@ class VirtualSwitch:
                 for port in self._nics:
                     self._flush(port)
 
-    def _read(self, port: _Port) -> None:
+    def _read(self, port: _SwitchPort) -> None:
         data = os.read(port.descriptor, 1 << 18)
         if not data:
             raise EOFError
@@ -164,7 +168,7 @@ class VirtualSwitch:
                 self._receive(port, port.link, bytes(port.incoming[4:end]))
             del port.incoming[:end]
 
-    def _receive(self, port: _Port, link: SwitchLink, frame: bytes) -> None:
+    def _receive(self, port: _SwitchPort, link: VirtualSwitchLink, frame: bytes) -> None:
         tag = 0
         if int.from_bytes(frame[12:14]) == packets.VLAN:
             tag, frame = int.from_bytes(frame[14:16]) & 0xFFF, frame[:12] + frame[16:]
@@ -176,7 +180,7 @@ class VirtualSwitch:
             self._guest_vlans.add(domain)
         self._forward(port, tag, domain, frame)
 
-    def _note_addresses(self, link: SwitchLink, frame: bytes) -> None:
+    def _note_addresses(self, link: VirtualSwitchLink, frame: bytes) -> None:
         """Remember who sent a frame, and count a request to a machine that has no twin."""
         kind, target = int.from_bytes(frame[12:14]), b""
         sender = {packets.ARP: frame[28:32], packets.IPV6: frame[22:38]}.get(kind, b"")
@@ -191,7 +195,7 @@ class VirtualSwitch:
         if target and target not in self._used:
             count_unanswered(link.unanswered, target)
 
-    def _forward(self, port: _Port, tag: int, domain: Domain, frame: bytes) -> None:
+    def _forward(self, port: _SwitchPort, tag: int, domain: Domain, frame: bytes) -> None:
         now, source = time.monotonic(), (domain, frame[6:12])
         earlier = self._learnt.get(source)
         if earlier and earlier[0].link is not port.link and now - earlier[2] < _LOOP_S:
@@ -204,7 +208,7 @@ class VirtualSwitch:
             if other.link is not port.link:
                 self._send(other, other_tag, frame)
 
-    def _members(self, domain: Domain) -> Iterator[tuple[_Port, int]]:
+    def _members(self, domain: Domain) -> Iterator[tuple[_SwitchPort, int]]:
         """Yield each port of a broadcast domain, with the tag that it has there."""
         if tap := self._taps.get(GUEST_VLANS if isinstance(domain, int) else domain):
             yield tap, 0
@@ -214,7 +218,7 @@ class VirtualSwitch:
                 tags = [domain]
             yield from ((port, tag) for tag in tags)
 
-    def _send(self, port: _Port, tag: int, frame: bytes) -> None:
+    def _send(self, port: _SwitchPort, tag: int, frame: bytes) -> None:
         if port.link is None:
             with suppress(OSError):
                 os.write(port.descriptor, frame)
@@ -223,7 +227,7 @@ class VirtualSwitch:
                 frame = frame[:12] + packets.VLAN.to_bytes(2) + tag.to_bytes(2) + frame[12:]
             port.outgoing += len(frame).to_bytes(4) + frame
 
-    def _flush(self, port: _Port) -> None:
+    def _flush(self, port: _SwitchPort) -> None:
         try:
             if port.outgoing:
                 del port.outgoing[: os.write(port.descriptor, port.outgoing)]

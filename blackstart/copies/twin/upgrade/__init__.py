@@ -1,6 +1,6 @@
 """Upgrade a twin, reboot it, and report what the upgrade breaks (``--twin --before upgrade``).
 
-The entry point is ``trial.UpgradeTrial``. Every command here runs in the twin; this computer
+The entry point is ``trial.TwinUpgradeTrial``. Every command here runs in the twin; this computer
 downloads the files, as it does for ``rehearse --upgrade``.
 
 - ``modifying``: the base class that ``copies.twin.change`` shares.

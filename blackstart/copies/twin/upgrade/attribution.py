@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 
-from blackstart.copies.twin.blame.decision import MissingDependency
+from blackstart.copies.twin.blame.decision import MissingTwinDependency
 from blackstart.copies.twin.loss import (
     BOOTS,
     LOGIN,
@@ -43,7 +43,7 @@ def new_losses(
         elif was.lack is not None and not was.lack.minor and loss.lack is None:
             yield (
                 loss
-                if isinstance(was.lack, MissingDependency)
+                if isinstance(was.lack, MissingTwinDependency)
                 else replace(loss, lack=ALREADY_LOST)
             )
 

@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from itertools import chain
 
 from blackstart.copies.twin.upgrade.session import TwinSshSession
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 
-SH = ShellFile(__file__)
+SH = ShellScriptFile(__file__)
 _VITAL = re.compile(r"usb:.*|virtio:.*|pci:.*bc0[12]sc.*")
 """Matches USB and virtio devices, and PCI storage and network controllers."""
 

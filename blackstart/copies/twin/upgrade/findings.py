@@ -8,7 +8,7 @@ from typing import Any
 from blackstart.copies.twin.coverage import assess_modified_twin, coverage_document, describe_counts
 from blackstart.copies.twin.findings import FindingFactory
 from blackstart.copies.twin.loss import UPGRADE_CLAIMS, UPGRADE_INSTALLS, TwinRegression
-from blackstart.copies.twin.upgrade.trial import UpgradeTrial
+from blackstart.copies.twin.upgrade.trial import TwinUpgradeTrial
 from blackstart.model.outages.operation import UPGRADE
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
@@ -16,7 +16,7 @@ from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.predict.upgrades.model import summarise_upgrade_size
 
 
-def findings(trial: UpgradeTrial, command: str) -> Iterator[Finding]:
+def findings(trial: TwinUpgradeTrial, command: str) -> Iterator[Finding]:
     """Yield the findings of the upgrade's checks; ``command`` runs the same test again."""
 
     details = (*_changes(trial), *(f"prompt: {prompt}" for prompt in trial.prompts))
@@ -33,7 +33,7 @@ def findings(trial: UpgradeTrial, command: str) -> Iterator[Finding]:
         yield from report.passes()
 
 
-def _fix(loss: TwinRegression, trial: UpgradeTrial, command: str) -> str:
+def _fix(loss: TwinRegression, trial: TwinUpgradeTrial, command: str) -> str:
     if loss.fix:
         return f"on {trial.name}: {loss.fix}"
     if trial.last.logged_in:
@@ -41,7 +41,7 @@ def _fix(loss: TwinRegression, trial: UpgradeTrial, command: str) -> str:
     return f"do not upgrade {trial.name} yet; apt-mark hold the suspect package, then: {command}"
 
 
-def _changes(trial: UpgradeTrial) -> Iterator[str]:
+def _changes(trial: TwinUpgradeTrial) -> Iterator[str]:
     if (upgrade := trial.upgrade) is None:
         return
     if upgrade.packages:
@@ -51,7 +51,7 @@ def _changes(trial: UpgradeTrial) -> Iterator[str]:
     yield from upgrade.notes
 
 
-def summary(trial: UpgradeTrial) -> Iterator[str]:
+def summary(trial: TwinUpgradeTrial) -> Iterator[str]:
     """Yield what was installed in the twin, and what the real upgrade would ask."""
     upgrade, release = trial.upgrade, f" to {trial.release}" if trial.release else ""
     if upgrade is None or UPGRADE_INSTALLS not in trial.compared:
@@ -67,7 +67,7 @@ def summary(trial: UpgradeTrial) -> Iterator[str]:
         yield f"the upgrade of {trial.name} will ask: {join_first_names(trial.prompts, 2)}"
 
 
-def document(trial: UpgradeTrial) -> dict[str, Any]:
+def document(trial: TwinUpgradeTrial) -> dict[str, Any]:
     """Return the upgrade's part of a twin's JSON. URLs are left out, as some contain a token."""
     upgrade = trial.upgrade
     return {

@@ -7,7 +7,7 @@ from contextlib import closing
 from dataclasses import dataclass
 
 from blackstart.copies.twin.upgrade.session import TwinSshSession
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Unproven
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.predict.upgrades.collect_guest import read_package_upgrade
@@ -18,11 +18,11 @@ from blackstart.predict.upgrades.installed import (
     deviations_from_plan,
     removed_manual_packages,
 )
-from blackstart.predict.upgrades.job_log import JobLogSummary
+from blackstart.predict.upgrades.job_log import UpgradeLogSummary
 from blackstart.predict.upgrades.jobs import DAMAGED, PLACES, SHELL
-from blackstart.predict.upgrades.model import GuestUpgrade
+from blackstart.predict.upgrades.model import PendingGuestUpgrade
 
-SH = ShellFile(__file__)
+SH = ShellScriptFile(__file__)
 DIRECTORY = PLACES["packages"]
 
 
@@ -37,14 +37,14 @@ class AptInstallResult:
         removed_manual: The manually installed packages that were removed without a replacement.
     """
 
-    log: JobLogSummary
+    log: UpgradeLogSummary
     failed: bool = False
     output: tuple[str, ...] = ()
     kernel_errors: str = ""
     removed_manual: tuple[str, ...] = ()
 
 
-def plan(session: TwinSshSession) -> GuestUpgrade:
+def plan(session: TwinSshSession) -> PendingGuestUpgrade:
     """Return the twin's pending upgrade. Raises ``Unproven`` and ``DriverError``."""
     session.report("planning the upgrade")
     try:
@@ -56,7 +56,9 @@ def plan(session: TwinSshSession) -> GuestUpgrade:
         ) from None
 
 
-def install(session: TwinSshSession, upgrade: GuestUpgrade, timeout_s: float) -> AptInstallResult:
+def install(
+    session: TwinSshSession, upgrade: PendingGuestUpgrade, timeout_s: float
+) -> AptInstallResult:
     """Install the planned packages. Raises ``Unproven`` unless they install or dpkg fails."""
     before = InstalledPackages.read(session.run(SHELL("packages")))
     with closing(FileBundle()) as parcel:

@@ -8,11 +8,11 @@ from typing import ClassVar
 
 from blackstart.copies.twin.boot import TwinBootExpectations, TwinBootResult
 from blackstart.copies.twin.trial import TwinTrial
-from blackstart.observe.suites.model import Suite, SuiteHosts, SuiteRun
+from blackstart.observe.suites.model import PytestSuite, PytestSuiteHosts, PytestSuiteResult
 from blackstart.observe.suites.run import run_suite
 
 
-class ModifyingTrial(TwinTrial):
+class ModifyingTwinTrial(TwinTrial):
     """A trial that may modify its twin after the usual boots, and runs suites before and after.
 
     Attributes:
@@ -22,8 +22,8 @@ class ModifyingTrial(TwinTrial):
 
     BOOT_KIND: ClassVar[str] = "reboot"
     """The name of the modified twin's boots."""
-    suites: Sequence[Suite] = ()
-    suite_runs: Sequence[tuple[SuiteRun, SuiteRun]] = ()
+    suites: Sequence[PytestSuite] = ()
+    suite_runs: Sequence[tuple[PytestSuiteResult, PytestSuiteResult]] = ()
     _rebooting = False
 
     def _try_change(self) -> None:
@@ -38,13 +38,13 @@ class ModifyingTrial(TwinTrial):
         """Modify and reboot the twin, add what that loses, and report whether it was completed."""
         return True
 
-    def _run_suites(self) -> list[SuiteRun]:
+    def _run_suites(self) -> list[PytestSuiteResult]:
         if not self.suites:
             return []
         self.stage = "running the testinfra suites"
-        known = SuiteHosts.from_inventory(self.settings.inventory, [self.name])
+        known = PytestSuiteHosts.from_inventory(self.settings.inventory, [self.name])
         aliases = {alias: name for alias, name in known.aliases.items() if name == self.name}
-        hosts = SuiteHosts(aliases, known.defaults)
+        hosts = PytestSuiteHosts(aliases, known.defaults)
         with self.session() as session:
             return [run_suite(session.runner, suite, hosts) for suite in self.suites]
 

@@ -7,13 +7,13 @@ from contextlib import closing
 
 from blackstart.copies.twin.upgrade import transport
 from blackstart.copies.twin.upgrade.session import TwinSshSession
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Unproven
 from blackstart.predict.upgrades.collect_guest import read_sources
 from blackstart.predict.upgrades.file_transfer import FileBundle
 from blackstart.predict.upgrades.jobs import SHELL
 
-SH = ShellFile(__file__)
+SH = ShellScriptFile(__file__)
 DIRECTORY = "/var/cache/apt/blackstart-lists"
 MOST_REQUESTS = 1000
 

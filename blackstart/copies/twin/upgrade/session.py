@@ -17,8 +17,8 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unproven, Unreachable
 from blackstart.pace import paced
 from blackstart.predict.upgrades.file_transfer import FileBundle
-from blackstart.predict.upgrades.job_log import JobLogSummary, join_last_lines
-from blackstart.predict.upgrades.jobs import SHELL, JobState, JobTracker
+from blackstart.predict.upgrades.job_log import UpgradeLogSummary, join_last_lines
+from blackstart.predict.upgrades.jobs import SHELL, UpgradeJobState, UpgradeJobTracker
 
 COMMAND_S = paced(180.0)
 SILENCE_S = paced(300.0)
@@ -33,7 +33,7 @@ _RECEIVED = b"blackstart: received"
 T = TypeVar("T")
 
 
-class StreamingRunner(CommandRunner, Protocol):
+class StreamingCommandRunner(CommandRunner, Protocol):
     """The part of ``SshRunner`` that a session uses."""
 
     def stream(
@@ -54,7 +54,7 @@ class TwinSshSession:
         slowness: Multiplies the timeouts of apt, for an emulated twin.
     """
 
-    runner: StreamingRunner
+    runner: StreamingCommandRunner
     name: str
     address: str
     report: Callable[[str], None]
@@ -105,27 +105,27 @@ class TwinSshSession:
         serve: Callable[[], bool] = bool,
         *,
         pause_ratio: int = 0,
-    ) -> tuple[int, JobLogSummary]:
+    ) -> tuple[int, UpgradeLogSummary]:
         """Run ``job.sh`` of a directory in the background, and return its exit code and log.
 
         ``serve`` is called while the job runs, and reports whether it had anything to do. A poll
         takes CPU time from the job, so the pause after it is ``pause_ratio`` times its duration.
         """
         self.run(SHELL("start"), name, directory)
-        job = JobTracker(time.monotonic() + timeout_s, PROMPT_S)
+        job = UpgradeJobTracker(time.monotonic() + timeout_s, PROMPT_S)
         while True:
             polled_at = time.monotonic()
-            if job.update(self.run(SHELL("poll"), name), polled_at) is not JobState.RUNNING:
+            if job.update(self.run(SHELL("poll"), name), polled_at) is not UpgradeJobState.RUNNING:
                 break
             pause_s = max(POLL_S, pause_ratio * (time.monotonic() - polled_at))
             if not serve():
                 time.sleep(min(pause_s, LONGEST_PAUSE_S))
-        if job.state is JobState.LOST:
+        if job.state is UpgradeJobState.LOST:
             raise Unproven("apt was interrupted in the twin by a kill or a reboot")
-        log = JobLogSummary.read(self.run(SHELL("report"), name))
-        if job.state is JobState.ENDED:
+        log = UpgradeLogSummary.read(self.run(SHELL("report"), name))
+        if job.state is UpgradeJobState.ENDED:
             return job.exit_code, log
-        if job.state is JobState.PROMPTING:
+        if job.state is UpgradeJobState.PROMPTING:
             raise Unproven(f"{log.package or 'apt'} waits for terminal input: {log.words}")
         raise Unproven(
             f"{log.package or 'apt'} did not finish within {timeout_s:.0f} s: {log.words}",

@@ -12,13 +12,13 @@ from dataclasses import dataclass, field
 from io import BytesIO
 
 from blackstart.copies.twin.upgrade.session import TwinSshSession
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Unproven
 from blackstart.predict.upgrades.collect_guest import AptSources
 from blackstart.predict.upgrades.downloads import HttpError, fetch_index
 from blackstart.predict.upgrades.file_transfer import FileBundle
 
-SH = ShellFile(__file__)
+SH = ShellScriptFile(__file__)
 NOT_A_SOURCE = "blackstart fetches only files of the apt sources"
 
 

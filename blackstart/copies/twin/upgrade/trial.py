@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from blackstart.copies.twin.blame.examiner import FailureDiagnoser, clean
+from blackstart.copies.twin.blame.examiner import TwinFailureDiagnoser, clean
 from blackstart.copies.twin.boot import TwinBootResult
 from blackstart.copies.twin.loss import (
     OTHER_KERNEL,
@@ -19,15 +19,15 @@ from blackstart.copies.twin.loss import (
 )
 from blackstart.copies.twin.trial import TwinRunSettings, boot_until_confirmed
 from blackstart.copies.twin.upgrade import attribution, devices, install
-from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
+from blackstart.copies.twin.upgrade.modifying import ModifyingTwinTrial
 from blackstart.copies.twin.upgrade.release import codename, switch_release
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, Unproven
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.pace import paced
-from blackstart.predict.upgrades.model import GuestUpgrade
+from blackstart.predict.upgrades.model import PendingGuestUpgrade
 from blackstart.predict.upgrades.pending import DEB_KERNEL, IN_PLACE_KERNEL
 from blackstart.runtime.echoes import without_excerpts
 
@@ -36,7 +36,7 @@ PACKAGE_S = 5.0
 """The time that each package adds to the inventory's ``upgrade_budget``."""
 
 
-class UpgradeTrial(ModifyingTrial):
+class TwinUpgradeTrial(ModifyingTwinTrial):
     """The twin of one host, which is also upgraded.
 
     Attributes:
@@ -58,7 +58,7 @@ class UpgradeTrial(ModifyingTrial):
     ) -> None:
         super().__init__(name, target, runner, settings)
         self.release = release
-        self.upgrade: GuestUpgrade | None = None
+        self.upgrade: PendingGuestUpgrade | None = None
         self.prompts: tuple[str, ...] = ()
         self.booted_kernel = ""
         self._supported: dict[str, str] = {}
@@ -120,7 +120,7 @@ class UpgradeTrial(ModifyingTrial):
     ) -> TwinRegression:
         package, last = str(result.log.package), result.log.words.split(" | ")
         output = "\n".join([*result.output, *last])
-        examiner = FailureDiagnoser(self.machine, self.expected.baseline.state)
+        examiner = TwinFailureDiagnoser(self.machine, self.expected.baseline.state)
         dropped = Counter(self.machine.network.unanswered) - earlier
         lack = attribution.lack_of_script(output, before, self.machine.plan, dropped)
         return TwinRegression(
@@ -157,7 +157,7 @@ class UpgradeTrial(ModifyingTrial):
                     yield TwinRegression(UPGRADE_BOOTS, package.name, text, lack=OTHER_KERNEL)
             return
         with self.session() as session:
-            now = StateReader(session.runner, self.name, parts=("system",)).read()
+            now = HostStateReader(session.runner, self.name, parts=("system",)).read()
             supported = devices.supported(session, self._supported)
         if now.system.value is None:
             raise Unproven(f"the upgraded twin's kernel could not be read: {now.system.error}")

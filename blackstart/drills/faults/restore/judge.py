@@ -6,16 +6,16 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.faults.base import (
-    Confirmation,
+    FaultConfirmation,
     FaultPlan,
-    FinalConfirmation,
+    FinalFaultConfirmation,
     UnobservedFaultResult,
     poll_until_proven,
 )
-from blackstart.drills.faults.container_steps import RestoreContainer
+from blackstart.drills.faults.container_steps import RestoreContainerStep
 from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drills.faults.restore.status import READ_TIMEOUT_S, RestoreStepStatus, read_statuses
-from blackstart.drills.faults.restore.steps import RestoreService, restore_steps
+from blackstart.drills.faults.restore.steps import RestoreServiceStep, restore_steps
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.pace import paced
@@ -27,13 +27,13 @@ STARTING_S = paced(300.0)
 
 
 @dataclass(frozen=True, slots=True)
-class ServicesNotRecovered(Confirmation):
-    """A negative ``Confirmation`` with a sentence for each independent cause, by service key."""
+class FailedRecoveryResult(FaultConfirmation):
+    """A negative ``FaultConfirmation`` with a sentence per independent cause, by service key."""
 
     causes: Mapping[str, str]
 
 
-def side_effects(plan: FaultPlan) -> list[RestoreService]:
+def side_effects(plan: FaultPlan) -> list[RestoreServiceStep]:
     """Return the steps for the services that must return without the undo."""
     return [step for step in restore_steps(plan.undo) if step.is_side_effect]
 
@@ -48,24 +48,24 @@ def require_still_running(site: SiteDrivers, plan: FaultPlan) -> None:
             raise Rejected(f"{host}: the fault was not injected, because {problem} already")
 
 
-def prove_side_effects_ended(site: SiteDrivers, plan: FaultPlan) -> Confirmation:
+def prove_side_effects_ended(site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
     """Wait until everything that went down with the target has returned by itself."""
     host, steps = undo_host(plan), [step for step in restore_steps(plan.undo) if step.service]
     pending: list[RestoreStepStatus] = []
     active_at = site.clock.monotonic()
 
-    def check_running() -> Confirmation:
+    def check_running() -> FaultConfirmation:
         nonlocal active_at
         pending.clear()
         pending.extend(item for item in read_statuses(site, host, steps) if item.state != "running")
         if not any(status.step.is_side_effect for status in pending):
-            return Confirmation(
+            return FaultConfirmation(
                 True, f"{host}: what went down with the target has returned by itself"
             )
         if any(_is_returning(site, host, status) for status in pending):
             active_at = site.clock.monotonic()
         is_idle = site.clock.monotonic() - active_at >= IDLE_S
-        return (FinalConfirmation if is_idle else Confirmation)(False, "")
+        return (FinalFaultConfirmation if is_idle else FaultConfirmation)(False, "")
 
     proof = poll_until_proven(site, check_running, bound_s=STARTING_S, host=host)
     if proof.holds:
@@ -81,7 +81,7 @@ def prove_side_effects_ended(site: SiteDrivers, plan: FaultPlan) -> Confirmation
             problem, fix = _describe(site, host, status)
             text = f"{problem}, and did not recover by itself"
             causes[step.service.key] = f"{text} ({fix})" if fix else text
-    return ServicesNotRecovered(False, f"{host}: {'; '.join(causes.values())}", causes)
+    return FailedRecoveryResult(False, f"{host}: {'; '.join(causes.values())}", causes)
 
 
 def _succeeds(site: SiteDrivers, host: str, test: str) -> bool:
@@ -92,7 +92,7 @@ def _is_returning(site: SiteDrivers, host: str, status: RestoreStepStatus) -> bo
     service, step = status.step.service, status.step.step
     if status.state != "down" or service is None:
         return status.state == "starting"
-    if isinstance(step, RestoreContainer) and step.runner:  # its unit may be pulling an image
+    if isinstance(step, RestoreContainerStep) and step.runner:  # its unit may be pulling an image
         return not _succeeds(site, host, service.running_test())
     return _succeeds(site, host, service.restarting_test())
 
@@ -104,7 +104,7 @@ def _describe(site: SiteDrivers, host: str, status: RestoreStepStatus) -> tuple[
         return f"{label} lacks a service that it requires", ""
     if status.state == "starting":
         return f"{label} is still starting", ""
-    if not isinstance(step, RestoreContainer):
+    if not isinstance(step, RestoreContainerStep):
         return f"{label} has stopped", ""
     container = step.container
     if step.joins and _succeeds(site, host, container.running_test()):

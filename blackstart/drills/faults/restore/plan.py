@@ -7,20 +7,20 @@ from dataclasses import replace
 
 from pydantic import ValidationError
 
-from blackstart.drills.faults.base import AFFECTED, FaultPlan, Reversibility, manual_command
-from blackstart.drills.faults.container_steps import RestoreContainer, StartContainer
-from blackstart.drills.faults.oom_restart import RestartKilledServices
-from blackstart.drills.faults.oom_victims import RunningWorkloads, StartKilledServices
+from blackstart.drills.faults.base import AFFECTED, FaultPlan, FaultReversibility, manual_command
+from blackstart.drills.faults.container_steps import RestoreContainerStep, StartContainerStep
+from blackstart.drills.faults.oom_restart import RestartKilledServicesStep
+from blackstart.drills.faults.oom_victims import RunningWorkloads, StartKilledServicesStep
 from blackstart.drills.faults.restore.roles import find_role_conflict, read_roles
-from blackstart.drills.faults.restore.steps import RestoreService
+from blackstart.drills.faults.restore.steps import RestoreServiceStep
 from blackstart.drills.faults.restore.stopped import plan_suspensions
 from blackstart.drills.faults.service_reference import ServiceReference
-from blackstart.drills.faults.unit_steps import StartMainProcess
+from blackstart.drills.faults.unit_steps import StartMainProcessStep
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.service_target import service_key
 from blackstart.model.faults.steps import UndoStep
-from blackstart.model.faults.undo import ENGINE_UNITS, StartUnit
+from blackstart.model.faults.undo import ENGINE_UNITS, StartUnitStep
 from blackstart.observe.services.collect import read_services
 from blackstart.observe.services.effects import stopped_wants, taken_along, why_not_restorable
 from blackstart.observe.services.model import HostService, HostServices, key_of
@@ -47,7 +47,7 @@ def with_side_effects(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
     restored = [service for service in requirements if service not in obstacles]
     roles = read_roles(site, services.host, restored)
     steps = [
-        RestoreService(
+        RestoreServiceStep(
             step=planned.get(service) or _start_step(services, service),
             service=_reference(service),
             requires=tuple(_reference(item) for item in requirements[service] if item in restored),
@@ -57,7 +57,7 @@ def with_side_effects(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
         )
         for service in restored
     ]
-    if plan.reversibility is Reversibility.REVERSIBLE:
+    if plan.reversibility is FaultReversibility.REVERSIBLE:
         _require_readable_standbys(site, plan.target, steps)
     restarts_engine = any(service.key in ENGINE_UNITS.split() for service in requirements)
     suspensions = plan_suspensions(site, plan.target) if restarts_engine else []
@@ -85,7 +85,7 @@ def with_side_effects(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
 
 
 def _require_readable_standbys(
-    site: SiteDrivers, host: str, steps: Sequence[RestoreService]
+    site: SiteDrivers, host: str, steps: Sequence[RestoreServiceStep]
 ) -> None:
     """Raise ``Rejected`` if the undo of a stop is certain to leave a primary stopped."""
     for step in steps:
@@ -123,7 +123,7 @@ def undo_for_any_victim(
             own = _only(restart, {service.key})
             is_killable = service.key in roles and bool(own.expected)
             steps.append(
-                RestoreService(
+                RestoreServiceStep(
                     step=own if is_killable else _start_step(services, service),
                     service=_reference(service),
                     requires=tuple(map(_reference, required)),
@@ -132,7 +132,7 @@ def undo_for_any_victim(
                 )
             )
     omitted |= {service.key for service in guarded}
-    start = StartKilledServices(
+    start = StartKilledServicesStep(
         units=tuple(unit for unit in workloads.units if unit not in omitted),
         containers=tuple(
             container
@@ -141,21 +141,21 @@ def undo_for_any_victim(
         ),
     )
     restart = _only(restart, services.by_key.keys() - omitted)
-    return RestoreService(step=start), RestoreService(step=restart), *steps
+    return RestoreServiceStep(step=start), RestoreServiceStep(step=restart), *steps
 
 
-def _only(restart: RestartKilledServices, keys: Collection[str]) -> RestartKilledServices:
+def _only(restart: RestartKilledServicesStep, keys: Collection[str]) -> RestartKilledServicesStep:
     expected = (entry for entry in restart.expected if key_of(entry.service, entry.kind) in keys)
     return restart.model_copy(update={"expected": tuple(expected)})
 
 
 def _started_key(step: UndoStep) -> str:
     """Return the key of the service that an undo step starts, or an empty string."""
-    if isinstance(step, StartUnit | StartMainProcess):
+    if isinstance(step, StartUnitStep | StartMainProcessStep):
         return step.unit
-    if isinstance(step, StartContainer):
+    if isinstance(step, StartContainerStep):
         return service_key(step.container, "docker")
-    if isinstance(step, RestartKilledServices):
+    if isinstance(step, RestartKilledServicesStep):
         return key_of(step.expected[0].service, step.expected[0].kind)
     return ""
 
@@ -192,8 +192,8 @@ def _reference(service: HostService) -> ServiceReference:
 def _start_step(services: HostServices, service: HostService) -> UndoStep:
     try:
         if service.kind == "unit":
-            return StartUnit(unit=service.name)
-        return RestoreContainer(
+            return StartUnitStep(unit=service.name)
+        return RestoreContainerStep(
             container=_reference(service), joins=service.joins, runner=service.runner or None
         )
     except ValidationError:
@@ -203,7 +203,7 @@ def _start_step(services: HostServices, service: HostService) -> UndoStep:
 
 
 def _describe_limits(
-    steps: Sequence[RestoreService], obstacles: Mapping[HostService, str]
+    steps: Sequence[RestoreServiceStep], obstacles: Mapping[HostService, str]
 ) -> Iterator[str]:
     """Yield a notice for each service that the undo may leave stopped."""
     for reason in dict.fromkeys(obstacles.values()):
@@ -224,6 +224,6 @@ def _describe_limits(
 def _manual_commands(site: SiteDrivers, host: str, undo: Sequence[UndoStep]) -> Iterator[str]:
     for step in undo:
         command = manual_command(site.inventory, host, step.by_hand())
-        if isinstance(step, RestoreService) and (step.roles or step.controller):
+        if isinstance(step, RestoreServiceStep) and (step.roles or step.controller):
             command += "  # only if no other member has taken over"
         yield command

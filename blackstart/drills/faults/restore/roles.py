@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
-from blackstart.model.snapshots.cluster import ExclusiveRole, MachineClusterReport
+from blackstart.model.snapshots.cluster import ClusterPrimaryRole, MachineClusterReport
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.promotion import exclusive_roles, reason_not_to_start
 from blackstart.observe.clusters.read import read_with_peers
@@ -19,7 +19,7 @@ _SUPERVISORS = frozenset({"patroni", "pg_autoctl"})
 
 def read_roles(
     site: SiteDrivers, host: str, services: Sequence[HostService]
-) -> dict[str, tuple[ExclusiveRole, ...]]:
+) -> dict[str, tuple[ClusterPrimaryRole, ...]]:
     """Return the roles that a standby could take from these services, by the service's key.
 
     The role of a container is also that of the unit that runs it. Raises ``Rejected`` if the host's
@@ -47,7 +47,7 @@ def read_roles(
     }
 
 
-def find_role_conflict(site: SiteDrivers, roles: Sequence[ExclusiveRole]) -> str | None:
+def find_role_conflict(site: SiteDrivers, roles: Sequence[ClusterPrimaryRole]) -> str | None:
     """Read the other members, and return why the holder of these roles must stay stopped."""
     reader = site.cluster_views
     for role in roles:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from blackstart.drills.faults.restore.roles import find_role_conflict
-from blackstart.drills.faults.restore.steps import RestoreService
+from blackstart.drills.faults.restore.steps import RestoreServiceStep
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.deadman import START_RECORDS
@@ -24,13 +24,13 @@ class RestoreStepStatus(NamedTuple):
     ``state`` is ``running``, ``starting``, ``down``, or ``waiting`` for a service that it requires.
     """
 
-    step: RestoreService
+    step: RestoreServiceStep
     state: str
     attempts: int
 
 
 def read_statuses(
-    site: SiteDrivers, host: str, steps: Sequence[RestoreService]
+    site: SiteDrivers, host: str, steps: Sequence[RestoreServiceStep]
 ) -> list[RestoreStepStatus]:
     """Read the status of each step in one round trip. Raises ``DriverError``."""
     if not steps:
@@ -46,7 +46,9 @@ def read_statuses(
         raise Rejected(f"{host}: the state of its services could not be read: {reason}") from None
 
 
-def describe_started(site: SiteDrivers, host: str, steps: Sequence[RestoreService]) -> list[str]:
+def describe_started(
+    site: SiteDrivers, host: str, steps: Sequence[RestoreServiceStep]
+) -> list[str]:
     """Return the names of the services that run because the undo started them. Does not raise."""
     with suppress(DriverError):
         statuses = read_statuses(site, host, steps)
@@ -57,7 +59,7 @@ def describe_started(site: SiteDrivers, host: str, steps: Sequence[RestoreServic
     return []
 
 
-def describe_unrestored(site: SiteDrivers, host: str, steps: Sequence[RestoreService]) -> str:
+def describe_unrestored(site: SiteDrivers, host: str, steps: Sequence[RestoreServiceStep]) -> str:
     """Return why these services do not run, with their own errors. Raises ``DriverError``."""
     statuses = read_statuses(site, host, steps)
     sentences = [

@@ -10,11 +10,11 @@ from pydantic import BeforeValidator, SerializeAsAny
 
 from blackstart.drills.faults.service_reference import ServiceReference
 from blackstart.drills.faults.steps import read_undo
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.linux.systemd import quote_units
 from blackstart.model.faults.deadman import START_RECORDS
 from blackstart.model.faults.steps import UndoStep
-from blackstart.model.snapshots.cluster import ExclusiveRole
+from blackstart.model.snapshots.cluster import ClusterPrimaryRole
 from blackstart.pace import paced_seconds
 
 MAX_ATTEMPTS = 2
@@ -22,10 +22,10 @@ MAX_ATTEMPTS = 2
 PAUSE_S = paced_seconds(30)
 STABLE_S = 4
 """Seconds after a start until it counts; a program that fails at once is "running" at first."""
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
-class RestoreService(UndoStep):
+class RestoreServiceStep(UndoStep):
     """Undo step: run ``step`` if its service is down, at most twice.
 
     Attributes:
@@ -42,7 +42,7 @@ class RestoreService(UndoStep):
     step: Annotated[SerializeAsAny[UndoStep], BeforeValidator(read_undo)]
     service: ServiceReference | None = None
     requires: tuple[ServiceReference, ...] = ()
-    roles: tuple[ExclusiveRole, ...] = ()
+    roles: tuple[ClusterPrimaryRole, ...] = ()
     controller: str = ""
     is_side_effect: bool = False
 
@@ -97,11 +97,11 @@ class RestoreService(UndoStep):
         return f"(\nset -- {action}\n{script})"
 
 
-def restore_steps(actions: Iterable[UndoStep]) -> list[RestoreService]:
+def restore_steps(actions: Iterable[UndoStep]) -> list[RestoreServiceStep]:
     """Return the actions that restore a service."""
-    return [action for action in actions if isinstance(action, RestoreService)]
+    return [action for action in actions if isinstance(action, RestoreServiceStep)]
 
 
 def unwrap(action: UndoStep) -> UndoStep:
     """Return the step that an action runs, which is the action itself unless it restores one."""
-    return action.step if isinstance(action, RestoreService) else action
+    return action.step if isinstance(action, RestoreServiceStep) else action

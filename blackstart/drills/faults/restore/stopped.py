@@ -28,7 +28,7 @@ _LIST_STOPPED = (
 )
 
 
-class ResumeRestartPolicy(UndoStep):
+class ResumeRestartPolicyStep(UndoStep):
     """Undo step: give a stopped container its restart policy back, once Docker has started."""
 
     kind: Literal["resume-restart-policy"] = "resume-restart-policy"
@@ -53,14 +53,14 @@ class ResumeRestartPolicy(UndoStep):
         return f"{{ {ENGINE_RUNS} && {policy} | grep -qE '^(always|on-f|unless)|No such cont'; }}"
 
 
-def plan_suspensions(site: SiteDrivers, host: str) -> list[ResumeRestartPolicy]:
+def plan_suspensions(site: SiteDrivers, host: str) -> list[ResumeRestartPolicyStep]:
     """Return a step for each stopped container that Docker would start. Raises ``DriverError``."""
     result = site.runner.run(host, _LIST_STOPPED, timeout_s=CHANGE_TIMEOUT_S)
     if not result.ok:
         raise Rejected(f"{host}: the stopped containers could not be read: {result.stderr.strip()}")
     rows = (row for row in map(str.split, result.stdout.splitlines()) if len(row) == 5)
     return [
-        ResumeRestartPolicy(
+        ResumeRestartPolicyStep(
             container=container[:12],
             name=name.removeprefix("/"),
             policy=policy if policy == "always" else f"{policy}:{retries}",
@@ -72,6 +72,6 @@ def plan_suspensions(site: SiteDrivers, host: str) -> list[ResumeRestartPolicy]:
 
 def suspend_restart_policies(site: SiteDrivers, plan: FaultPlan) -> None:
     """Suspend the policies that the plan's undo resumes. Raises ``DriverError``."""
-    if ids := [step.container for step in plan.undo if isinstance(step, ResumeRestartPolicy)]:
+    if ids := [step.container for step in plan.undo if isinstance(step, ResumeRestartPolicyStep)]:
         command = f"docker update --restart no {' '.join(ids)}"
         run_guarded(site, plan, command, "keeping the stopped containers stopped")

@@ -5,7 +5,11 @@ from __future__ import annotations
 import shlex
 from datetime import UTC, datetime
 
-from blackstart.drills.safety.guards.base import GuardApproval, GuardContext, GuardResult
+from blackstart.drills.safety.guards.base import (
+    GuardResult,
+    SafetyGuardApproval,
+    SafetyGuardContext,
+)
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.impact import impact
 from blackstart.model.results.finding import valid_acceptances
@@ -14,12 +18,12 @@ from blackstart.observe.monitors.baseline import critical_alerts
 from blackstart.observe.monitors.reader import MonitorReader
 
 
-class NoCriticalAlert:
+class NoCriticalAlertGuard:
     """No critical alert is firing about a machine that goes down, and declared monitors answer."""
 
     name = "alerts"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse for each alert that is neither accepted nor waived as ``alerts:NAME``."""
         site = request.site
         reader: MonitorReader | None = site.monitors
@@ -43,4 +47,4 @@ class NoCriticalAlert:
         if problems:
             return "; ".join(problems)
         reads = (own.problem if own.error else f"read {own.server}" for own in snapshots)
-        return GuardApproval("; ".join((*reads, *allowed)))
+        return SafetyGuardApproval("; ".join((*reads, *allowed)))

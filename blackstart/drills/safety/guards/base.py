@@ -1,4 +1,4 @@
-"""The ``Guard`` protocol, its input and result types, and helpers that guards share."""
+"""The ``SafetyGuard`` protocol, its input and result types, and helpers that guards share."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from blackstart.observe.clusters.read import read_with_peers
 
 
 @dataclass(frozen=True, slots=True)
-class GuardContext:
+class SafetyGuardContext:
     """The input of a guard: the site, the run's options, the fault's plan and the current facts."""
 
     site: SiteDrivers
@@ -86,13 +86,13 @@ class GuardContext:
 
 
 @dataclass(frozen=True, slots=True)
-class GuardApproval:
+class SafetyGuardApproval:
     """A guard's approval, with the evidence for it."""
 
     because: str
 
 
-class PermissionRequired(str):
+class PermissionRefusalMessage(str):
     """A refusal that only the user can lift, by giving permission.
 
     A simulated drill reports such a refusal, but runs anyway.
@@ -106,21 +106,21 @@ IN_MEMORY = "the drill is simulated, so nothing real is broken"
 
 Reports recognise such refusals by this exact value, so it must not change.
 """
-GuardResult = str | GuardApproval | None
+GuardResult = str | SafetyGuardApproval | None
 """A guard's result: a refusal message, an approval with evidence, or ``None`` to approve."""
 
 
-class Guard(Protocol):
+class SafetyGuard(Protocol):
     """A precondition of a drill."""
 
     name: str
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Return a refusal message with its fix, or an approval. May raise ``DriverError``."""
 
 
 @dataclass(frozen=True, slots=True)
-class GuardRecord:
+class SafetyGuardResult:
     """The recorded result of one guard; ``refusal`` is ``None`` if it passed.
 
     ``waived`` is the user's reason for overriding the refusal in this run, and ``because`` is the

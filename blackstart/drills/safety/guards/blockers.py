@@ -4,25 +4,25 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from blackstart.drills.safety.guards.base import GuardApproval, GuardContext
+from blackstart.drills.safety.guards.base import SafetyGuardApproval, SafetyGuardContext
 from blackstart.runtime.invocation import blackstart_command
 
 MAX_NAMED = 3
 
 
 @dataclass(slots=True)
-class NoKnownBlocker:
+class NoKnownBlockerGuard:
     """With ``--refuse-blockers``, refuses a drill whose target has an open critical finding."""
 
     name: str = "blockers"
 
-    def refuse(self, request: GuardContext) -> str | GuardApproval | None:
+    def refuse(self, request: SafetyGuardContext) -> str | SafetyGuardApproval | None:
         """Return the first blockers with their remedies, if they refuse the drill."""
         blockers = request.terms.blockers(request.plan)
         if not blockers:
             return None
         if not request.terms.refuse_blockers:
-            return GuardApproval("open blockers are only a warning without --refuse-blockers")
+            return SafetyGuardApproval("open blockers are only a warning without --refuse-blockers")
         named = [*blockers[:MAX_NAMED]]
         if others := len(blockers) - len(named):
             named.append(f"{others} more; see: {blackstart_command('findings list')}")

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from blackstart.drills.safety.guards.base import (
-    GuardApproval,
-    GuardContext,
     GuardResult,
+    SafetyGuardApproval,
+    SafetyGuardContext,
     unreadable_refusal,
 )
 from blackstart.drills.safety.guards.redundancy import refuse_if_degraded, rulings_for_fault
@@ -33,12 +33,12 @@ from blackstart.observe.clusters.rules import (
 GIB = 1 << 30
 
 
-class QuorumSurvives:
+class QuorumSurvivesGuard:
     """Requires that the remaining nodes keep quorum when the fault takes votes away."""
 
     name = proxmox.GUARD
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if the cluster lacks quorum, a node is offline, or too few votes would remain."""
         if kind_of(request.plan.fault).takes_all_down:
             return None  # no other node remains
@@ -46,12 +46,12 @@ class QuorumSurvives:
             return refuse_if_degraded(rulings_for_fault(request, self.name))
         return self._refuse_if_incomplete(request) or self._check_remaining_votes(request)
 
-    def _check_remaining_votes(self, request: GuardContext) -> GuardResult:
+    def _check_remaining_votes(self, request: SafetyGuardContext) -> GuardResult:
         ruling = _rule_on_votes(request, request.members_down)
         if ruling is None:
-            return GuardApproval("the cluster has no other voting node")
+            return SafetyGuardApproval("the cluster has no other voting node")
         if ruling.outcome is MemberLossOutcome.SAFE:
-            return GuardApproval(ruling.text)
+            return SafetyGuardApproval(ruling.text)
         if ruling.outcome is MemberLossOutcome.NOT_REDUNDANT:
             return (
                 f"{ruling.text}; add a quorum device on another machine, or another node; or "
@@ -59,7 +59,7 @@ class QuorumSurvives:
             )
         return f"{ruling.text}; {ruling.fix}"
 
-    def _refuse_if_incomplete(self, request: GuardContext) -> str | None:
+    def _refuse_if_incomplete(self, request: SafetyGuardContext) -> str | None:
         status = request.facts.proxmox_cluster
         if status is None:
             return "could not determine whether the cluster has quorum"
@@ -77,7 +77,7 @@ class QuorumSurvives:
         return None
 
 
-def _rule_on_votes(request: GuardContext, nodes: tuple[str, ...]) -> MemberLossVerdict | None:
+def _rule_on_votes(request: SafetyGuardContext, nodes: tuple[str, ...]) -> MemberLossVerdict | None:
     """Decide whether quorum survives without these nodes; ``None`` if there is no cluster.
 
     Raises ``Rejected`` if the votes cannot be read.
@@ -98,27 +98,27 @@ def _rule_on_votes(request: GuardContext, nodes: tuple[str, ...]) -> MemberLossV
     return can_lose(cluster, members_on_machines(cluster, {*nodes, *request.expected_down}))
 
 
-class SurvivorsHaveMemory:
+class FailoverMemoryGuard:
     """Requires enough free memory on the remaining nodes for the guests that fail over."""
 
     name = "survivor-memory"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if a guest that would fail over fits on no remaining node."""
         down = set(request.members_down)
         if not down:
-            return GuardApproval("no Proxmox node goes down")
+            return SafetyGuardApproval("no Proxmox node goes down")
         ha = request.site.cluster.high_availability()
         if ha.value is None:
             return unreadable_refusal("which guests fail over", ha)
         moving = [guest.sid for guest in active_ha_guests(ha.value, down)]
         if not moving:
-            return GuardApproval("no guest fails over")
+            return SafetyGuardApproval("no guest fails over")
         if kind_of(request.plan.fault).takes_all_down:
-            return GuardApproval("no node is left to fail over to")
+            return SafetyGuardApproval("no node is left to fail over to")
         return self._check_failover_fits(request, moving)
 
-    def _check_failover_fits(self, request: GuardContext, moving: list[str]) -> GuardResult:
+    def _check_failover_fits(self, request: SafetyGuardContext, moving: list[str]) -> GuardResult:
         """Refuse unless the guests fit at their maximum size into the memory that is free now."""
         memory = request.site.cluster.memory()
         if memory.value is None:
@@ -136,42 +136,46 @@ class SurvivorsHaveMemory:
                 f"{sid} needs {sizes[sid] / GIB:.1f} GiB to fail over, but {left}; free some "
                 "memory, or take the guest out of HA for the drill"
             )
-        return GuardApproval(
+        return SafetyGuardApproval(
             f"the surviving nodes have enough memory for the {len(moving)} guests that fail over"
         )
 
 
-class NoHaFencing:
+class NoHaFencingGuard:
     """Requires that high availability neither resets a node nor starts a guest's replica."""
 
     name = "ha-fencing"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse a fault that may cause fencing, or the failover of a replicated guest."""
         plan = request.plan
         hit = proxmox_cluster_members(request.site.inventory, request.affected_nodes)
         fencing = kind_of(plan.fault).fencing
         if fencing == "never" or not hit:
-            return GuardApproval(f"{plan.fault} of {plan.target} cannot cause a node to be fenced")
+            return SafetyGuardApproval(
+                f"{plan.fault} of {plan.target} cannot cause a node to be fenced"
+            )
         status = request.site.cluster.high_availability()
         if (ha := status.value) is None:
             return unreadable_refusal("whether high availability is armed", status)
         if reason := why_survivors_would_not_fence(ha, (), ha.shutdown_policy):
-            return GuardApproval(f"high availability {reason}")
+            return SafetyGuardApproval(f"high availability {reason}")
         if refusal := self._refuse_replica_failover(request, ha):
             return refusal
         if fencing == "orderly":
             orderly = f"{plan.target} shuts down cleanly, and the other nodes keep quorum"
-            return self._check_survivors(request, ha, request.members_down or hit) or GuardApproval(
-                orderly
-            )
+            return self._check_survivors(
+                request, ha, request.members_down or hit
+            ) or SafetyGuardApproval(orderly)
         return (
             self._refuse_armed_watchdog(request, ha, hit)
             or self._check_survivors(request, ha, hit)
-            or GuardApproval(f"{', '.join(sorted(hit))} is in HA maintenance mode")
+            or SafetyGuardApproval(f"{', '.join(sorted(hit))} is in HA maintenance mode")
         )
 
-    def _refuse_replica_failover(self, request: GuardContext, ha: HaManagerState) -> str | None:
+    def _refuse_replica_failover(
+        self, request: SafetyGuardContext, ha: HaManagerState
+    ) -> str | None:
         kind, down = kind_of(request.plan.fault), request.members_down
         if kind.takes_all_down:
             return None
@@ -186,7 +190,7 @@ class NoHaFencing:
         return "; ".join(replica_failover_harm_and_fix(replicated)) if replicated else None
 
     def _check_survivors(
-        self, request: GuardContext, ha: HaManagerState, lost: tuple[str, ...]
+        self, request: SafetyGuardContext, ha: HaManagerState, lost: tuple[str, ...]
     ) -> GuardResult:
         """Refuse if the other nodes would lose quorum and reset; ``None`` if they keep quorum."""
         if kind_of(request.plan.fault).takes_all_down:
@@ -197,14 +201,14 @@ class NoHaFencing:
         nodes = (member for member in ruling.cluster.members if not member.instance)
         survivors = {member.name for member in nodes if not member.is_impaired} - {*lost}
         if reason := why_survivors_would_not_fence(ha, survivors, ha.shutdown_policy):
-            return GuardApproval(f"high availability {reason}, so no node will fence itself")
+            return SafetyGuardApproval(f"high availability {reason}, so no node will fence itself")
         return (
             f"high availability is armed and manages {len(ha.managed)} guests, so nodes that lose "
             f"quorum will reset themselves: {ruling.text}"
         )
 
     def _refuse_armed_watchdog(
-        self, request: GuardContext, ha: HaManagerState, hit: tuple[str, ...]
+        self, request: SafetyGuardContext, ha: HaManagerState, hit: tuple[str, ...]
     ) -> str | None:
         """Refuse unless the nodes are in maintenance mode, and have released their watchdogs."""
         fault, kind = request.plan.fault, kind_of(request.plan.fault)

@@ -13,9 +13,9 @@ from blackstart.drills.preconditions.locks import lock_problems
 from blackstart.drills.preconditions.never_down import never_down_problems
 from blackstart.drills.preconditions.problem import PreconditionSeverity
 from blackstart.drills.safety.guards.base import (
-    GuardApproval,
-    GuardContext,
     GuardResult,
+    SafetyGuardApproval,
+    SafetyGuardContext,
     skipped_hosts_note,
 )
 from blackstart.drills.safety.guards.undeclared import undeclared_problems
@@ -25,7 +25,7 @@ from blackstart.model.hosts.fstab import server_in
 from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, missing_agent_hint
 from blackstart.model.network.maas_health import describe_dead_services
-from blackstart.model.outages.impact import Disruption, OperationImpact, impact
+from blackstart.model.outages.impact import OperationImpact, SimpleDisruptiveOperation, impact
 from blackstart.model.outages.subjects import mounts_to_probe
 from blackstart.model.site.without_ssh import GRANT, is_nas_without_login, node_names_and_address
 from blackstart.model.snapshots.differences import tolerates
@@ -48,7 +48,7 @@ class InferredNasHealth:
     well: tuple[str, ...]
 
     @classmethod
-    def by(cls, request: GuardContext) -> InferredNasHealth:
+    def by(cls, request: SafetyGuardContext) -> InferredNasHealth:
         """Read the mounts of every node, and of every running guest with ``ssh: true``."""
         closed, inventory = request.unaffected_nas_without_login, request.site.inventory
         if not closed:
@@ -82,7 +82,7 @@ class InferredNasHealth:
 
 
 def _client_mounts_of_nas(
-    request: GuardContext, nas: str, clients: Mounted
+    request: SafetyGuardContext, nas: str, clients: Mounted
 ) -> Iterator[tuple[str, bool]]:
     """Yield each place where a share of this NAS is mounted, and whether the mount responds."""
     names = node_names_and_address(request.site.inventory, nas)
@@ -100,12 +100,12 @@ def _client_mounts_of_nas(
 LOOK_S = paced(10.0)
 
 
-class SiteHealthy:
+class SiteHealthyGuard:
     """Requires a healthy site, so that a drill neither worsens nor hides an existing problem."""
 
     name = "healthy"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if a host, guest, mount or MAAS is down or unreadable, whether declared or not.
 
         For a NAS without a login, all of its clients' mounts must respond.
@@ -135,9 +135,9 @@ class SiteHealthy:
             )
         if ill_guests:
             return "the site is not healthy: " + "; ".join(ill_guests.values()) + hints
-        return GuardApproval("; ".join(served.well)) if served.well else None
+        return SafetyGuardApproval("; ".join(served.well)) if served.well else None
 
-    def _maas_problems(self, request: GuardContext) -> Iterable[str]:
+    def _maas_problems(self, request: SafetyGuardContext) -> Iterable[str]:
         maas = request.facts.maas
         # A twin's MAAS may still be starting, and misses the controllers that have no twin.
         if maas is None or request.site.twin:
@@ -147,7 +147,7 @@ class SiteHealthy:
         tolerated = partial(tolerates, request.site.inventory, request.facts.taken_at)
         yield from describe_dead_services(maas.racks.value or (), tolerated)
 
-    def _mount_problems(self, request: GuardContext) -> Iterable[str]:
+    def _mount_problems(self, request: SafetyGuardContext) -> Iterable[str]:
         for name, mount in mounts_to_probe(request.site.inventory).items():
             seen = request.facts.mounts.get(name)
             where = f"mount {name} ({mount.path} on {mount.host})"
@@ -158,7 +158,7 @@ class SiteHealthy:
             elif not all(item.answers for item in seen.value):
                 yield f"{where} does not respond"
 
-    def _guest_problems(self, request: GuardContext) -> Iterable[tuple[str, str]]:
+    def _guest_problems(self, request: SafetyGuardContext) -> Iterable[tuple[str, str]]:
         """Yield the name and problem of each declared guest that is not running and booted."""
         for name, guest in request.site.inventory.guests.items():
             if not guest.running:
@@ -181,13 +181,13 @@ class SiteHealthy:
                 yield name, f"guest {name} is running but has not booted"
 
 
-def _missing_agent_hint(request: GuardContext, guest: str) -> str:
+def _missing_agent_hint(request: SafetyGuardContext, guest: str) -> str:
     facts = request.facts.guests.get(guest)
     silent = facts is not None and facts.status.value == "running" and facts.booted.value is False
     return missing_agent_hint(request.site.inventory, guest) if silent else ""
 
 
-def _start_or_console_command(request: GuardContext, guest: str) -> str:
+def _start_or_console_command(request: SafetyGuardContext, guest: str) -> str:
     """Return the command that starts or resumes a guest, or opens its console if it is running."""
     inventory, facts = request.site.inventory, request.facts.guests.get(guest)
     own, node = guest_id_and_tool(inventory, guest), inventory.guests[guest].node
@@ -198,7 +198,7 @@ def _start_or_console_command(request: GuardContext, guest: str) -> str:
     return f"{own.tool.console.format(id=name)} on {node}"
 
 
-def _no_login_hint(request: GuardContext, host: str) -> str:
+def _no_login_hint(request: SafetyGuardContext, host: str) -> str:
     """Return the extra explanation for an affected NAS that has no login, or an empty string."""
     if not is_nas_without_login(request.site.inventory, host):
         return ""
@@ -208,12 +208,12 @@ def _no_login_hint(request: GuardContext, host: str) -> str:
     )
 
 
-class GuestsUnlocked:
+class GuestsUnlockedGuard:
     """Requires that no affected guest is locked, since it would not start again (qm(1))."""
 
     name = "guest-locks"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if a guest in the blast radius has a lock in its configuration."""
         problems = lock_problems(BlastRadius(request.impact), request.facts)
         if unreadable := [problem.text for problem in problems if not problem.fix]:
@@ -223,15 +223,17 @@ class GuestsUnlocked:
             for problem in problems
         ]:
             return f"{'; '.join(locked)}; unlock a guest only if no task is still working on it"
-        return GuardApproval(f"no affected guest is locked ({len(request.impact.guests)} checked)")
+        return SafetyGuardApproval(
+            f"no affected guest is locked ({len(request.impact.guests)} checked)"
+        )
 
 
-class NoLeftoverTimers:
+class NoLeftoverTimersGuard:
     """Requires that no other drill's dead-man timer, which could undo this fault, is installed."""
 
     name = "leftovers"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if an affected host has files or units of a dead-man timer."""
         hosts = dict.fromkeys((*request.affected_nodes, request.plan.undo_host))
         found = [
@@ -250,18 +252,18 @@ class NoLeftoverTimers:
                 f"another drill left a dead-man timer on {'; '.join(found)}; on the machine that "
                 f"ran that drill, run: {blackstart_command('recover')}"
             )
-        return GuardApproval(
+        return SafetyGuardApproval(
             "no leftover dead-man timer on "
             f"{', '.join(host for host in hosts if host) or 'any host'}"
         )
 
 
-class NoReplayDrift:
+class NoReplayDriftGuard:
     """Requires that no incident replay has misconfigured the rack, which would skew the result."""
 
     name = "drift"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse while a replay's marker file is on the rack; other sites always pass."""
         inventory = request.site.inventory
         if inventory.rack is None:
@@ -279,15 +281,17 @@ class NoReplayDrift:
                 "incident replay that is running or was killed; wait for the replay to finish, "
                 f"or run: {blackstart_command('rack reset')}"
             )
-        return GuardApproval(f"no incident replay has modified the rack (checked on {keeper})")
+        return SafetyGuardApproval(
+            f"no incident replay has modified the rack (checked on {keeper})"
+        )
 
 
-class NeverDownSurvives:
+class NeverDownGroupGuard:
     """Requires that every ``never_down`` group has a member outside the blast radius."""
 
     name = "never-down"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if the fault would leave a group without a working member, except in a cold start.
 
         A member that the facts do not show counts as working, because the probes test it next.
@@ -301,7 +305,7 @@ class NeverDownSurvives:
         ]
         if not problems:
             return (
-                GuardApproval(
+                SafetyGuardApproval(
                     f"every never_down group keeps a running member ({len(groups)} declared)"
                 )
                 if groups
@@ -311,7 +315,7 @@ class NeverDownSurvives:
             f"{problem.key} ({', '.join(groups[problem.key].any_of)})" for problem in problems
         )
         if kind_of(request.plan.fault).takes_all_down:
-            return GuardApproval(
+            return SafetyGuardApproval(
                 f"a cold start deliberately takes down these never_down groups: {named}"
             )
         fixes = "; ".join(dict.fromkeys(problem.fix for problem in problems))
@@ -320,7 +324,7 @@ class NeverDownSurvives:
         return f"the fault would take down every member of a never_down group: {named}; {fixes}"
 
 
-def _independent_impacts(request: GuardContext) -> list[OperationImpact]:
+def _independent_impacts(request: SafetyGuardContext) -> list[OperationImpact]:
     """Return what a fault takes down; if it stops only DHCP, the server and its clients apart.
 
     The server's other services, such as DNS, keep answering while its clients are offline.
@@ -329,6 +333,6 @@ def _independent_impacts(request: GuardContext) -> list[OperationImpact]:
     if not request.lease_clients or not plan.stopped_services <= dhcp_only:
         return [request.impact]
     return [
-        impact(Disruption(blast_radius=hosts), request.site.inventory, request.facts)
+        impact(SimpleDisruptiveOperation(blast_radius=hosts), request.site.inventory, request.facts)
         for hosts in ((plan.target,), request.lease_clients)
     ]

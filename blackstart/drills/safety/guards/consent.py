@@ -8,7 +8,11 @@ from pathlib import Path
 
 from blackstart.drills.faults.base import ONLY_BY_NAME, SERVICE, FaultPlan
 from blackstart.drills.safety.drill_cache import DrillCache
-from blackstart.drills.safety.guards.base import GuardApproval, GuardContext, GuardResult
+from blackstart.drills.safety.guards.base import (
+    GuardResult,
+    SafetyGuardApproval,
+    SafetyGuardContext,
+)
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.journal import FILE_NAME, journals
 from blackstart.drills.safety.open_faults import find_open_faults
@@ -60,18 +64,20 @@ def _last_entry_time(directory: Path) -> float:
 _LAST_ENTRY_TIMES = DrillCache("end-times", float, _last_entry_time)
 
 
-class SiteArmed:
+class SiteArmedGuard:
     """Requires that the command line names this site with ``--arm``."""
 
     name = "armed"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse unless ``--arm`` has exactly the name of this site."""
         site = request.site.inventory.site
         if request.terms.armed == site:
             return None
         if request.terms.plan_only and request.terms.armed is None:
-            return GuardApproval(f"a plan changes nothing; to run the drill, add --arm {site}")
+            return SafetyGuardApproval(
+                f"a plan changes nothing; to run the drill, add --arm {site}"
+            )
         given = (
             "the site is not armed for drills"
             if request.terms.armed is None
@@ -80,12 +86,12 @@ class SiteArmed:
         return f"{given}; to allow faults on this site, add --arm {site}"
 
 
-class TargetsConsented:
+class TargetConsentGuard:
     """Requires an unexpired ``may_break:`` entry for the fault on every target."""
 
     name = "consent"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if a target has no consent for this fault in the inventory, or it has expired."""
         plan, inventory = request.plan, request.site.inventory
         now = request.site.clock.wall()
@@ -143,12 +149,12 @@ def _values_beyond(consent: Consent | None, plan: FaultPlan) -> dict[str, Value]
     return excess
 
 
-class NotHalted:
+class DrillsNotHaltedGuard:
     """Requires that drills on this site have not been stopped with ``blackstart halt``."""
 
     name = "not-halted"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse between ``blackstart halt`` and ``blackstart resume``."""
         reason = halt_reason(request.terms.leases, request.site.inventory.site)
         return (
@@ -158,12 +164,12 @@ class NotHalted:
         )
 
 
-class NoOpenFaults:
+class NoOpenFaultsGuard:
     """Requires that no earlier drill of this site has left a fault open."""
 
     name = "nothing-open"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse while a fault is open or a journal is unreadable."""
         return describe_open_faults(request.site, request.terms)
 
@@ -183,16 +189,16 @@ def describe_open_faults(site: SiteDrivers, terms: DrillOptions) -> str | None:
     return "; ".join(said) or None
 
 
-class WithinMaintenanceWindow:
+class MaintenanceWindowGuard:
     """Requires that the drill's whole time budget fits into the declared maintenance window."""
 
     name = "window"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse outside the window, or if it closes before the drill's budget is used up."""
         window = request.site.inventory.window
         if window is None:
-            return GuardApproval("the inventory declares no maintenance window")
+            return SafetyGuardApproval("the inventory declares no maintenance window")
         declared = (
             f"{', '.join(window.days)} {window.opens:%H:%M}-{window.closes:%H:%M} {window.timezone}"
         )
@@ -208,6 +214,6 @@ class WithinMaintenanceWindow:
                 f"the maintenance window ({declared}) closes in {format_duration(left_s)}, but "
                 f"the drill may take {format_duration(longest_s)}; start earlier"
             )
-        return GuardApproval(
+        return SafetyGuardApproval(
             f"the maintenance window is open for another {format_duration(left_s)}"
         )

@@ -7,9 +7,9 @@ import shlex
 from blackstart.drills.faults.base import manual_command
 from blackstart.drills.safety import etc_pve
 from blackstart.drills.safety.guards.base import (
-    GuardApproval,
-    GuardContext,
     GuardResult,
+    SafetyGuardApproval,
+    SafetyGuardContext,
     unreadable_refusal,
 )
 from blackstart.errors import DriverError
@@ -24,15 +24,15 @@ DECLARE = (
 )
 
 
-class EtcPveBackedUp:
+class EtcPveBackupGuard:
     """Requires a fresh declared backup, or else that the drill can save a copy itself."""
 
     name = "etc-pve-backup"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if the declared backup is missing or old, or no usable copy can be made."""
         if not request.members_down:
-            return GuardApproval("no Proxmox node goes down")
+            return SafetyGuardApproval("no Proxmox node goes down")
         declared = request.site.inventory.backups.etc_pve
         return (
             _check_copy_possible(request)
@@ -41,7 +41,7 @@ class EtcPveBackedUp:
         )
 
 
-def _check_copy_possible(request: GuardContext) -> GuardResult:
+def _check_copy_possible(request: SafetyGuardContext) -> GuardResult:
     for node in () if request.site.simulated else request.members_down:
         try:
             encrypted = etc_pve.read(request.site.runner, node).encrypted
@@ -52,10 +52,12 @@ def _check_copy_possible(request: GuardContext) -> GuardResult:
                 f"backups on {', '.join(encrypted)} cannot be restored without their key in "
                 f"/etc/pve/priv, and the drill's own copy of /etc/pve has no keys; {DECLARE}"
             )
-    return GuardApproval("the drill first saves a copy of /etc/pve, without keys and passwords")
+    return SafetyGuardApproval(
+        "the drill first saves a copy of /etc/pve, without keys and passwords"
+    )
 
 
-def _check_declared_backup(request: GuardContext, declared: Backup) -> GuardResult:
+def _check_declared_backup(request: SafetyGuardContext, declared: Backup) -> GuardResult:
     seen = request.site.circumstances.newest_file(declared.host, declared.path)
     where = f"{declared.host}:{declared.path}"
     command = backup_command(request.site.inventory, request.members_down[0], declared)
@@ -76,7 +78,7 @@ def _check_declared_backup(request: GuardContext, declared: Backup) -> GuardResu
             f"the newest backup of /etc/pve in {where} is {age_s / 86400:.1f} days old (limit: "
             f"{declared.max_age / 86400:.1f}); make a backup before the drill: {command}"
         )
-    return GuardApproval(
+    return SafetyGuardApproval(
         f"the newest backup of /etc/pve in {where} is {format_duration(max(age_s, 0.0))} old"
     )
 

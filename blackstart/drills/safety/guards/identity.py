@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from blackstart.drills.safety.guards.base import GuardApproval, GuardContext, GuardResult
+from blackstart.drills.safety.guards.base import (
+    GuardResult,
+    SafetyGuardApproval,
+    SafetyGuardContext,
+)
 from blackstart.model.hypervisors.guest_ids import GuestIdentity, guest_id_and_tool
 from blackstart.model.hypervisors.guest_network import nic_macs
 from blackstart.model.site.inventory import Guest
@@ -13,12 +17,12 @@ _BY_HYPERVISOR = ("guest-stop", "containers-lost", "guest-reboot")
 """The faults that a node carries out, and that affect nothing but the guest."""
 
 
-class GuestIdsMatch:
+class GuestIdsMatchGuard:
     """Requires that each affected guest's id still belongs to the declared guest."""
 
     name = "guest-identity"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if a guest's kind or MAC address differs from the inventory.
 
         Names often differ between hypervisor and inventory, so they only count for a guest without
@@ -43,7 +47,7 @@ class GuestIdsMatch:
             wrong += self._node_mismatches(request)
         if wrong:
             return f"{'; '.join(wrong)}; correct `guests:` in the inventory, or the guest itself"
-        return GuardApproval(
+        return SafetyGuardApproval(
             f"every affected guest matches the inventory ({len(touched)} checked)"
             if touched
             else "no guest is affected"
@@ -63,7 +67,7 @@ class GuestIdsMatch:
             f"{called or 'a guest without a name'} ({has})"
         ]
 
-    def _node_mismatches(self, request: GuardContext) -> list[str]:
+    def _node_mismatches(self, request: SafetyGuardContext) -> list[str]:
         """Check the target's node. Its consent covers only its declared node's other guests."""
         plan, name = request.plan, request.plan.target
         guest, facts = request.site.inventory.guests[name], request.facts.guests.get(name)

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from blackstart.drills.safety.guards.base import GuardContext
+from blackstart.drills.safety.guards.base import SafetyGuardContext
 from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.site.hosting import maas_hosts
-from blackstart.model.snapshots.precondition_facts import LocalMachine
+from blackstart.model.snapshots.precondition_facts import LocalMachineFacts
 from blackstart.observe.collect.dhcp_clients import read_maas_backends
 
 
-def refuse_leased_undo(request: GuardContext, here: LocalMachine) -> str | None:
+def refuse_leased_undo(request: SafetyGuardContext, here: LocalMachineFacts) -> str | None:
     """Return a refusal if a machine that the undo needs would lose its lease.
 
     Raises ``DriverError``.
@@ -36,7 +36,9 @@ def refuse_leased_undo(request: GuardContext, here: LocalMachine) -> str | None:
     return None
 
 
-def _needed_addresses(request: GuardContext, here: LocalMachine) -> Iterator[tuple[str, str]]:
+def _needed_addresses(
+    request: SafetyGuardContext, here: LocalMachineFacts
+) -> Iterator[tuple[str, str]]:
     target, inventory = request.plan.target, request.site.inventory
     yield target, str((inventory.nodes | inventory.guests)[target].address)
     yield from (("this computer", str(address)) for address in here.addresses)

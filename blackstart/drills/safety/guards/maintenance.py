@@ -7,9 +7,9 @@ from blackstart.drills.preconditions.power import declared_readings, power_probl
 from blackstart.drills.preconditions.running_work import work_problems
 from blackstart.drills.preconditions.storage import storage_problems
 from blackstart.drills.safety.guards.base import (
-    GuardApproval,
-    GuardContext,
     GuardResult,
+    SafetyGuardApproval,
+    SafetyGuardContext,
     skipped_hosts_note,
     unreadable_refusal,
 )
@@ -19,12 +19,12 @@ from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.site.hosting import dhcp_hosts, maas_hosts
 
 
-class NoMaintenanceRunning:
+class NoMaintenanceRunningGuard:
     """Requires that no backup, migration, snapshot, scrub, resilver or upgrade is running."""
 
     name = "busy"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse while a task or maintenance is running, or if that cannot be determined."""
         site = request.site
         tasks = site.cluster.running_tasks()
@@ -48,13 +48,13 @@ class NoMaintenanceRunning:
                 "again"
             )
         unseen_work = skipped_hosts_note("maintenance on", request.unaffected_nas_without_login)
-        return GuardApproval(
+        return SafetyGuardApproval(
             "no cluster task is running, and no maintenance is running on "
             f"{', '.join(hosts)}{unseen_work}"
         )
 
 
-def _interrupted_deployments(request: GuardContext) -> list[str]:
+def _interrupted_deployments(request: SafetyGuardContext) -> list[str]:
     """Describe the machines that MAAS is working on, if the fault affects MAAS or DHCP."""
     maas, inventory = request.facts.maas, request.site.inventory
     servers = (*maas_hosts(inventory), *dhcp_hosts(inventory))
@@ -66,12 +66,12 @@ def _interrupted_deployments(request: GuardContext) -> list[str]:
     return [f"{node.hostname} has the status {node.activity} in MAAS" for node in busy]
 
 
-class StorageHealthy:
+class StorageHealthyGuard:
     """Requires that no array, pool or storage is degraded, so a drill is not the second failure."""
 
     name = "storage"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if an array or pool is degraded, or a storage is inactive."""
         site = request.site
         stores = site.cluster.stores()
@@ -93,19 +93,21 @@ class StorageHealthy:
         unseen_disks = skipped_hosts_note(
             "arrays, pools and disks of", request.unaffected_nas_without_login
         )
-        return GuardApproval(f"{len(stores.value)} storages are active; {looked}{unseen_disks}")
+        return SafetyGuardApproval(
+            f"{len(stores.value)} storages are active; {looked}{unseen_disks}"
+        )
 
 
-class UpsOnMains:
+class UpsOnMainsGuard:
     """Requires that every UPS is on mains power, since a battery might not last for the drill."""
 
     name = "ups"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if a declared UPS is on battery, offers no protection, or cannot be read."""
         inventory = request.site.inventory
         if not inventory.supplies:
-            return GuardApproval("no UPS is declared")
+            return SafetyGuardApproval("no UPS is declared")
         statuses = {
             label: request.site.circumstances.ups_status(*query)
             for label, query in ups_queries(inventory).items()
@@ -113,6 +115,6 @@ class UpsOnMains:
         for problem in power_problems(declared_readings(inventory, statuses), inventory.nodes):
             waive = ", or waive the guard 'ups' with a reason"
             return f"{problem.text}; {problem.fix}{waive if problem.key not in statuses else ''}"
-        return GuardApproval(
+        return SafetyGuardApproval(
             "; ".join(f"the UPS {label} reports {seen.value}" for label, seen in statuses.items())
         )

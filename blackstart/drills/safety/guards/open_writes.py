@@ -10,20 +10,20 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.nas_clients import affected_mounts
 from blackstart.drills.preconditions.open_writes import (
     MAX_HARD_WAIT_S,
+    OpenWriteRiskAnalyzer,
     PlannedShareOutage,
-    WritesAtRisk,
 )
 from blackstart.drills.safety.guards.base import (
-    GuardApproval,
-    GuardContext,
     GuardResult,
+    SafetyGuardApproval,
+    SafetyGuardContext,
     unreadable_refusal,
 )
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.model.faults.parameters import PROTOCOLS
 from blackstart.model.faults.stalls import client_stall_s
 from blackstart.model.faults.table import ShareScope, kind_of
-from blackstart.model.hosts.open_writes import ServerQuery, ShareProtocol
+from blackstart.model.hosts.open_writes import FileServerQuery, ShareProtocol
 from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.invocation import blackstart_command
 
@@ -33,26 +33,26 @@ COMBINED = "combined"
 _PROTOCOLS: tuple[ShareProtocol, ...] = ("nfs", "smb")
 
 
-class NoOpenWrites:
+class NoOpenWritesGuard:
     """Requires that no disk, database or unreadable client is writing to an interrupted share."""
 
     name = "open-writes"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if the outage could corrupt an open file, or if that cannot be determined."""
         scope = kind_of(request.plan.fault).interrupts_shares
         if scope is None:
-            return GuardApproval("the fault is not an outage of a NAS")
+            return SafetyGuardApproval("the fault is not an outage of a NAS")
         inventory, outage = request.site.inventory, _outage_of(request, scope)
         required = dict.fromkeys([outage.target, *(mount.host for mount in outage.mounts)])
         hosts, query = list(required), None
         if scope != "client":
             hosts += [host for host in _hosts_with_login(inventory) if host not in required]
-            query = ServerQuery(outage.target, outage.protocols, needs_paths=scope == "exports")
+            query = FileServerQuery(outage.target, outage.protocols, needs_paths=scope == "exports")
         facts = request.site.circumstances.open_writes(hosts, query)
         # Any other host that cannot be read is judged by the server, like an undeclared client.
         readable = {host: fact.value for host, fact in facts.items() if fact.value is not None}
-        rules = WritesAtRisk(inventory, outage, readable)
+        rules = OpenWriteRiskAnalyzer(inventory, outage, readable)
         risks = [*rules.on_clients(), *rules.on_server()]
         unknown = [
             unreadable_refusal(f"which files are open for writing on {host}", facts[host])
@@ -62,12 +62,16 @@ class NoOpenWrites:
         if risks or unknown:
             return self._refusal(request, rules, risks, unknown)
         clients = f", and {outage.target} reports no other client that writes" if query else ""
-        return GuardApproval(
+        return SafetyGuardApproval(
             f"no disk image or database is at risk on {', '.join(readable)}{clients}"
         )
 
     def _refusal(
-        self, request: GuardContext, rules: WritesAtRisk, risks: list[str], unknown: list[str]
+        self,
+        request: SafetyGuardContext,
+        rules: OpenWriteRiskAnalyzer,
+        risks: list[str],
+        unknown: list[str],
     ) -> str:
         listed = risks[:MAX_LISTED]
         if len(risks) > MAX_LISTED:
@@ -100,7 +104,7 @@ def _is_open_ended(plan: FaultPlan) -> bool:
     return plan.strength.open_ended or COMBINED in plan.parameters
 
 
-def _longest_safe_duration_s(plan: FaultPlan, rules: WritesAtRisk) -> int | None:
+def _longest_safe_duration_s(plan: FaultPlan, rules: OpenWriteRiskAnalyzer) -> int | None:
     """Return the longest duration with which the same outage would pass, if there is one."""
     if _is_open_ended(plan) or any(rules.on_server()):
         return None
@@ -111,7 +115,7 @@ def _longest_safe_duration_s(plan: FaultPlan, rules: WritesAtRisk) -> int | None
     return None
 
 
-def _outage_of(request: GuardContext, scope: ShareScope) -> PlannedShareOutage:
+def _outage_of(request: SafetyGuardContext, scope: ShareScope) -> PlannedShareOutage:
     plan, strength = request.plan, request.plan.strength
     mounts = affected_mounts(request.site.inventory, plan)
     protocols = {mount.protocol for mount in mounts}

@@ -8,9 +8,9 @@ from ipaddress import ip_address
 
 from blackstart.drills.faults.outlets import SWITCHES
 from blackstart.drills.safety.guards.base import (
-    GuardApproval,
-    GuardContext,
     GuardResult,
+    SafetyGuardApproval,
+    SafetyGuardContext,
     unreadable_refusal,
 )
 from blackstart.drills.safety.guards.leases import refuse_leased_undo
@@ -21,20 +21,20 @@ from blackstart.model.outages.subjects import behind_jump_hosts, hosts_with_logi
 from blackstart.model.site.census import is_undeclared
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import JumpHost
-from blackstart.model.snapshots.precondition_facts import LocalMachine
+from blackstart.model.snapshots.precondition_facts import LocalMachineFacts
 from blackstart.model.values.ip_addresses import Ip, address_or_none, canonical_address
 
 
-class PowerControlResponds:
+class PowerControlGuard:
     """Requires a response from the BMC or power switch, if the fault depends on it."""
 
     name = "out-of-band"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if the BMC or power switch is not declared, does not respond or reports off."""
         plan = request.plan
         if not plan.needs_out_of_band:
-            return GuardApproval("this fault needs no BMC or power switch")
+            return SafetyGuardApproval("this fault needs no BMC or power switch")
         for host in plan.nodes_down or (plan.target,):
             problem = self._find_problem(request, host)
             if problem is not None:
@@ -43,7 +43,7 @@ class PowerControlResponds:
                 return problem if plan.nodes_down else f"{problem}{cut}"
         return None
 
-    def _find_problem(self, request: GuardContext, host: str) -> str | None:
+    def _find_problem(self, request: SafetyGuardContext, host: str) -> str | None:
         power, device = request.site.power, "BMC"
         node = request.site.inventory.nodes.get(host)
         has_only_switch = node is not None and node.power_switch and not node.controllers
@@ -60,7 +60,7 @@ class PowerControlResponds:
         )
 
 
-class ControlPathSurvives:
+class ControlPathSurvivesGuard:
     """Requires that blackstart neither runs on nor connects through what the fault takes down.
 
     blackstart connects by address, so name servers may go down. The exception is a BMC, or a power
@@ -69,7 +69,7 @@ class ControlPathSurvives:
 
     name = "own-path"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if this machine, or a gateway that it needs, is within the blast radius."""
         seen = request.site.circumstances.describe_local_machine()
         if seen.value is None:
@@ -83,13 +83,15 @@ class ControlPathSurvives:
             or self._check_bmc_names(request, here, falling)
             or _check_switch_paths(request, here, falling)
             or self._check_journal_directories(request, here)
-            or GuardApproval(
+            or SafetyGuardApproval(
                 "blackstart connects from "
                 f"{', '.join(map(str, here.addresses)) or 'an unknown address'}"
             )
         )
 
-    def _check_own_machine(self, request: GuardContext, here: LocalMachine) -> str | None:
+    def _check_own_machine(
+        self, request: SafetyGuardContext, here: LocalMachineFacts
+    ) -> str | None:
         elsewhere = "run blackstart on a machine that the fault does not affect"
         machines = address_map(request.site.inventory, request.facts)
         declared = _addresses_by_name(request.site.inventory)
@@ -102,7 +104,7 @@ class ControlPathSurvives:
                 return f"blackstart runs in a container of {name} (same kernel); {elsewhere}"
         return None
 
-    def _check_jump_hosts(self, request: GuardContext) -> str | None:
+    def _check_jump_hosts(self, request: SafetyGuardContext) -> str | None:
         """Refuse a fault that takes down a jump host, because that would prevent its undo."""
         inventory, circumstances = request.site.inventory, request.site.circumstances
         hops = _jump_hosts(inventory)
@@ -134,7 +136,7 @@ class ControlPathSurvives:
         return None
 
     def _check_gateways(
-        self, inventory: Inventory, here: LocalMachine, falling: dict[Ip, str]
+        self, inventory: Inventory, here: LocalMachineFacts, falling: dict[Ip, str]
     ) -> str | None:
         for name, address in _first_hops(inventory):
             try:
@@ -149,7 +151,7 @@ class ControlPathSurvives:
         return None
 
     def _check_bmc_names(
-        self, request: GuardContext, here: LocalMachine, falling: dict[Ip, str]
+        self, request: SafetyGuardContext, here: LocalMachineFacts, falling: dict[Ip, str]
     ) -> str | None:
         if not request.plan.needs_out_of_band:
             return None
@@ -163,7 +165,9 @@ class ControlPathSurvives:
             )
         return None
 
-    def _check_journal_directories(self, request: GuardContext, here: LocalMachine) -> str | None:
+    def _check_journal_directories(
+        self, request: SafetyGuardContext, here: LocalMachineFacts
+    ) -> str | None:
         """Refuse a journal on storage that goes down: writing it would block the revert."""
         going = {*request.expected_down, *request.affected_nodes}
         by_name = _addresses_by_name(request.site.inventory)
@@ -181,7 +185,7 @@ class ControlPathSurvives:
         return None
 
 
-def _has_surviving_resolver(here: LocalMachine, falling: dict[Ip, str]) -> bool:
+def _has_surviving_resolver(here: LocalMachineFacts, falling: dict[Ip, str]) -> bool:
     return any(
         it and not (it.is_loopback or (it.version == 6 and it.is_link_local) or it in falling)
         for it in map(address_or_none, here.resolvers)
@@ -189,7 +193,7 @@ def _has_surviving_resolver(here: LocalMachine, falling: dict[Ip, str]) -> bool:
 
 
 def _check_switch_paths(
-    request: GuardContext, here: LocalMachine, falling: dict[Ip, str]
+    request: SafetyGuardContext, here: LocalMachineFacts, falling: dict[Ip, str]
 ) -> str | None:
     """Refuse a switch without a timer that could not be reached to restore the power."""
     parameters, inventory = request.plan.parameters, request.site.inventory
@@ -209,7 +213,7 @@ def _check_switch_paths(
 
 
 def _lost_hops(
-    inventory: Inventory, here: LocalMachine, falling: dict[Ip, str], host: str
+    inventory: Inventory, here: LocalMachineFacts, falling: dict[Ip, str], host: str
 ) -> Iterator[str]:
     """Yield the machines that a connection to ``host`` depends on and that the fault takes down.
 
@@ -274,7 +278,7 @@ def _first_hops(inventory: Inventory) -> Iterator[tuple[str, Ip]]:
             yield f"the jump host of {name}", jump
 
 
-def _names_going_down(request: GuardContext) -> dict[Ip, str]:
+def _names_going_down(request: SafetyGuardContext) -> dict[Ip, str]:
     """Map the addresses of each node and guest that goes down to its name."""
     machines, down = address_map(request.site.inventory, request.facts), request.expected_down
     declared = _addresses_by_name(request.site.inventory).items()  # two may share an address

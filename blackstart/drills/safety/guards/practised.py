@@ -8,7 +8,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from blackstart.drills.safety.guards.base import GuardApproval, GuardContext, GuardResult
+from blackstart.drills.safety.guards.base import (
+    GuardResult,
+    SafetyGuardApproval,
+    SafetyGuardContext,
+)
 from blackstart.drills.safety.guards.switches import require_proven_switches
 from blackstart.drills.safety.journal import journals, read
 from blackstart.errors import JournalError
@@ -22,7 +26,7 @@ WATCHED = "without --unattended, a pass counts as attended"
 UNWATCHED = "in CI without a terminal, a pass does not count as attended"
 
 
-class PassedAttendedRuns:
+class PassedAttendedRunsGuard:
     """Requires that a drill has passed three times while watched before it runs unattended.
 
     It also requires that a power switch has been used once while someone attended.
@@ -30,17 +34,19 @@ class PassedAttendedRuns:
 
     name = "practised"
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse a drill whose scenario or power switch has too few passes on record."""
         terms = request.terms
         if refusal := require_proven_switches(request):
             return refusal
         if not terms.unattended:
-            return GuardApproval(WATCHED if terms.watched else UNWATCHED)
+            return SafetyGuardApproval(WATCHED if terms.watched else UNWATCHED)
         site, strength = request.site.inventory.site, request.plan.strength
         passed = count_watched_passes(terms.drills, site, terms.scenario, strength)
         if passed >= NEEDED:
-            return GuardApproval(f"this drill has passed {NEEDED} times while a person watched")
+            return SafetyGuardApproval(
+                f"this drill has passed {NEEDED} times while a person watched"
+            )
         values = f" with at least {strength.describe()}" if strength.values else ""
         if terms.schedule:
             return (

@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 from blackstart.drills.faults.base import SERVICE
-from blackstart.drills.safety.guards.base import GuardApproval, GuardContext, GuardResult
+from blackstart.drills.safety.guards.base import (
+    GuardResult,
+    SafetyGuardApproval,
+    SafetyGuardContext,
+)
 from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.model.faults.table import kind_of
 from blackstart.model.site.site_kind import SiteKind
@@ -19,12 +23,12 @@ from blackstart.observe.clusters.rules import (
 from blackstart.observe.clusters.software import describe_unjudged
 
 
-class ClustersSurvive:
+class ClustersSurviveGuard:
     """Requires that no cluster is so degraded that the fault would stop it."""
 
     name = REDUNDANCY_GUARD
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if a healthy cluster would survive the fault, and this one would not."""
         rulings = rulings_for_fault(request, self.name)
         gaps = describe_unjudged(request.views, {request.plan.target, *request.expected_down})
@@ -32,10 +36,10 @@ class ClustersSurvive:
             [*(ruling.text for ruling in rulings), *_left_to_other_guards(request), *gaps]
         )
         refusal = refuse_if_degraded(rulings) or _refuse_unsaved_data(request)
-        return refusal or GuardApproval(texts or "no cluster loses a member")
+        return refusal or SafetyGuardApproval(texts or "no cluster loses a member")
 
 
-def _left_to_other_guards(request: GuardContext) -> list[str]:
+def _left_to_other_guards(request: SafetyGuardContext) -> list[str]:
     """Name the clusters that lose a member, but have a guard of their own."""
     if kind_of(request.plan.fault).takes_all_down:
         return ["the whole site goes down"]
@@ -47,7 +51,7 @@ def _left_to_other_guards(request: GuardContext) -> list[str]:
     ]
 
 
-def _refuse_unsaved_data(request: GuardContext) -> str | None:
+def _refuse_unsaved_data(request: SafetyGuardContext) -> str | None:
     """Refuse to erase the data of a server without peers, unless the consent names the target."""
     plan = request.plan
     if SERVICE not in plan.parameters or request.site.kind is not SiteKind.REAL:
@@ -67,7 +71,7 @@ def _refuse_unsaved_data(request: GuardContext) -> str | None:
     return None
 
 
-def rulings_for_fault(request: GuardContext, guard: str) -> list[MemberLossVerdict]:
+def rulings_for_fault(request: SafetyGuardContext, guard: str) -> list[MemberLossVerdict]:
     """Return what a fault would do to the clusters for which one guard is responsible."""
     plan, kinds = request.plan, all_kinds()
     if kind_of(plan.fault).takes_all_down:
@@ -79,7 +83,7 @@ def rulings_for_fault(request: GuardContext, guard: str) -> list[MemberLossVerdi
     return [*on_target, *rulings_for(clusters, request.lease_clients)]
 
 
-def refuse_unless_intact(request: GuardContext, guard: str) -> str | None:
+def refuse_unless_intact(request: SafetyGuardContext, guard: str) -> str | None:
     """Return a refusal if one of a guard's clusters is damaged, even if the fault spares it."""
     if reader := request.site.cluster_views:
         request.views.update(reader.read(request.site.inventory.nodes.keys() - request.views))

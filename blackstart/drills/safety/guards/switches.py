@@ -7,12 +7,12 @@ from pathlib import Path
 
 from blackstart.drills.faults.outlets import SWITCHES
 from blackstart.drills.safety.guards.base import (
-    GuardApproval,
-    GuardContext,
     GuardResult,
-    PermissionRequired,
+    PermissionRefusalMessage,
+    SafetyGuardApproval,
+    SafetyGuardContext,
 )
-from blackstart.drills.safety.journal import ParsedJournal, journals, read
+from blackstart.drills.safety.journal import ParsedDrillJournal, journals, read
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.errors import JournalError
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -20,7 +20,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.runtime.invocation import blackstart_command
 
 
-def require_timer_or_person(request: GuardContext) -> GuardResult:
+def require_timer_or_person(request: SafetyGuardContext) -> GuardResult:
     """Refuse a cut through a switch or BMC without a timer, unless a person attends."""
     plan = request.plan
     if unwitnessed := plan.parameters.get("unwitnessed"):
@@ -28,18 +28,18 @@ def require_timer_or_person(request: GuardContext) -> GuardResult:
     back_on_by = plan.parameters["back_on_by"]
     untimed = ", ".join(node for node in plan.nodes_down if back_on_by[node] != "timer")
     if not untimed:
-        return GuardApproval(
+        return SafetyGuardApproval(
             "a timer in each power switch restores the power, even if blackstart dies"
         )
     if request.terms.attended:
-        return GuardApproval(f"someone is attending and can restore the power of {untimed}")
-    return PermissionRequired(
+        return SafetyGuardApproval(f"someone is attending and can restore the power of {untimed}")
+    return PermissionRefusalMessage(
         f"no timer restores the power of {untimed}, so it would stay off if blackstart or the "
         "network failed; stay beside the machines and add --attended"
     )
 
 
-def require_proven_switches(request: GuardContext) -> str | None:
+def require_proven_switches(request: SafetyGuardContext) -> str | None:
     """Refuse, unless a person attends, a switch that is not yet known to cut exactly its node."""
     if request.terms.attended:
         return None
@@ -54,7 +54,7 @@ def require_proven_switches(request: GuardContext) -> str | None:
     first = shlex.join(
         ["drill", "-k", f"test_power_cut[{unproven[0]}]", "--arm", site, "--attended"]
     )
-    return PermissionRequired(
+    return PermissionRefusalMessage(
         f"no drill has shown that the present power switch of {', '.join(unproven)} cuts that "
         "node and nothing else. Stay beside the machines for one power cut of each: "
         f"{blackstart_command(first)}"
@@ -89,7 +89,7 @@ def is_switch_proven(drills: Path, site: str, node: str, identity: str) -> bool:
     return False
 
 
-def _casts_doubt(reading: ParsedJournal) -> bool:
+def _casts_doubt(reading: ParsedDrillJournal) -> bool:
     """Return whether a drill's cut had no effect, hit something else or left a node down."""
     harms = (
         EngineVerdictReason.OUTSIDE_RADIUS,

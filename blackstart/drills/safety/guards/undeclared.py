@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
-from blackstart.drills.safety.guards.base import Guard, GuardContext, GuardResult
+from blackstart.drills.safety.guards.base import GuardResult, SafetyGuard, SafetyGuardContext
 from blackstart.model.hypervisors.guest_network import nic_macs
 from blackstart.model.outages.impact import with_observed_placement
 from blackstart.model.site.census import undeclared_keys, with_census_additions
@@ -15,16 +15,16 @@ from blackstart.model.snapshots.facts import AVAILABLE, GuestFacts
 
 
 @dataclass
-class WithUndeclaredGuests:
+class UndeclaredGuestsGuard:
     """Wraps a guard so that it sees undeclared guests as if they were in the inventory."""
 
-    guard: Guard
+    guard: SafetyGuard
     name: str = ""
 
     def __post_init__(self) -> None:
         self.name = self.guard.name
 
-    def refuse(self, request: GuardContext) -> GuardResult:
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Run the wrapped guard, counting undeclared guests as going down with their node."""
         census, facts = request.facts.undeclared_at_start, request.facts
         if census is None or not facts.undeclared_guests:
@@ -37,7 +37,7 @@ class WithUndeclaredGuests:
         return self.guard.refuse(replace(request, site=site, facts=facts))
 
 
-def undeclared_problems(request: GuardContext) -> Iterator[str]:
+def undeclared_problems(request: SafetyGuardContext) -> Iterator[str]:
     """Yield a problem for each unhealthy undeclared guest or mount, and each gap in discovery."""
     census = request.facts.undeclared_at_start
     if census is None:
@@ -51,7 +51,7 @@ def undeclared_problems(request: GuardContext) -> Iterator[str]:
             yield f"{problem} (repair it, or add `tolerate: [{entry}]`)"
 
 
-def _unhealthy_undeclared(request: GuardContext) -> Iterator[tuple[str, str]]:
+def _unhealthy_undeclared(request: SafetyGuardContext) -> Iterator[tuple[str, str]]:
     for key, facts in request.facts.undeclared_guests.items():
         if problem := _guest_problem(facts):
             node, _, guest = key.partition("/")

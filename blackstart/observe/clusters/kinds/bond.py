@@ -12,7 +12,7 @@ from shlex import quote
 from typing import Any
 
 from blackstart.drivers.sections import shell_section
-from blackstart.model.snapshots.cluster import Cluster, ClusterMember, MemberHealth
+from blackstart.model.snapshots.cluster import Cluster, ClusterMember, ClusterMemberHealth
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 
 NAME = "bond"
@@ -36,15 +36,15 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
         ports = [(*_status(port, bond), port) for port in links if port.get("master") == name]
         ports.sort(
             key=lambda entry: (
-                entry[0] is not MemberHealth.HEALTHY,
-                [*MemberHealth].index(entry[0]),
+                entry[0] is not ClusterMemberHealth.HEALTHY,
+                [*ClusterMemberHealth].index(entry[0]),
             )
         )
         members = (
             ClusterMember(
                 instance=f"link {number}",
                 health=health,
-                is_unconfirmed=health is MemberHealth.UNKNOWN,
+                is_unconfirmed=health is ClusterMemberHealth.UNKNOWN,
                 problem=problem and f"({port['ifname']}) of {name} {problem}",
                 fix=f"cat {quote(f'/proc/net/bonding/{name}')}" if problem else "ip -br link",
             )
@@ -61,20 +61,20 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
         )
 
 
-def _status(port: _Link, bond: _Link) -> tuple[MemberHealth, str]:
+def _status(port: _Link, bond: _Link) -> tuple[ClusterMemberHealth, str]:
     details = port.get("linkinfo", {}).get("info_slave_data", {})
     monitor = details.get("mii_status", "UP")
     if monitor == "GOING_BACK":
-        return MemberHealth.RECOVERING, "is waiting for the bond's updelay"
+        return ClusterMemberHealth.RECOVERING, "is waiting for the bond's updelay"
     # A bond without link monitoring reports every port as up.
     if monitor != "UP" or port.get("operstate", "UP") not in ("UP", "UNKNOWN"):
-        return MemberHealth.UNHEALTHY, "is down"
+        return ClusterMemberHealth.UNHEALTHY, "is down"
     active = bond["linkinfo"].get("info_data", {}).get("ad_info", {}).get("aggregator")
     if active is not None and details.get("ad_aggregator_id", active) != active:
-        return MemberHealth.UNHEALTHY, "is not in the active LACP aggregator"
+        return ClusterMemberHealth.UNHEALTHY, "is not in the active LACP aggregator"
     if "mii_status" not in details and port.get("operstate") != "UP":
-        return MemberHealth.UNKNOWN, "reports no link state"
-    return MemberHealth.HEALTHY, ""
+        return ClusterMemberHealth.UNKNOWN, "reports no link state"
+    return ClusterMemberHealth.HEALTHY, ""
 
 
 KIND = ClusterKind(NAME, "the bonds", sections=(INTERFACES,), parse=_parse)

@@ -16,15 +16,15 @@ from datetime import datetime
 from math import ceil, lcm
 from typing import Any, NamedTuple
 
-from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.linux.cgroups import GUEST, locate
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterDefect,
     ClusterMember,
+    ClusterMemberHealth,
     ClusterVisibilityGap,
     FailoverResource,
-    MemberHealth,
     OkToStopResult,
 )
 from blackstart.observe.clusters.kind import ClusterKind, Lines, unjudged_cluster
@@ -62,7 +62,7 @@ _OTHER_MANAGER = ClusterVisibilityGap(
 Json = Mapping[str, Any]
 
 
-class _Unit(NamedTuple):
+class _CephSystemdUnit(NamedTuple):
     state: str
     name: str
 
@@ -91,7 +91,7 @@ class _CephHostOutput:
             tag, _, text = line.partition(" ")
             self._tagged.setdefault(tag, []).append(text)
         rows = map(str.split, self._tagged.get("unit", ()))
-        self.units = {daemon: _Unit(state, unit) for daemon, state, unit in rows}
+        self.units = {daemon: _CephSystemdUnit(state, unit) for daemon, state, unit in rows}
         locations = map(locate, self._tagged.get("cgroup", ()))
         self.processes = [location for location in locations if location.manager != GUEST]
         self.name = self.value("hostname")
@@ -109,7 +109,12 @@ class _CephHostOutput:
         return [daemon for daemon in self.units if daemon.startswith(f"{role}.")]
 
     def member(
-        self, daemon: str, health: MemberHealth, problem: str = "", machine: str = "", **fields: Any
+        self,
+        daemon: str,
+        health: ClusterMemberHealth,
+        problem: str = "",
+        machine: str = "",
+        **fields: Any,
     ) -> ClusterMember:
         """Return a daemon as a member. A local one that is not running is unhealthy regardless.
 
@@ -121,7 +126,7 @@ class _CephHostOutput:
         is_local = own is not None or (role == "osd" and machine == self.name)
         fix = f"journalctl -b -n 50 -u {unit}.service"
         if is_local and (own is None or own.state != "running"):
-            health, problem = MemberHealth.UNHEALTHY, "is not running"
+            health, problem = ClusterMemberHealth.UNHEALTHY, "is not running"
             fields["holds"] = ()
             if own and own.state == "dead":
                 fix = f"systemctl start {own.name}"
@@ -145,7 +150,7 @@ class _CephHostOutput:
         absent = (daemon for daemon in self.daemons(role) if daemon not in known)
         return [
             *listed,
-            *(self.member(it, MemberHealth.UNHEALTHY, "has not joined") for it in absent),
+            *(self.member(it, ClusterMemberHealth.UNHEALTHY, "has not joined") for it in absent),
         ]
 
     def stop_answers(self, role: str) -> tuple[OkToStopResult, ...]:
@@ -204,7 +209,9 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
 def _local_daemons(host: _CephHostOutput, **fields: Any) -> Iterator[Cluster]:
     """Yield what systemd knows, for a host that cannot query the monitors."""
     for role in _TITLES:
-        if members := [host.member(daemon, MemberHealth.UNKNOWN) for daemon in host.daemons(role)]:
+        if members := [
+            host.member(daemon, ClusterMemberHealth.UNKNOWN) for daemon in host.daemons(role)
+        ]:
             yield host.cluster(role, members, lists_all_members=False, **fields)
 
 
@@ -227,8 +234,8 @@ def _addresses(endpoint: str) -> tuple[str, ...]:
     return (address,) if address.strip("0.:") else ()
 
 
-def _health(is_up: bool, problem: str) -> tuple[MemberHealth, str]:
-    return (MemberHealth.HEALTHY, "") if is_up else (MemberHealth.UNHEALTHY, problem)
+def _health(is_up: bool, problem: str) -> tuple[ClusterMemberHealth, str]:
+    return (ClusterMemberHealth.HEALTHY, "") if is_up else (ClusterMemberHealth.UNHEALTHY, problem)
 
 
 def _monitors(host: _CephHostOutput, report: Json) -> Cluster:
@@ -253,16 +260,20 @@ def _managers(host: _CephHostOutput) -> Cluster:
     """
     reply = host.reply("status")
     if reply.status:
-        members = [host.member(daemon, MemberHealth.UNKNOWN) for daemon in host.daemons("mgr")]
+        members = [
+            host.member(daemon, ClusterMemberHealth.UNKNOWN) for daemon in host.daemons("mgr")
+        ]
         return host.cluster("mgr", members, error=f"ceph status: {reply.error}")
     members = []
     if active := re.match(r"mgr: +(\S+)\(active(, starting)?", reply.text):
         state = (
-            (MemberHealth.RECOVERING, "is starting") if active[2] else (MemberHealth.HEALTHY, "")
+            (ClusterMemberHealth.RECOVERING, "is starting")
+            if active[2]
+            else (ClusterMemberHealth.HEALTHY, "")
         )
         members.append(host.member(f"mgr.{active[1]}", *state, holds=(_ACTIVE_MANAGER.name,)))
     standbys = reply.text.partition("standbys: ")[2].replace(",", " ").split()
-    members += (host.member(f"mgr.{name}", MemberHealth.HEALTHY) for name in standbys)
+    members += (host.member(f"mgr.{name}", ClusterMemberHealth.HEALTHY) for name in standbys)
     return host.cluster("mgr", host.with_absent("mgr", members), resources=(_ACTIVE_MANAGER,))
 
 
@@ -273,7 +284,7 @@ def _metadata_servers(host: _CephHostOutput, fsmap: Json) -> Cluster:
     for daemon in daemons:
         health, problem = _health("laggy_since" not in daemon, "does not answer")
         if not problem and daemon["state"] not in _SERVING_MDS:
-            health, problem = MemberHealth.RECOVERING, f"is taking over ({daemon['state']})"
+            health, problem = ClusterMemberHealth.RECOVERING, f"is taking over ({daemon['state']})"
         addresses = _addresses(daemon["addr"])
         members.append(host.member(f"mds.{daemon['name']}", health, problem, addresses=addresses))
     defects = tuple(
@@ -329,7 +340,7 @@ def _osd(
     daemon = f"osd.{osd['osd']}"
     health, problem = _health(osd["up"], "is down")
     if osd["up"] and is_stale and daemon in host.units:
-        health, problem = MemberHealth.UNHEALTHY, "has not rejoined since the boot"
+        health, problem = ClusterMemberHealth.UNHEALTHY, "has not rejoined since the boot"
     addresses = _addresses(osd["public_addr"])
     return host.member(daemon, health, problem, machine, addresses=addresses, votes=votes)
 
@@ -435,7 +446,7 @@ KIND = ClusterKind(
     "|| [ -d /var/lib/ceph/osd ]",
     sections=(
         shell_section(
-            NAME, 3 * _QUERY_S, ShellFile(__file__)(NAME, TIMEOUT=paced_seconds(_QUERY_S))
+            NAME, 3 * _QUERY_S, ShellScriptFile(__file__)(NAME, TIMEOUT=paced_seconds(_QUERY_S))
         ),
     ),
     parse=_parse,

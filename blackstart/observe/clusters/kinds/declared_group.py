@@ -13,15 +13,15 @@ from blackstart.model.site.redundancy import GROUP, NEVER_DOWN, declared_groups
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterMember,
+    ClusterMemberHealth,
     ClusterVisibilityGap,
-    MemberHealth,
 )
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kind import ClusterKind
 
 _SERVERS = {"dns": "DNS server", "dhcp": "DHCP server"}
-_Status = tuple[MemberHealth, str]
-_HEALTHY: _Status = (MemberHealth.HEALTHY, "")
+_Status = tuple[ClusterMemberHealth, str]
+_HEALTHY: _Status = (ClusterMemberHealth.HEALTHY, "")
 
 
 def observe_members(
@@ -52,8 +52,8 @@ def _status(inventory: Inventory, facts: SiteFacts, subject: str) -> _Status:
     of_host = _host_status(inventory, facts, host_of_subject(inventory, subject))
     own = _own_status(inventory, facts, subject)
     if own is None and of_host == _HEALTHY and not subject.startswith(("node/", "guest/")):
-        return MemberHealth.UNKNOWN, "is on a machine that is up, but was not queried"
-    if own is None or (own != _HEALTHY and of_host[0] is MemberHealth.UNHEALTHY):
+        return ClusterMemberHealth.UNKNOWN, "is on a machine that is up, but was not queried"
+    if own is None or (own != _HEALTHY and of_host[0] is ClusterMemberHealth.UNHEALTHY):
         return of_host
     return own
 
@@ -67,7 +67,9 @@ def _own_status(inventory: Inventory, facts: SiteFacts, subject: str) -> _Status
     if kind == "mount" and (mounts := facts.mounts.get(name)) and mounts.value is not None:
         works = mounts.value and all(mount.answers for mount in mounts.value)
         return (
-            _HEALTHY if works else (MemberHealth.UNHEALTHY, "is not mounted, or does not respond")
+            _HEALTHY
+            if works
+            else (ClusterMemberHealth.UNHEALTHY, "is not mounted, or does not respond")
         )
     return None
 
@@ -75,17 +77,17 @@ def _own_status(inventory: Inventory, facts: SiteFacts, subject: str) -> _Status
 def _host_status(inventory: Inventory, facts: SiteFacts, host: str | None) -> _Status:
     if host in inventory.nodes and inventory.ssh_of(host) is not None and host in facts.hosts:
         is_up = facts.hosts[host].boot_id.known
-        return _HEALTHY if is_up else (MemberHealth.UNHEALTHY, "does not answer")
+        return _HEALTHY if is_up else (ClusterMemberHealth.UNHEALTHY, "does not answer")
     if host not in inventory.guests or host not in facts.guests:
-        return MemberHealth.UNKNOWN, "is on a machine that blackstart does not read"
+        return ClusterMemberHealth.UNKNOWN, "is on a machine that blackstart does not read"
     guest = facts.guests[host]
     if guest.status.value is not None:
         is_up = guest.status.value == "running"
-        return _HEALTHY if is_up else (MemberHealth.UNHEALTHY, f"is {guest.status.value}")
+        return _HEALTHY if is_up else (ClusterMemberHealth.UNHEALTHY, f"is {guest.status.value}")
     node = guest.node.value or inventory.guests[host].node
-    if _host_status(inventory, facts, node)[0] is MemberHealth.UNHEALTHY:
-        return MemberHealth.UNHEALTHY, f"is on {node}, which does not answer"
-    return MemberHealth.UNKNOWN, f"could not be read ({guest.status.error})"
+    if _host_status(inventory, facts, node)[0] is ClusterMemberHealth.UNHEALTHY:
+        return ClusterMemberHealth.UNHEALTHY, f"is on {node}, which does not answer"
+    return ClusterMemberHealth.UNKNOWN, f"could not be read ({guest.status.error})"
 
 
 def _dns_status(facts: SiteFacts, server: str) -> _Status | None:
@@ -95,8 +97,8 @@ def _dns_status(facts: SiteFacts, server: str) -> _Status | None:
     if any(answer.value for answer in answers):
         return _HEALTHY
     if any(answer.known for answer in answers):
-        return MemberHealth.UNHEALTHY, "resolves none of the declared names"
-    return MemberHealth.UNHEALTHY, "does not answer"
+        return ClusterMemberHealth.UNHEALTHY, "resolves none of the declared names"
+    return ClusterMemberHealth.UNHEALTHY, "does not answer"
 
 
 def _dhcp_status(inventory: Inventory, facts: SiteFacts, name: str) -> _Status:
@@ -104,14 +106,14 @@ def _dhcp_status(inventory: Inventory, facts: SiteFacts, name: str) -> _Status:
     offers = facts.dhcp_offers.get(server.interface)
     if offers is None or offers.value is None:
         return (
-            MemberHealth.UNKNOWN,
+            ClusterMemberHealth.UNKNOWN,
             f"could not be queried ({offers.error if offers else 'no data'})",
         )
     if str(server.address) in offers.value:
         return _HEALTHY
     if any(str(partner.address) in offers.value for partner in inventory.dhcp.values()):
-        return MemberHealth.UNKNOWN, "left the request to its partner, as a standby does"
-    return MemberHealth.UNHEALTHY, "offers no address"
+        return ClusterMemberHealth.UNKNOWN, "left the request to its partner, as a standby does"
+    return ClusterMemberHealth.UNHEALTHY, "offers no address"
 
 
 def _cluster(name: str, members: Mapping[str, ClusterMember]) -> Cluster:
@@ -121,7 +123,7 @@ def _cluster(name: str, members: Mapping[str, ClusterMember]) -> Cluster:
             text=f"{subject} {member.problem}", fix=f"confirm that {subject} works before you begin"
         )
         for subject, member in members.items()
-        if member.health is MemberHealth.UNKNOWN
+        if member.health is ClusterMemberHealth.UNKNOWN
     )
     return Cluster(
         kind=GROUP,

@@ -15,14 +15,14 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from urllib.parse import urlsplit
 
-from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterDefect,
     ClusterMember,
+    ClusterMemberHealth,
     ClusterVisibilityGap,
-    MemberHealth,
 )
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.k3s_facts import K3sNode, K3sServer
@@ -56,14 +56,14 @@ _PEERS_UNSEEN = ClusterVisibilityGap(
     text="a member that is down or cut off cannot judge its peers",
     fix="name the other hosts that run etcd on the command line, or in the inventory",
 )
-_Status = tuple[MemberHealth, str]
-_HEALTHY: _Status = (MemberHealth.HEALTHY, "")
-_UNKNOWN: _Status = (MemberHealth.UNKNOWN, "")
-_SILENT: _Status = (MemberHealth.UNHEALTHY, "does not answer")
+_Status = tuple[ClusterMemberHealth, str]
+_HEALTHY: _Status = (ClusterMemberHealth.HEALTHY, "")
+_UNKNOWN: _Status = (ClusterMemberHealth.UNKNOWN, "")
+_SILENT: _Status = (ClusterMemberHealth.UNHEALTHY, "does not answer")
 
 
 @dataclass(frozen=True)
-class _Peer:
+class _EtcdMember:
     """An entry of the member list. ``id`` is hexadecimal, as in metrics."""
 
     id: str
@@ -93,11 +93,11 @@ class _EtcdInstanceOutput:
         return "\n".join(self.lines.get(request, [])[1:])
 
     @cached_property
-    def peers(self) -> tuple[_Peer, ...]:
+    def peers(self) -> tuple[_EtcdMember, ...]:
         """The members, including this one; none if the list could not be read."""
         listed = re.search(r"^\[.*", self.body("members"), re.MULTILINE)
         return tuple(
-            _Peer(
+            _EtcdMember(
                 id=f"{entry['id']:x}",
                 name=entry.get("name", ""),
                 urls=tuple(entry["peerURLs"]),
@@ -112,7 +112,7 @@ class _EtcdInstanceOutput:
         return {name: float(value) for name, _, value in samples if name.startswith("etcd_")}
 
     @cached_property
-    def own(self) -> _Peer | None:
+    def own(self) -> _EtcdMember | None:
         """This member's entry in the list."""
         by_id = (
             peer
@@ -134,14 +134,14 @@ class _EtcdInstanceOutput:
     def reachable_votes(self) -> int:
         return sum(not peer.is_learner and self.reaches(peer) for peer in self.peers)
 
-    def reaches(self, peer: _Peer) -> bool:
+    def reaches(self, peer: _EtcdMember) -> bool:
         if self.own is None:
             return False
         connection = f'etcd_network_active_peers{{Local="{self.own.id}",Remote="{peer.id}"}}'
         is_silent = {*peer.urls} <= {*self.lines.get("silent", ())}
         return peer == self.own or (self.metrics.get(connection, 0) > 0 and not is_silent)
 
-    def entries_behind(self, peer: _Peer) -> int:
+    def entries_behind(self, peer: _EtcdMember) -> int:
         """Return how much of the log a peer lacks. Only the leader knows; others return 0."""
         raft = json.loads(self.body("raft").partition(":")[2].rstrip(",") or "{}")
         progress = raft.get("progress", {}).get(peer.id)
@@ -190,7 +190,7 @@ def _report(instance: _EtcdInstanceOutput) -> Cluster:
             }
         )
     members = [_member(instance, peer, own) for peer in instance.peers]
-    has_unknown = any(member.health is MemberHealth.UNKNOWN for member in members)
+    has_unknown = any(member.health is ClusterMemberHealth.UNKNOWN for member in members)
     cluster_id = re.search(r"(?i)cluster-id: (\w+)", instance.body("members"))
     return _cluster(name, members, instance.majority).model_copy(
         update={
@@ -235,16 +235,16 @@ def _find_blindspot(instance: _EtcdInstanceOutput) -> ClusterVisibilityGap | Non
 
 def _own_status(instance: _EtcdInstanceOutput) -> _Status:
     if len(instance.peers) == 1:
-        return MemberHealth.UNHEALTHY, "has left its peers, and runs as a cluster of its own"
+        return ClusterMemberHealth.UNHEALTHY, "has left its peers, and runs as a cluster of its own"
     if not instance.metrics:
         is_running = instance.peers or instance.exit_status("members") == _TIMED_OUT
-        return _SILENT if is_running else (MemberHealth.UNHEALTHY, "is not running")
+        return _SILENT if is_running else (ClusterMemberHealth.UNHEALTHY, "is not running")
     if instance.has_leader:
         return _status_with_leader(instance)
     if instance.reachable_votes >= instance.majority:
-        return MemberHealth.RECOVERING, "has no leader yet"
+        return ClusterMemberHealth.RECOVERING, "has no leader yet"
     votes = f"{instance.reachable_votes} of the {instance.majority} votes that it needs"
-    return MemberHealth.UNHEALTHY, f"has no quorum: it reaches {votes}"
+    return ClusterMemberHealth.UNHEALTHY, f"has no quorum: it reaches {votes}"
 
 
 def _status_with_leader(instance: _EtcdInstanceOutput) -> _Status:
@@ -253,29 +253,32 @@ def _status_with_leader(instance: _EtcdInstanceOutput) -> _Status:
         for stage in ("committed", "applied")
     )
     if committed - applied > MAX_LAG:
-        return MemberHealth.RECOVERING, f"has {committed - applied:.0f} entries left to apply"
+        return (
+            ClusterMemberHealth.RECOVERING,
+            f"has {committed - applied:.0f} entries left to apply",
+        )
     # Not unhealthy, because it still votes: its reboot can cost the cluster its quorum.
     if _fails_health_check(instance) and not _alarms(instance):
         reason = re.search(r'"reason":"([^"]+)', instance.body("health"))
         if reason or "200" in instance.first("alarms") or instance.exit_status("health"):
             detail = f": {reason[1]}" if reason else ""
-            return MemberHealth.RECOVERING, f"does not pass its health check yet{detail}"
+            return ClusterMemberHealth.RECOVERING, f"does not pass its health check yet{detail}"
     return _HEALTHY
 
 
-def _peer_status(instance: _EtcdInstanceOutput, peer: _Peer) -> _Status:
+def _peer_status(instance: _EtcdInstanceOutput, peer: _EtcdMember) -> _Status:
     if not instance.has_leader and instance.reachable_votes < instance.majority:
         return _UNKNOWN
     if not peer.name:
-        return MemberHealth.UNHEALTHY, "was added, but has never started"
+        return ClusterMemberHealth.UNHEALTHY, "was added, but has never started"
     if not instance.reaches(peer):
         return _SILENT
     if (lag := instance.entries_behind(peer)) > MAX_LAG:
-        return MemberHealth.RECOVERING, f"is {lag} entries behind the leader"
+        return ClusterMemberHealth.RECOVERING, f"is {lag} entries behind the leader"
     return _HEALTHY
 
 
-def _member(instance: _EtcdInstanceOutput, peer: _Peer, own: ClusterMember) -> ClusterMember:
+def _member(instance: _EtcdInstanceOutput, peer: _EtcdMember, own: ClusterMember) -> ClusterMember:
     if peer == instance.own:
         member = own
     else:
@@ -367,12 +370,16 @@ def _server_status(server: K3sServer) -> _Status:
     if server.failing.value is None:
         return _SILENT
     if any(check.startswith(NAME) for check in server.failing.value):
-        return MemberHealth.UNHEALTHY, "fails the API server's readiness check"
+        return ClusterMemberHealth.UNHEALTHY, "fails the API server's readiness check"
     return _HEALTHY
 
 
 def _node_status(node: K3sNode) -> _Status:
-    return _HEALTHY if node.ready else (MemberHealth.UNHEALTHY, "is on a node that is not ready")
+    return (
+        _HEALTHY
+        if node.ready
+        else (ClusterMemberHealth.UNHEALTHY, "is on a node that is not ready")
+    )
 
 
 def _k3s_member(
@@ -409,7 +416,9 @@ KIND = ClusterKind(
     NAME,
     detect=" || ".join([*(f"[ -e {path} ]" for path in _FILES), "runs etcd"]),
     sections=(
-        shell_section(NAME, 30, FUNCTIONS + ShellFile(__file__)(NAME, SECONDS=paced_seconds(4))),
+        shell_section(
+            NAME, 30, FUNCTIONS + ShellScriptFile(__file__)(NAME, SECONDS=paced_seconds(4))
+        ),
     ),
     parse=_parse,
     from_facts=_from_facts,

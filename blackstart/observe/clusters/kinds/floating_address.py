@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.model.site.inventory import Inventory, VirtualAddress
 from blackstart.model.site.virtual_addresses import reported_addresses, strip_prefix_length
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterMember,
+    ClusterMemberHealth,
     ClusterVisibilityGap,
     FailoverResource,
     MachineClusterReport,
-    MemberHealth,
 )
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kind import ClusterKind, Lines
@@ -84,7 +84,7 @@ def _member(
         problem = f"is the master, but does not have {address}"
     member = ClusterMember(
         is_local=True,
-        health=MemberHealth.UNHEALTHY if problem else MemberHealth.HEALTHY,
+        health=ClusterMemberHealth.UNHEALTHY if problem else ClusterMemberHealth.HEALTHY,
         problem=problem,
         fix=output.log_command or f"journalctl -b -n 50 -u {UNIT}",
         holds=(address,) if is_holder else (),
@@ -142,9 +142,9 @@ def _declared(declared: VirtualAddress, addresses: Mapping[str, Iterable[str]]) 
     """Return the cluster of a declared address, given those of the machines that were read."""
     address, members = str(declared.address), []
     for name in declared.held_by:
-        member = ClusterMember(host=name, health=MemberHealth.UNKNOWN)
+        member = ClusterMember(host=name, health=ClusterMemberHealth.UNKNOWN)
         if address in addresses.get(name, ()):
-            member = ClusterMember(host=name, health=MemberHealth.HEALTHY, holds=(address,))
+            member = ClusterMember(host=name, health=ClusterMemberHealth.HEALTHY, holds=(address,))
         elif name in addresses:
             member = member.as_unconfirmed(
                 f"is up, but nothing shows that it would take {address}",
@@ -183,7 +183,9 @@ KIND = ClusterKind(
     NAME,
     "keepalived",
     detect="[ -e /etc/keepalived/keepalived.conf ] || runs keepalived",
-    sections=(shell_section("keepalived", 20, FUNCTIONS + ShellFile(__file__)("keepalived")),),
+    sections=(
+        shell_section("keepalived", 20, FUNCTIONS + ShellScriptFile(__file__)("keepalived")),
+    ),
     parse=_parse,
     from_view=_from_view,
     from_facts=_from_facts,

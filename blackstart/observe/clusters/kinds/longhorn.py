@@ -13,13 +13,13 @@ from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from blackstart.drivers.kubectl import KUBECONFIGS, find_kubectl
-from blackstart.drivers.sections import ShellFile, builtin_section, shell_section
+from blackstart.drivers.sections import ShellScriptFile, builtin_section, shell_section
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterDefect,
     ClusterMember,
+    ClusterMemberHealth,
     ClusterVisibilityGap,
-    MemberHealth,
 )
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 from blackstart.observe.clusters.rules import join_names
@@ -27,7 +27,7 @@ from blackstart.observe.clusters.rules import join_names
 NAME = "longhorn"
 _LOCAL_NODE = "longhorn_node"
 _REQUEST_S = 8
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _RUNS = "runs longhorn-manage longhorn-instan"
 """Tests for a manager or an instance manager. Linux keeps 15 characters of a program's name."""
 _TRUE = "True"
@@ -39,14 +39,14 @@ _NO_SERVER = ClusterVisibilityGap(
 )
 
 
-class _Node(NamedTuple):
+class _LonghornNode(NamedTuple):
     name: str
     ready: str
     reason: str
     accepts_replicas: str
 
 
-class _Disk(NamedTuple):
+class _LonghornDisk(NamedTuple):
     node: str
     name: str
     uuid: str
@@ -55,7 +55,7 @@ class _Disk(NamedTuple):
     path: str
 
 
-class _Replica(NamedTuple):
+class _LonghornReplica(NamedTuple):
     """A replica. ``healthy_at`` is empty until its first use, and during a rebuild."""
 
     name: str
@@ -71,7 +71,7 @@ class _Replica(NamedTuple):
         return bool(self.failed_at) or self.state == "error"
 
 
-class _Volume(NamedTuple):
+class _LonghornVolume(NamedTuple):
     name: str
     namespace: str
     replicas: str
@@ -112,12 +112,12 @@ class _LonghornStatus:
 
     def __init__(self, lines: Lines) -> None:
         self._lines = lines
-        self.nodes = [_Node(*row) for row in self._rows("node", 4)]
-        self.disks = [_Disk(*row) for row in self._rows("disk", 6)]
-        volumes = (_Volume(*row) for row in self._rows("volume", 8))
+        self.nodes = [_LonghornNode(*row) for row in self._rows("node", 4)]
+        self.disks = [_LonghornDisk(*row) for row in self._rows("disk", 6)]
+        volumes = (_LonghornVolume(*row) for row in self._rows("volume", 8))
         self.volumes = [volume for volume in volumes if volume.state != "deleting"]
-        self._replicas: dict[str, list[_Replica]] = defaultdict(list)
-        for replica in (_Replica(*row) for row in self._rows("replica", 7)):
+        self._replicas: dict[str, list[_LonghornReplica]] = defaultdict(list)
+        for replica in (_LonghornReplica(*row) for row in self._rows("replica", 7)):
             if replica.node:  # otherwise Longhorn has found no place for it
                 self._replicas[replica.volume].append(replica)
         self._modes = dict(self._rows("mode", 2))
@@ -133,7 +133,7 @@ class _LonghornStatus:
         own = (line for line in self._lines if line.startswith(f"{tag}|"))
         return [line.replace("<no value>", "").split("|", fields)[1:] for line in own]
 
-    def _problem(self, node: _Node) -> tuple[str, str] | None:
+    def _problem(self, node: _LonghornNode) -> tuple[str, str] | None:
         """Return what is wrong with a node, and the fix.
 
         Kubernetes is believed first, since Longhorn's own status is stale while no manager runs.
@@ -156,7 +156,7 @@ class _LonghornStatus:
             yield ClusterMember(
                 name=node.name,
                 addresses=tuple(self._addresses.get(node.name, ())),
-                health=MemberHealth.UNHEALTHY if problem else MemberHealth.HEALTHY,
+                health=ClusterMemberHealth.UNHEALTHY if problem else ClusterMemberHealth.HEALTHY,
                 problem=problem,
                 fix=fix,
                 copies=copies[node.name],
@@ -174,10 +174,10 @@ class _LonghornStatus:
                 )
         yield from filter(None, map(self._volume_defect, self.volumes))
 
-    def _is_reachable(self, replica: _Replica) -> bool:
+    def _is_reachable(self, replica: _LonghornReplica) -> bool:
         return replica.node in self._ready_nodes and replica.disk not in self._unready_disks
 
-    def _healthy_replicas(self, volume: _Volume) -> list[_Replica]:
+    def _healthy_replicas(self, volume: _LonghornVolume) -> list[_LonghornReplica]:
         """Return the replicas with all the data. Those of a detached volume are stopped."""
         replicas = self._replicas[volume.name]
         intact = [replica for replica in replicas if replica.healthy_at and not replica.has_failed]
@@ -186,14 +186,14 @@ class _LonghornStatus:
             return [replica for replica in intact if self._modes.get(replica.name) == "RW"]
         return [*filter(self._is_reachable, intact)]
 
-    def _wanted_replicas(self, volume: _Volume) -> int:
+    def _wanted_replicas(self, volume: _LonghornVolume) -> int:
         """Return how many replicas a volume can have: the default of 3 fits no smaller cluster."""
         replicas = self._replicas[volume.name]
         nodes = {node.name for node in self.nodes if node.accepts_replicas}
         nodes.update(replica.node for replica in replicas)
         return min(int(volume.replicas), max(len(nodes), len(replicas), 1))
 
-    def _volume_defect(self, volume: _Volume) -> ClusterDefect | None:
+    def _volume_defect(self, volume: _LonghornVolume) -> ClusterDefect | None:
         replicas, healthy = self._replicas[volume.name], self._healthy_replicas(volume)
         if volume.robustness == "faulted":
             return volume.defect("is faulted", int(volume.replicas) + 1)
@@ -242,7 +242,7 @@ def _cluster(members: tuple[ClusterMember, ...], **fields: Any) -> Cluster:
 def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
     # The local member merges with its listed node. If none matches, it stays unknown.
     local = (
-        (ClusterMember(is_local=True, health=MemberHealth.UNKNOWN),)
+        (ClusterMember(is_local=True, health=ClusterMemberHealth.UNKNOWN),)
         if sections[_LOCAL_NODE]
         else ()
     )

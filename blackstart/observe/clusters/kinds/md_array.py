@@ -10,15 +10,20 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
 
-from blackstart.drivers.sections import ShellFile, builtin_section
+from blackstart.drivers.sections import ShellScriptFile, builtin_section
 from blackstart.model.hosts.raid_status import SYNOLOGY, read_arrays
 from blackstart.model.hosts.storage import RaidArray
-from blackstart.model.snapshots.cluster import Cluster, ClusterDefect, ClusterMember, MemberHealth
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterDefect,
+    ClusterMember,
+    ClusterMemberHealth,
+)
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 
 NAME = "md"
 ARRAYS = builtin_section(
-    "arrays", ShellFile(__file__)("arrays", SYNOLOGY=SYNOLOGY), source="/proc/mdstat"
+    "arrays", ShellScriptFile(__file__)("arrays", SYNOLOGY=SYNOLOGY), source="/proc/mdstat"
 )
 _SLOTS = re.compile(r"\[([U_]+)\]")
 # Neither a failed disk (F) nor one that is replacing another (R) will stay in the array.
@@ -61,16 +66,22 @@ def _members(array: RaidArray, entry: str, slots: str) -> Iterator[ClusterMember
     spares = len(_WORKING_DISK.findall(entry)) - slots.count("U")
     for number, slot in enumerate(slots):
         member = ClusterMember(
-            instance=f"slot {number}", health=MemberHealth.HEALTHY, fix=_SHOW_ALL
+            instance=f"slot {number}", health=ClusterMemberHealth.HEALTHY, fix=_SHOW_ALL
         )
         if slot == "U":
             yield member
         elif array.present != array.disks:  # otherwise an empty bay of a NAS
             if spares > 0 and array.work in ("recovery", "resync"):
                 spares -= 1
-                health, problem = MemberHealth.RECOVERING, f"is being rebuilt ({_progress(entry)})"
+                health, problem = (
+                    ClusterMemberHealth.RECOVERING,
+                    f"is being rebuilt ({_progress(entry)})",
+                )
             else:
-                health, problem = MemberHealth.UNHEALTHY, f"is missing or has failed: [{slots}]"
+                health, problem = (
+                    ClusterMemberHealth.UNHEALTHY,
+                    f"is missing or has failed: [{slots}]",
+                )
             yield member.model_copy(
                 update={
                     "health": health,
@@ -81,7 +92,10 @@ def _members(array: RaidArray, entry: str, slots: str) -> Iterator[ClusterMember
     # A disk that waits for an empty slot is not yet a spare.
     for number in range(spares if array.present == array.disks else 0):
         yield ClusterMember(
-            instance=f"spare slot {number}", health=MemberHealth.HEALTHY, fix=_SHOW_ALL, votes=0
+            instance=f"spare slot {number}",
+            health=ClusterMemberHealth.HEALTHY,
+            fix=_SHOW_ALL,
+            votes=0,
         )
 
 

@@ -9,14 +9,14 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterDefect,
     ClusterMember,
+    ClusterMemberHealth,
     ClusterVisibilityGap,
     FailoverResource,
-    MemberHealth,
 )
 from blackstart.observe.clusters.colocated import link_servers
 from blackstart.observe.clusters.kind import ClusterKind, Lines
@@ -33,7 +33,7 @@ from blackstart.observe.clusters.replication import (
 NAME = "mysql"
 OPTION_FILE = "/etc/blackstart/mysql.cnf"
 _PORT = "3306"
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _COMMON = (
     "show global variables where variable_name in ('port', 'read_only', 'wsrep_on', "
     "'wsrep_cluster_address'); show global status where variable_name in ('wsrep_cluster_size', "
@@ -73,7 +73,7 @@ _Row = dict[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class _ReplicationStatus:
+class _MysqlReplicationStatus:
     """The results of the statements, with MySQL's names for the columns."""
 
     variables: Mapping[str, str]
@@ -88,7 +88,7 @@ class _ReplicationStatus:
         return any(replica["server_id"] in sources for replica in self.replicas)
 
 
-def _parse_status(output: ServerScriptOutput) -> _ReplicationStatus:
+def _parse_status(output: ServerScriptOutput) -> _MysqlReplicationStatus:
     rows: dict[str, list[_Row]] = {"variable_name": [], "source_host": [], "server_id": []}
     rows["dump_host"] = []
     row: _Row = {}
@@ -98,7 +98,7 @@ def _parse_status(output: ServerScriptOutput) -> _ReplicationStatus:
         if key in rows:
             rows[key].append(row := {})
         row[key] = value
-    return _ReplicationStatus(
+    return _MysqlReplicationStatus(
         variables={row["variable_name"]: row["value"] for row in rows["variable_name"]},
         channels=rows["source_host"],
         replicas=rows["server_id"],
@@ -111,7 +111,7 @@ def _strip_port(endpoint: str) -> str:
     return (host if port.isdigit() else endpoint).strip("[]")
 
 
-def _peer(address: str, port: str, health: MemberHealth) -> ClusterMember:
+def _peer(address: str, port: str, health: ClusterMemberHealth) -> ClusterMember:
     return peer(address, health, instance=instance_at(port, _PORT))
 
 
@@ -123,24 +123,26 @@ def _describe_error(number: str) -> str:
 
 def _read_channel(server: ReplicationMember, channel: _Row) -> None:
     source, is_linked = channel["source_host"], channel["replica_io_running"] == "Yes"
-    health = MemberHealth.HEALTHY if is_linked else MemberHealth.UNKNOWN
+    health = ClusterMemberHealth.HEALTHY if is_linked else ClusterMemberHealth.UNKNOWN
     server.sources.append(_peer(source, channel["source_port"], health))
     io_error, lag = _describe_error(channel["last_io_errno"]), channel["seconds_behind_source"]
     if channel["replica_sql_running"] != "Yes":
         error = _describe_error(channel["last_sql_errno"])
         server.report(
-            MemberHealth.UNHEALTHY, f"has stopped applying the changes of {source}{error}"
+            ClusterMemberHealth.UNHEALTHY, f"has stopped applying the changes of {source}{error}"
         )
     elif channel["replica_io_running"] == "No":
-        server.report(MemberHealth.UNHEALTHY, f"has stopped receiving from {source}{io_error}")
+        server.report(
+            ClusterMemberHealth.UNHEALTHY, f"has stopped receiving from {source}{io_error}"
+        )
     elif not is_linked:
-        server.report(MemberHealth.UNHEALTHY, f"cannot connect to {source}{io_error}")
+        server.report(ClusterMemberHealth.UNHEALTHY, f"cannot connect to {source}{io_error}")
         server.retry_s = float(channel["connect_retry"])
     elif lag.isdigit() and int(lag) - int(channel["sql_delay"]) > MAX_LAG_S:
-        server.report(MemberHealth.RECOVERING, f"is catching up, and is {lag} s behind")
+        server.report(ClusterMemberHealth.RECOVERING, f"is catching up, and is {lag} s behind")
 
 
-def _replicas(status: _ReplicationStatus) -> list[ClusterMember]:
+def _replicas(status: _MysqlReplicationStatus) -> list[ClusterMember]:
     """Return the registered replicas, which excludes clients such as mysqlbinlog."""
     hosts = [row["host"] for row in status.replicas]
     ports = [row["port"] for row in status.replicas]
@@ -150,12 +152,12 @@ def _replicas(status: _ReplicationStatus) -> list[ClusterMember]:
     pairs = zip(hosts, ports, strict=True)
     problem = "is connected, but only its own status shows whether it applies the changes"
     fix = f"let blackstart log in there, and use {OPTION_FILE} if the status needs a password"
-    replicas = (_peer(host, port, MemberHealth.UNKNOWN) for host, port in pairs if host)
+    replicas = (_peer(host, port, ClusterMemberHealth.UNKNOWN) for host, port in pairs if host)
     return [replica.as_unconfirmed(problem, fix) for replica in replicas]
 
 
 def _read_server(
-    output: ServerScriptOutput, status: _ReplicationStatus | None
+    output: ServerScriptOutput, status: _MysqlReplicationStatus | None
 ) -> ReplicationMember:
     port = status.variables["port"] if status else output.last("option-port")
     instance = instance_at(port, _PORT)
@@ -163,7 +165,7 @@ def _read_server(
         output, output.last("flavour"), instance=instance, default_port=_PORT
     )
     if status:
-        server.health = MemberHealth.HEALTHY
+        server.health = ClusterMemberHealth.HEALTHY
         for channel in status.channels:
             _read_channel(server, channel)
         server.replicas = _replicas(status)
@@ -172,11 +174,11 @@ def _read_server(
         server.is_read_only = status.variables["read_only"] != "OFF"
         return server
     for address, port in map(str.split, output.all("source")):
-        server.sources.append(_peer(address, port, MemberHealth.UNKNOWN))
+        server.sources.append(_peer(address, port, ClusterMemberHealth.UNKNOWN))
     if not output.is_running:
-        server.report(MemberHealth.UNHEALTHY, "is not running")
+        server.report(ClusterMemberHealth.UNHEALTHY, "is not running")
     elif "starting" in output:
-        server.report(MemberHealth.RECOVERING, "is starting")
+        server.report(ClusterMemberHealth.RECOVERING, "is starting")
         server.is_primary = not server.sources
     else:
         failed = ClusterVisibilityGap(
@@ -209,7 +211,7 @@ def _with_mutual_roles(cluster: Cluster, server: ReplicationMember) -> Cluster:
     own, *peers = cluster.members
     holds = (mutual.name,) if server.is_read_only else (mutual.name, writer.name)
     # A passive server cannot tell whether a peer that is not read accepts writes.
-    unread = {"health": MemberHealth.UNKNOWN, "is_unconfirmed": False, "problem": ""}
+    unread = {"health": ClusterMemberHealth.UNKNOWN, "is_unconfirmed": False, "problem": ""}
     unseen = (member.model_copy(update=unread) for member in peers)
     return cluster.model_copy(
         update={
@@ -224,16 +226,22 @@ def _galera_addresses(url: str) -> list[str]:
     return [_strip_port(endpoint.strip()) for endpoint in listed.split(",") if endpoint.strip()]
 
 
-def _galera_node(variables: Mapping[str, str]) -> tuple[MemberHealth, str]:
+def _galera_node(variables: Mapping[str, str]) -> tuple[ClusterMemberHealth, str]:
     if variables["wsrep_cluster_status"] != "Primary":
-        return MemberHealth.UNHEALTHY, "is outside the primary component, and refuses queries"
+        return (
+            ClusterMemberHealth.UNHEALTHY,
+            "is outside the primary component, and refuses queries",
+        )
     # A donor, or a node that a backup has desynchronised, has all data and votes.
     if (state := variables["wsrep_local_state_comment"]) in ("Synced", "Donor/Desynced"):
-        return MemberHealth.HEALTHY, ""
+        return ClusterMemberHealth.HEALTHY, ""
     if state.startswith("Join"):
         queue = variables["wsrep_local_recv_queue"]
-        return MemberHealth.RECOVERING, f"is catching up, and has {queue} write sets to apply"
-    return MemberHealth.UNHEALTHY, f"is in the state {state}"
+        return (
+            ClusterMemberHealth.RECOVERING,
+            f"is catching up, and has {queue} write sets to apply",
+        )
+    return ClusterMemberHealth.UNHEALTHY, f"is in the state {state}"
 
 
 def _galera_peers(configured: Sequence[str], present: Sequence[str]) -> Iterator[ClusterMember]:
@@ -242,16 +250,16 @@ def _galera_peers(configured: Sequence[str], present: Sequence[str]) -> Iterator
     is_comparable = {*present} <= {*configured} and 2 * len(present) > len(configured)
     for address in configured:
         if is_comparable and address not in present:
-            yield peer(address, MemberHealth.UNHEALTHY, "has left the primary component")
+            yield peer(address, ClusterMemberHealth.UNHEALTHY, "has left the primary component")
         else:
-            yield peer(address, MemberHealth.UNKNOWN)
+            yield peer(address, ClusterMemberHealth.UNKNOWN)
     for address in present:
         if not address:
             yield ClusterMember(
-                name="garbd", noun="Galera's arbitrator", health=MemberHealth.HEALTHY
+                name="garbd", noun="Galera's arbitrator", health=ClusterMemberHealth.HEALTHY
             )
         elif address != "AUTO":
-            yield peer(address, MemberHealth.HEALTHY)
+            yield peer(address, ClusterMemberHealth.HEALTHY)
 
 
 def _starts_new_cluster(output: ServerScriptOutput, running_url: str) -> bool:
@@ -263,7 +271,7 @@ def _starts_new_cluster(output: ServerScriptOutput, running_url: str) -> bool:
 
 
 def _read_galera(
-    server: ReplicationMember, status: _ReplicationStatus | None
+    server: ReplicationMember, status: _MysqlReplicationStatus | None
 ) -> ReplicationMember | None:
     """Return a server as a node of Galera. That needs a majority, as a node may crash."""
     output, variables = server.output, status.variables if status else {}

@@ -11,12 +11,12 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping
 
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterDefect,
+    ClusterMemberHealth,
     ClusterVisibilityGap,
-    MemberHealth,
 )
 from blackstart.observe.clusters.colocated import link_servers
 from blackstart.observe.clusters.kind import ClusterKind, Lines
@@ -34,7 +34,7 @@ NAME = "postgresql"
 ENGINE = "PostgreSQL"
 _MAX_LAG_BYTES = 16 << 20
 """The time since the last transaction grows on an idle server, so lag also needs this much WAL."""
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 # Backups and pg_receivewal replay nothing, and only a logical sender is connected to a database.
 _QUERY = """
 select 'role', pg_is_in_recovery(), current_setting('default_transaction_read_only');
@@ -93,25 +93,29 @@ def _read_standby(server: ReplicationMember) -> None:
     paused, delay, size, age_s, position, wait = output.last("replay").split()
     status, _, source = output.last("receiver").partition(" ")
     if status == "streaming":
-        server.sources = [peer(_as_address(source), MemberHealth.HEALTHY)]
+        server.sources = [peer(_as_address(source), ClusterMemberHealth.HEALTHY)]
         if "standby" not in output:
             server.defects.append(_missing_signal(output))
         is_late = int(size) > _MAX_LAG_BYTES and not 0 <= int(age_s) <= MAX_LAG_S
         if is_late and delay == "0":
-            server.report(MemberHealth.RECOVERING, describe_lag(int(size)))
+            server.report(ClusterMemberHealth.RECOVERING, describe_lag(int(size)))
     elif wait == "RecoveryApplyDelay":
-        server.report(MemberHealth.UNKNOWN, "connects only when it has applied its delayed WAL")
+        server.report(
+            ClusterMemberHealth.UNKNOWN, "connects only when it has applied its delayed WAL"
+        )
     elif not server.sources:
-        server.report(MemberHealth.UNHEALTHY, "is a standby without a primary_conninfo")
+        server.report(ClusterMemberHealth.UNHEALTHY, "is a standby without a primary_conninfo")
     elif wait in _WAITS_FOR_WAL:
         problem = f"does not receive WAL from {server.sources[0].machine}"
         server.report(
-            MemberHealth.UNHEALTHY, ": ".join(filter(None, (problem, output.last("reason"))))
+            ClusterMemberHealth.UNHEALTHY, ": ".join(filter(None, (problem, output.last("reason"))))
         )
     else:
-        server.report(MemberHealth.RECOVERING, f"is replaying WAL, and has reached {position}")
+        server.report(
+            ClusterMemberHealth.RECOVERING, f"is replaying WAL, and has reached {position}"
+        )
     if paused == "t":
-        server.report(MemberHealth.UNHEALTHY, "has paused its replay")
+        server.report(ClusterMemberHealth.UNHEALTHY, "has paused its replay")
 
 
 def _count_synchronous(output: ServerScriptOutput) -> int:
@@ -125,7 +129,7 @@ def _count_synchronous(output: ServerScriptOutput) -> int:
 
 def _read_status(server: ReplicationMember) -> None:
     in_recovery, read_only = server.output.last("role").split()
-    server.health = MemberHealth.HEALTHY
+    server.health = ClusterMemberHealth.HEALTHY
     server.is_primary, server.is_read_only = in_recovery == "f", read_only == "on"
     synchronous, asynchronous = _count_synchronous(server.output), []
     for line in server.output.all("sender"):
@@ -133,9 +137,9 @@ def _read_status(server: ReplicationMember) -> None:
         if is_standby == "f":
             synchronous -= sync_state in ("sync", "quorum")
             continue
-        replica = peer(address, MemberHealth.HEALTHY)
+        replica = peer(address, ClusterMemberHealth.HEALTHY)
         if state != "streaming":
-            replica = peer(address, MemberHealth.RECOVERING, describe_lag(int(size)))
+            replica = peer(address, ClusterMemberHealth.RECOVERING, describe_lag(int(size)))
         server.replicas.append(replica)
         if sync_state == "async":
             asynchronous.append(replica)
@@ -170,11 +174,11 @@ def _read_server(output: ServerScriptOutput) -> ReplicationMember:
     is_standby = "standby" in output or ("recovery" in output and state != "starting")
     if is_standby:
         hosts = _configured_sources(output)
-        server.sources = [peer(_as_address(host), MemberHealth.UNKNOWN) for host in hosts]
+        server.sources = [peer(_as_address(host), ClusterMemberHealth.UNKNOWN) for host in hosts]
     if not output.is_running or state == "stopping":
-        server.report(MemberHealth.UNHEALTHY, "is not running")
+        server.report(ClusterMemberHealth.UNHEALTHY, "is not running")
     elif state == "starting":
-        server.report(MemberHealth.RECOVERING, "is starting")
+        server.report(ClusterMemberHealth.RECOVERING, "is starting")
         server.is_primary = not is_standby
     elif "role" in output and "failed" not in output:
         _read_status(server)
@@ -182,7 +186,9 @@ def _read_server(output: ServerScriptOutput) -> ReplicationMember:
         server.blindspot = _blindspot(output)
     else:
         server.is_primary = True
-        server.health = MemberHealth.HEALTHY if state == "ready" else MemberHealth.UNKNOWN
+        server.health = (
+            ClusterMemberHealth.HEALTHY if state == "ready" else ClusterMemberHealth.UNKNOWN
+        )
         server.blindspot = _blindspot(output) if "locked" in output or "failed" in output else None
     return server
 

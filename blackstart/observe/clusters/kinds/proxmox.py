@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.hypervisors.proxmox_facts import VOTING_QDEVICE_STATES, ClusterVotes
 from blackstart.model.site.inventory import Inventory
@@ -20,9 +20,9 @@ from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterDefect,
     ClusterMember,
+    ClusterMemberHealth,
     ClusterVisibilityGap,
     FailoverResource,
-    MemberHealth,
 )
 from blackstart.model.snapshots.facts import ProxmoxClusterFacts, SiteFacts
 from blackstart.observe.clusters.kind import ClusterKind, Lines
@@ -53,14 +53,14 @@ _Tagged = Mapping[str, list[str]]
 
 
 @dataclass(frozen=True, slots=True)
-class _Node:
+class _CorosyncNode:
     name: str
     votes: int
     links: Mapping[int, str]
 
 
 @dataclass(frozen=True, slots=True)
-class _Quorum:
+class _CorosyncQuorum:
     """corosync's count: the votes of each node that it sees, by id. The QDevice has the id 0."""
 
     fields: Mapping[str, str]
@@ -71,7 +71,7 @@ class _Quorum:
         return self.fields.get("Quorate") == "Yes"
 
 
-def _parse_config(lines: Iterable[str]) -> tuple[dict[int, _Node], dict[str, str]]:
+def _parse_config(lines: Iterable[str]) -> tuple[dict[int, _CorosyncNode], dict[str, str]]:
     """Return the nodes by id, and the settings of the section ``quorum`` and its subsections."""
     path: list[str] = []
     blocks: list[dict[str, str]] = []
@@ -88,7 +88,7 @@ def _parse_config(lines: Iterable[str]) -> tuple[dict[int, _Node], dict[str, str
         elif colon and path[:1] == ["quorum"]:
             settings[key] = value
     nodes = {
-        int(block["nodeid"]): _Node(
+        int(block["nodeid"]): _CorosyncNode(
             block.get("name") or block["ring0_addr"],
             int(block.get("quorum_votes", 1)),
             {link: block[key] for link in range(8) if (key := f"ring{link}_addr") in block},
@@ -98,10 +98,12 @@ def _parse_config(lines: Iterable[str]) -> tuple[dict[int, _Node], dict[str, str
     return nodes, settings
 
 
-def _parse_quorum(lines: Lines | list[str]) -> _Quorum:
+def _parse_quorum(lines: Lines | list[str]) -> _CorosyncQuorum:
     pairs = (line.partition(":") for line in lines)
     fields = {key.strip(): value.split()[0] for key, _, value in pairs if value.split()}
-    return _Quorum(fields, {int(row[1], 0): int(row[2]) for row in map(_ROW.match, lines) if row})
+    return _CorosyncQuorum(
+        fields, {int(row[1], 0): int(row[2]) for row in map(_ROW.match, lines) if row}
+    )
 
 
 def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
@@ -123,7 +125,10 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
     ]
     own: dict[str, Any] = {"is_local": True}
     if not (quorum.is_quorate or is_blind):
-        own |= {"health": MemberHealth.UNHEALTHY, "problem": _explain_isolation(tagged, quorum)}
+        own |= {
+            "health": ClusterMemberHealth.UNHEALTHY,
+            "problem": _explain_isolation(tagged, quorum),
+        }
         own |= _wait_of_guests(tagged, nodes, quorum)
     resources: tuple[FailoverResource, ...] = ()
     defects: list[ClusterDefect] = []
@@ -159,7 +164,7 @@ def _age_s(tagged: _Tagged, status: Mapping[str, Any]) -> float:
     return float(tagged["now"][0]) - float(status.get("timestamp", 0))
 
 
-def _explain_isolation(tagged: _Tagged, quorum: _Quorum) -> str:
+def _explain_isolation(tagged: _Tagged, quorum: _CorosyncQuorum) -> str:
     if "daemon" not in tagged:
         return "has not rejoined the cluster: corosync is not running"
     if not quorum.votes:
@@ -170,7 +175,9 @@ def _explain_isolation(tagged: _Tagged, quorum: _Quorum) -> str:
     return f"has lost quorum: {count}" if had_quorum else f"has not rejoined the cluster: {count}"
 
 
-def _wait_of_guests(tagged: _Tagged, nodes: Mapping[int, _Node], quorum: _Quorum) -> dict[str, Any]:
+def _wait_of_guests(
+    tagged: _Tagged, nodes: Mapping[int, _CorosyncNode], quorum: _CorosyncQuorum
+) -> dict[str, Any]:
     """Return the fields of a node without quorum whose boot has yet to start the guests."""
     if not quorum.votes or not any("start" in job.split() for job in tagged.get("job", ())):
         return {}
@@ -181,13 +188,13 @@ def _wait_of_guests(tagged: _Tagged, nodes: Mapping[int, _Node], quorum: _Quorum
     }
 
 
-def _health(is_working: bool | None) -> MemberHealth:
+def _health(is_working: bool | None) -> ClusterMemberHealth:
     if is_working is None:
-        return MemberHealth.UNKNOWN
-    return MemberHealth.HEALTHY if is_working else MemberHealth.UNHEALTHY
+        return ClusterMemberHealth.UNKNOWN
+    return ClusterMemberHealth.HEALTHY if is_working else ClusterMemberHealth.UNHEALTHY
 
 
-def _node_member(node: _Node, is_online: bool | None) -> ClusterMember:
+def _node_member(node: _CorosyncNode, is_online: bool | None) -> ClusterMember:
     return ClusterMember(
         name=node.name,
         addresses=tuple(node.links.values()),
@@ -233,7 +240,7 @@ def _cluster(members: Iterable[ClusterMember], needed: int) -> Cluster:
 
 
 def _link_defects(
-    lines: Iterable[str], nodes: Mapping[int, _Node], quorum: _Quorum, own_id: int
+    lines: Iterable[str], nodes: Mapping[int, _CorosyncNode], quorum: _CorosyncQuorum, own_id: int
 ) -> Iterator[ClusterDefect]:
     """Yield the links that are down, so that both of their ends blame the same node."""
     down: dict[int, list[int]] = {}
@@ -357,7 +364,8 @@ def cluster_from_api(
     online = status.online.value or ()
     weights = votes.nodes if votes else dict.fromkeys((*declared, *online), 1)
     members = [
-        _node_member(_Node(name, count, {}), name in online) for name, count in weights.items()
+        _node_member(_CorosyncNode(name, count, {}), name in online)
+        for name, count in weights.items()
     ]
     device, total = votes.device if votes else None, status.votes.value
     spare = (total or 0) - sum(weights.get(name, 0) for name in online)
@@ -378,7 +386,9 @@ def proxmox_cluster_of_node(clusters: Iterable[Cluster], node: str) -> Cluster |
         if cluster.kind != NAME or cluster.is_estimate or node not in cluster.hosts:
             continue
         is_out = any(it.host == node and it.is_impaired for it in cluster.members)
-        if is_out or all(member.health is not MemberHealth.UNKNOWN for member in cluster.members):
+        if is_out or all(
+            member.health is not ClusterMemberHealth.UNKNOWN for member in cluster.members
+        ):
             return cluster
     return None
 
@@ -395,7 +405,7 @@ KIND = ClusterKind(
     NAME,
     TITLE,
     detect="[ -e /etc/corosync/corosync.conf ] && command -v pvecm >/dev/null",
-    sections=(shell_section("proxmox_cluster", 20, ShellFile(__file__)("proxmox_cluster")),),
+    sections=(shell_section("proxmox_cluster", 20, ShellScriptFile(__file__)("proxmox_cluster")),),
     parse=_parse,
     from_facts=_from_facts,
     # Only the HA master and a resource manager with guests hold the watchdog.

@@ -9,13 +9,13 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping
 
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterDefect,
     ClusterMember,
+    ClusterMemberHealth,
     ClusterVisibilityGap,
-    MemberHealth,
 )
 from blackstart.observe.clusters.colocated import link_servers
 from blackstart.observe.clusters.kind import ClusterKind, Lines, unjudged_cluster
@@ -41,7 +41,7 @@ _REASONS = (
     "|handle RDB format version [0-9]+|No space left on device"
 )
 _KEYSPACE = re.compile(r"keys=(\d+),expires=(\d+)")
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _LOCKED = ClusterVisibilityGap(
     text="the status of Redis needs a password",
     fix=f"write it to {PASSWORD_FILE} on the server's machine or in its container, with mode 600",
@@ -55,7 +55,7 @@ _SHARDED = ClusterVisibilityGap(
 )
 
 
-def _peer(address: str, port: str, health: MemberHealth, problem: str = "") -> ClusterMember:
+def _peer(address: str, port: str, health: ClusterMemberHealth, problem: str = "") -> ClusterMember:
     return peer(address, health, problem, instance_at(port, _PORT))
 
 
@@ -65,27 +65,30 @@ def _parse_replica(text: str) -> Iterator[ClusterMember]:
     if port == "0":  # a client that listens nowhere, such as `redis-cli --rdb`
         return
     if fields["state"] != "online":
-        yield _peer(address, port, MemberHealth.RECOVERING, "is receiving a full copy")
+        yield _peer(address, port, ClusterMemberHealth.RECOVERING, "is receiving a full copy")
     elif int(fields["lag"]) > _MAX_SILENCE_S:
-        yield _peer(address, port, MemberHealth.UNHEALTHY, "has stopped answering its primary")
+        yield _peer(
+            address, port, ClusterMemberHealth.UNHEALTHY, "has stopped answering its primary"
+        )
     else:
-        yield _peer(address, port, MemberHealth.HEALTHY)
+        yield _peer(address, port, ClusterMemberHealth.HEALTHY)
 
 
 def _report_unlinked(server: ReplicationMember, source: str) -> None:
     problem = (f"is not connected to its primary {source}", server.output.last("reason"))
-    server.report(MemberHealth.UNHEALTHY, ": ".join(filter(None, problem)))
+    server.report(ClusterMemberHealth.UNHEALTHY, ": ".join(filter(None, problem)))
 
 
 def _read_replica(server: ReplicationMember, info: Mapping[str, str]) -> None:
     source = info["master_host"]
     is_linked = info["master_link_status"] == "up"
-    health = MemberHealth.HEALTHY if is_linked else MemberHealth.UNKNOWN
+    health = ClusterMemberHealth.HEALTHY if is_linked else ClusterMemberHealth.UNKNOWN
     server.sources = [_peer(source, info["master_port"], health)]
     if info["master_sync_in_progress"] == "1":
         size = int(info.get("master_sync_read_bytes", 0)) / (1 << 20)
         server.report(
-            MemberHealth.RECOVERING, f"is receiving a full copy, and has {size:.1f} MiB of it"
+            ClusterMemberHealth.RECOVERING,
+            f"is receiving a full copy, and has {size:.1f} MiB of it",
         )
     elif not is_linked and info.get("loading") != "1":
         _report_unlinked(server, source)
@@ -127,7 +130,7 @@ def _read_status(server: ReplicationMember, info: Mapping[str, str]) -> None:
     for key, text in info.items():
         if key.removeprefix("slave").isdigit():
             server.replicas += _parse_replica(text)
-    server.health, server.is_primary = MemberHealth.HEALTHY, info["role"] == "master"
+    server.health, server.is_primary = ClusterMemberHealth.HEALTHY, info["role"] == "master"
     if server.is_primary:
         server.needed = 1 + int(server.output.last("needed") or 0)
         server.is_read_only = int(info.get("min_slaves_good_slaves", 0)) < server.needed - 1
@@ -135,7 +138,7 @@ def _read_status(server: ReplicationMember, info: Mapping[str, str]) -> None:
         _read_replica(server, info)
     if info.get("loading") == "1":
         done = info.get("loading_loaded_perc", "0").removesuffix("%")
-        server.report(MemberHealth.RECOVERING, f"has loaded {done}% of its data")
+        server.report(ClusterMemberHealth.RECOVERING, f"has loaded {done}% of its data")
 
 
 def _blindspot(output: ServerScriptOutput) -> ClusterVisibilityGap:
@@ -153,7 +156,7 @@ def _read_server(output: ServerScriptOutput) -> ReplicationMember:
         return server
     match output.last("replicaof").replace('"', "").split():
         case [address, port, *_] if port.isdigit():
-            server.sources = [_peer(address, port, MemberHealth.UNKNOWN)]
+            server.sources = [_peer(address, port, ClusterMemberHealth.UNKNOWN)]
     if output.is_running:
         server.blindspot, server.is_primary = _blindspot(output), "primary" in output
         if "unsaved" in output and _keeps_keys(output) and not server.sources:
@@ -161,7 +164,7 @@ def _read_server(output: ServerScriptOutput) -> ReplicationMember:
         if server.sources and "unlinked" in output:
             _report_unlinked(server, server.sources[0].machine)
     else:
-        server.report(MemberHealth.UNHEALTHY, "is not running")
+        server.report(ClusterMemberHealth.UNHEALTHY, "is not running")
     return server
 
 
@@ -175,21 +178,23 @@ def _read_sentinel(output: ServerScriptOutput) -> ReplicationMember:
         name=output.last("group"),
         instance=instance_at(output.last("port"), _SENTINEL_PORT),
         default_port=_SENTINEL_PORT,
-        health=MemberHealth.HEALTHY,
+        health=ClusterMemberHealth.HEALTHY,
         needed=max(int(output.last("sentinel-quorum")), (len(others) + 1) // 2 + 1),
     )
     is_cut_off = bool(others) and all("s_down" in flags for *_, flags in (primary, *others))
     if is_cut_off:
-        server.report(MemberHealth.UNHEALTHY, "reaches neither the primary nor another Sentinel")
+        server.report(
+            ClusterMemberHealth.UNHEALTHY, "reaches neither the primary nor another Sentinel"
+        )
     if "failover_in_progress" in primary[-1]:
         text = f"Sentinel is promoting a replica of {server.name}"
         server.defects.append(ClusterDefect(key=FAILOVER, text=text, is_recovering=True))
     for address, port, flags in others:
-        health, problem = MemberHealth.HEALTHY, ""
+        health, problem = ClusterMemberHealth.HEALTHY, ""
         if is_cut_off:
-            health = MemberHealth.UNKNOWN
+            health = ClusterMemberHealth.UNKNOWN
         elif "s_down" in flags or "disconnected" in flags:
-            health, problem = MemberHealth.UNHEALTHY, "does not answer"
+            health, problem = ClusterMemberHealth.UNHEALTHY, "does not answer"
         server.sources.append(peer(address, health, problem, instance_at(port, _SENTINEL_PORT)))
     return server
 

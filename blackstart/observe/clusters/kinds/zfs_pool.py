@@ -11,14 +11,19 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from shlex import quote
 
-from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.model.hosts.raid_status import read_pool
 from blackstart.model.hosts.storage import MultiDiskPool
-from blackstart.model.snapshots.cluster import Cluster, ClusterDefect, ClusterMember, MemberHealth
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    ClusterDefect,
+    ClusterMember,
+    ClusterMemberHealth,
+)
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 
 NAME = "zfs"
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _DETAILS = shell_section("pools", 8, _SH("details"), source="/proc/spl/kstat/zfs, zpool status")
 _POOLS = replace(_DETAILS, line=_SH("states", DETAILS=_DETAILS.line))
 # The pool's own row has no indentation after its tab, and the rows of groups have fixed names.
@@ -47,26 +52,29 @@ def _cluster(pool: MultiDiskPool, status: str) -> Cluster:
     works = is_online or pool.health == "DEGRADED"
     if works and is_resilvering and new_disks >= len(disks):
         progress = re.search(r"[\d.]+% done(, .* to go)?", status)
-        health = MemberHealth.RECOVERING
+        health = ClusterMemberHealth.RECOVERING
         problem = f"is resilvering ({progress[0] if progress else 'just started'})"
     elif is_online:
-        health, problem = MemberHealth.HEALTHY, ""
+        health, problem = ClusterMemberHealth.HEALTHY, ""
     else:
-        health, problem = MemberHealth.UNHEALTHY, ": ".join([f"is {pool.health}", *disks[:1]])
+        health, problem = (
+            ClusterMemberHealth.UNHEALTHY,
+            ": ".join([f"is {pool.health}", *disks[:1]]),
+        )
     # These show that a pool which was degraded already has got worse.
     defects = [
         ClusterDefect(
             key=f"disks/{count}",
             text=f"{title} has {count} damaged disks: {', '.join(disks)}",
             fix=fix,
-            is_recovering=health is MemberHealth.RECOVERING,
+            is_recovering=health is ClusterMemberHealth.RECOVERING,
         )
         for count in range(2, len(disks) + 1)
     ]
     if not works:
         defects.append(ClusterDefect(key="stopped", text=f"{title} no longer serves data", fix=fix))
     # A healthy pool's fix is printed only if the pool is gone.
-    fix = "zpool import" if health is MemberHealth.HEALTHY else fix
+    fix = "zpool import" if health is ClusterMemberHealth.HEALTHY else fix
     return Cluster(
         kind=NAME,
         name=pool.name,

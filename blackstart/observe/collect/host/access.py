@@ -2,8 +2,8 @@
 
 To a login that is not root, an unreadable file looks empty, and a file in a closed directory looks
 absent. A section that lacks access to one of its files fails, so that its checks are unproven.
-Files of ``FactTopic.files``, paths of ``only_if_path_exists``, and paths that a script tests with
-``hidden`` or ``closed`` need no entry.
+Files of ``HostFactTopic.files``, paths of ``only_if_path_exists``, and paths that a script tests
+with ``hidden`` or ``closed`` need no entry.
 """
 
 from __future__ import annotations

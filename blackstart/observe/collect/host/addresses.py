@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.sections import HIDDEN, ShellFile
+from blackstart.drivers.sections import HIDDEN, ShellScriptFile
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 ADDRESSES = HIDDEN + _SH("addresses")
 """Shell text for the ``unwritten`` section that prints its ``route`` and ``address`` lines.
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import LOGIN_S, ShellFile, shell_section
+from blackstart.drivers.sections import LOGIN_S, ShellScriptFile, shell_section
 from blackstart.linux.systemd import parse_blocks
 from blackstart.model.hosts.mount_probe import mount_probe_command
 from blackstart.model.hosts.storage import MountedFilesystem
@@ -17,7 +17,7 @@ from blackstart.pace import paced_seconds, timeout_factor
 
 MOUNT_S = paced_seconds(2 * READ_S)
 AUTOMOUNTS = shell_section(
-    "automounts", 10, ShellFile(__file__)("units"), source="systemctl show '*.automount'"
+    "automounts", 10, ShellScriptFile(__file__)("units"), source="systemctl show '*.automount'"
 )
 
 

@@ -9,7 +9,13 @@ from typing import Any
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.reachability import UnreachableEndpoints
-from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, ScriptSection, SectionOutput, run
+from blackstart.drivers.sections import (
+    CUT_OFF,
+    NOT_REACHED,
+    ScriptSection,
+    ScriptSectionOutput,
+    run,
+)
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hosts.boot import HostBootFacts
@@ -130,7 +136,7 @@ def collect_boot_facts(
     until ``scaled_monotonic`` reaches ``until``, as long as each retry finishes at least one. The
     section that was interrupted is retried last, because it may hang forever.
     """
-    answers: dict[str, SectionOutput] = {}
+    answers: dict[str, ScriptSectionOutput] = {}
     left = sections
     try:
         while left:
@@ -145,11 +151,11 @@ def collect_boot_facts(
         if not answers:
             return unknown_record(HostBootFacts, f"ssh {host}", error)
     return parse_boot_facts(
-        host, {it.name: SectionOutput(error=NOT_REACHED) for it in SECTIONS} | answers
+        host, {it.name: ScriptSectionOutput(error=NOT_REACHED) for it in SECTIONS} | answers
     )
 
 
-def parse_boot_facts(host: str, answers: Mapping[str, SectionOutput]) -> HostBootFacts:
+def parse_boot_facts(host: str, answers: Mapping[str, ScriptSectionOutput]) -> HostBootFacts:
     """Parse one host's output into boot facts; an unreadable fact has an error."""
     reader = FactParser(host, SECTIONS, answers)
     facts: dict[str, Any] = {}

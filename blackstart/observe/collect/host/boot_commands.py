@@ -11,17 +11,17 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell_section
+from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellScriptFile, shell_section
 from blackstart.model.hosts.boot import VolatilePathUse
 from blackstart.model.hosts.boot_commands import BootCommand
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 
 # --- What a boot uses and creates in the directories that start empty: /run, /tmp, /dev/shm
 #
 # Formats: systemd.exec(5), tmpfiles.d(5).
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _RUN = re.compile(r"^(%t|/var/run)/")
 
 
@@ -81,7 +81,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-ACTS = FactTopic(
+ACTS = HostFactTopic(
     _parse_facts,
     (
         shell_section(

@@ -12,16 +12,16 @@ from typing import Any
 from blackstart.drivers.sections import (
     HIDDEN,
     NotUnderstood,
-    ShellFile,
+    ShellScriptFile,
     only_if_path_exists,
     shell_section,
 )
 from blackstart.model.hosts.boot_files import BootFile, GrubImage
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.kernel import LIST_KERNELS, PARTITIONS, PINS, read_kernels
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 def read_boot_files(listed: Iterable[list[str]], lines: Lines) -> tuple[BootFile, ...]:
@@ -70,7 +70,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-BOOT_FILES = FactTopic(
+BOOT_FILES = HostFactTopic(
     _parse_facts,
     (
         shell_section(

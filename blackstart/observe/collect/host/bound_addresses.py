@@ -15,7 +15,7 @@ from blackstart.model.hosts.boot import AddressBoundService
 from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.network import read_loopback
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files, derive_fact
+from blackstart.observe.collect.host.subject import FactParser, Files, HostFactTopic, derive_fact
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,4 +182,4 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-BOUND = FactTopic(_parse_facts, files=dict.fromkeys(_FILES, "bound"))
+BOUND = HostFactTopic(_parse_facts, files=dict.fromkeys(_FILES, "bound"))

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from ipaddress import AddressValueError, IPv4Address, IPv6Address
 
 from blackstart.drivers.hypervisors import OVER_SSH
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.observe.collect.host.subject import read_files, split_unreadable
 from blackstart.runtime.redaction import mask
 
@@ -42,7 +42,7 @@ _SERIAL = re.compile(
 
 
 @dataclass
-class Anonymiser:
+class HostDataAnonymiser:
     """An anonymiser that consistently replaces the names and addresses that identify a host."""
 
     names: Mapping[str, str]
@@ -103,8 +103,8 @@ class Anonymiser:
 
 
 def build_pseudonyms(
-    answers: Mapping[str, SectionOutput], declared: Iterable[str], domain: str
-) -> Anonymiser:
+    answers: Mapping[str, ScriptSectionOutput], declared: Iterable[str], domain: str
+) -> HostDataAnonymiser:
     """Build the anonymiser for a host's output.
 
     It replaces the host's name, the names in /etc/hosts, users with a home directory, the names of
@@ -134,10 +134,10 @@ def build_pseudonyms(
         other = names.setdefault(name, f"name{len(names)}")
         in_xml = html.escape(name).replace("&#x27;", "'")
         names |= dict.fromkeys((in_xml, in_xml.replace("'", "&apos;")), other)
-    return Anonymiser(dict(sorted(names.items(), key=lambda item: -len(item[0]))))
+    return HostDataAnonymiser(dict(sorted(names.items(), key=lambda item: -len(item[0]))))
 
 
-def _hypervisor_names(answers: Mapping[str, SectionOutput]) -> Iterator[str]:
+def _hypervisor_names(answers: Mapping[str, ScriptSectionOutput]) -> Iterator[str]:
     """Yield the private names in the hypervisors' sections, which are named ``API.SECTION``."""
     for api, driver in OVER_SSH.items():
         own = {
@@ -146,7 +146,7 @@ def _hypervisor_names(answers: Mapping[str, SectionOutput]) -> Iterator[str]:
         yield from driver.private_names(own, GENERIC) if own else ()
 
 
-def format_capture(answers: Mapping[str, SectionOutput], names: Anonymiser) -> str:
+def format_capture(answers: Mapping[str, ScriptSectionOutput], names: HostDataAnonymiser) -> str:
     """Format all sections, anonymised, as a ``.look`` file for ``tests/looks``."""
     parts = [f"== {WHOLE}"]
     for section, answer in answers.items():

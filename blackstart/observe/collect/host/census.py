@@ -23,7 +23,7 @@ from blackstart.observe.collect.host.neighbours import (
     NEIGHBOURS,
     parse_host_network,
 )
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, derive_fact
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, derive_fact
 from blackstart.observe.collect.host.survey import KINDS
 from blackstart.observe.collect.host.survey import SECTIONS as OF_SURVEY
 
@@ -43,7 +43,7 @@ done"""
 _DOCKER = tuple(it for it in OF_SURVEY if it.name == "docker")
 _SECTIONS = (
     builtin_section("kinds", KINDS + _LIBVIRT, source="files that identify hypervisors"),
-    files_section((FactTopic(lambda _: {}, files={FSTAB: "table"}),)),
+    files_section((HostFactTopic(lambda _: {}, files={FSTAB: "table"}),)),
     *(it for it in OF_SURVEY if it.name == "mounted"),
 )
 _ENGINE_DIRECTORIES = (*mounting.COMES_AND_GOES, "/var/lib/kubelet", "/var/lib/containers")

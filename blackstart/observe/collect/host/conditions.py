@@ -12,15 +12,15 @@ from typing import Any
 from blackstart.drivers.sections import (
     HIDDEN,
     NotUnderstood,
-    ShellFile,
+    ShellScriptFile,
     only_if_path_exists,
     shell_section,
 )
-from blackstart.model.hosts.boot import PasswordPrompt, UnmetUnitCondition, UserUnit
+from blackstart.model.hosts.boot import BootPasswordPrompt, SystemdUserUnit, UnmetUnitCondition
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _YES = {"yes": True, "no": False}
 
 
@@ -50,15 +50,15 @@ def read_conditions(lines: Lines) -> tuple[UnmetUnitCondition, ...]:
     )
 
 
-def parse_passphrase_prompts(lines: Lines) -> tuple[PasswordPrompt, ...]:
+def parse_passphrase_prompts(lines: Lines) -> tuple[BootPasswordPrompt, ...]:
     """Parse the services that prompt for a passphrase from ``UNIT FILE`` lines."""
     pairs = [line.split(" ", 1) for line in lines]
     if not all(unit.endswith(".service") and file.startswith("/") for unit, file in pairs):
         raise NotUnderstood(lines[0][:80])
-    return tuple(PasswordPrompt(unit=unit, file=file) for unit, file in pairs)
+    return tuple(BootPasswordPrompt(unit=unit, file=file) for unit, file in pairs)
 
 
-def read_user_units(lines: Lines) -> tuple[UserUnit, ...]:
+def read_user_units(lines: Lines) -> tuple[SystemdUserUnit, ...]:
     """Parse systemd user units from ``USER LINGERS STARTS KIND UNIT`` lines.
 
     Raises ``ValueError`` or ``KeyError``.
@@ -67,7 +67,7 @@ def read_user_units(lines: Lines) -> tuple[UserUnit, ...]:
     for line in lines:
         user, lingers, starts, kind, name = line.split()
         found.append(
-            UserUnit(
+            SystemdUserUnit(
                 user=int(user),
                 name=name,
                 lingers=_YES[lingers],
@@ -86,7 +86,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-CONDITIONS = FactTopic(
+CONDITIONS = HostFactTopic(
     _parse_facts,
     (
         shell_section(

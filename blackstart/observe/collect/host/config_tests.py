@@ -6,14 +6,14 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
+from blackstart.drivers.sections import NotUnderstood, ShellScriptFile, shell_section
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.read_only_namespace import with_read_only_mounts
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 from blackstart.observe.collect.host.unit_settings import for_each_service
 from blackstart.runtime.redaction import mask_log_line
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _LINE = re.compile(r"(unchecked )?(\S+\.service) (.+)")
 _ENVIRONMENT_ERROR = re.compile(
     r"not permitted|Read-only file system|Temporary failure in name resolution|you must be root"
@@ -55,7 +55,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-CHECKERS = FactTopic(
+CHECKERS = HostFactTopic(
     _parse_facts,
     (
         shell_section(

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from blackstart.drivers.sections import HIDDEN, ShellFile, only_if_path_exists, shell_section
+from blackstart.drivers.sections import HIDDEN, ShellScriptFile, only_if_path_exists, shell_section
 from blackstart.model.hosts.boot import (
     DeviceWithDriver,
     ModprobeChanges,
 )
 from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 def _parse_grep_line(text: str) -> FileLine:
@@ -47,7 +47,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {"modprobe_changes_since_boot": reader.fact("driver_changes", parse_driver_changes)}
 
 
-DEVICE_DRIVERS = FactTopic(
+DEVICE_DRIVERS = HostFactTopic(
     _parse_facts,
     (
         only_if_path_exists(

@@ -18,7 +18,7 @@ from typing import Any
 from blackstart.drivers.sections import (
     FOUND,
     HIDDEN,
-    ShellFile,
+    ShellScriptFile,
     only_if_installed,
     only_if_path_exists,
     shell_section,
@@ -32,7 +32,7 @@ from blackstart.model.hosts.docker import (
 )
 from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed, propagate_unknown
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files, Lines
+from blackstart.observe.collect.host.subject import FactParser, Files, HostFactTopic, Lines
 from blackstart.runtime.redaction import mask_output
 
 # --- When a container started, relative to its engine
@@ -86,7 +86,7 @@ _FIELDS = (
     ".NetworkSettings.Networks",
     ".State.Pid",  # last: the script reads it
 )
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _ASKED_FIRST = _SH("asked_first")
 _ENGINE = _ASKED_FIRST + _SH("engine", FORMAT=inspect_format(_FIELDS), LISTENERS=_SH("listeners"))
 
@@ -316,7 +316,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-DOCKER = FactTopic(
+DOCKER = HostFactTopic(
     _parse_facts,
     (
         only_if_installed(shell_section("docker", 15, _ENGINE, source="docker inspect"), *_CLIENT),

@@ -8,8 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import chain
 
-from blackstart.drivers.sections import ScriptSection, ShellFile, builtin_section, print_blocked
-from blackstart.observe.collect.host.subject import HIDDEN_FILE, FactTopic
+from blackstart.drivers.sections import (
+    ScriptSection,
+    ShellScriptFile,
+    builtin_section,
+    print_blocked,
+)
+from blackstart.observe.collect.host.subject import HIDDEN_FILE, HostFactTopic
 
 MOST_ROWS = 3000
 SHELL_ROWS = 100
@@ -22,11 +27,11 @@ _BOUND_KEYS = (
 )
 """The settings that say where a server listens. Each is a shell pattern and an awk pattern."""
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _SHOW = _SH("show", MOST_ROWS=MOST_ROWS, SHELL_ROWS=SHELL_ROWS, BOUND_KEYS="|".join(_BOUND_KEYS))
 
 
-def files_section(subjects: Iterable[FactTopic]) -> ScriptSection:
+def files_section(subjects: Iterable[HostFactTopic]) -> ScriptSection:
     """Build the one script section that prints all configuration files that the topics need."""
     subjects = tuple(subjects)
     kept: dict[str, list[str]] = {}

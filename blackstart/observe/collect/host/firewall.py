@@ -15,7 +15,7 @@ from functools import partial
 from ipaddress import ip_address, ip_interface
 from typing import Any
 
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
+from blackstart.drivers.sections import NotUnderstood, ShellScriptFile, shell_section
 from blackstart.drivers.timeouts import observe
 from blackstart.model.firewall.connections import (
     EPHEMERAL,
@@ -30,7 +30,7 @@ from blackstart.model.firewall.nft import read_nft
 from blackstart.model.firewall.rules import (
     ACCEPT,
     DROP,
-    Packet,
+    FirewallPacket,
     Ruleset,
     Verdict,
     combine_verdicts,
@@ -38,9 +38,9 @@ from blackstart.model.firewall.rules import (
     ruleset_verdicts,
     tables_for,
 )
-from blackstart.model.hosts.access import SavedFirewall
-from blackstart.model.hosts.units import LoadedUnit
-from blackstart.model.hosts.unsaved import UnsavedRule
+from blackstart.model.hosts.access import FirewallRulesFile
+from blackstart.model.hosts.units import LoadedSystemdUnit
+from blackstart.model.hosts.unsaved import UnsavedFirewallRule
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import (
     HOOKS,
@@ -48,7 +48,7 @@ from blackstart.observe.collect.host.hooks import (
     read_hooks,
     without_restored,
 )
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines, derive_fact
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines, derive_fact
 from blackstart.observe.collect.host.units import read_units
 from blackstart.observe.collect.host.unsaved_rules import (
     FirewallRuleListings,
@@ -68,8 +68,8 @@ _FORWARDERS = ("docker-proxy", "conmon")
 _SHARED = (("ip", "filter"), ("ip6", "filter"))
 """The iptables tables to which Docker, libvirt, Tailscale and others add rules at each boot."""
 _SOURCE = re.compile(r'(?: -s |"saddr"\}\}, "right": (?:\{"prefix": \{"addr": )?")([0-9a-f.:]+)')
-_SH = ShellFile(__file__)
-_LIST = ShellFile(live_firewall.__file__)("firewall")
+_SH = ShellScriptFile(__file__)
+_LIST = ShellScriptFile(live_firewall.__file__)("firewall")
 _OF_HOST = (
     *("connection", "address", "uplink", "forwarding", "listen"),
     *("current", "booted", "loads", "ufw", "unprivileged"),
@@ -87,14 +87,16 @@ class _HostNetwork:
         pairs = [(name, ip_interface(text)) for name, text in map(str.split, self.lines["address"])]
         return sorted(pairs, key=lambda pair: pair[0] not in self.lines["uplink"])
 
-    def login_packet(self) -> Packet | None:
+    def login_packet(self) -> FirewallPacket | None:
         """Return the first packet of our own ssh connection."""
         for client, client_port, server, port in map(str.split, self.lines["connection"]):
             for name, own in self.addresses():
                 if str(own.ip) == server and client != server:
                     source = ip_address(client)
                     via = next((it for it, at in self.addresses() if source in at.network), name)
-                    return Packet("input", "tcp", source, own.ip, int(client_port), int(port), via)
+                    return FirewallPacket(
+                        "input", "tcp", source, own.ip, int(client_port), int(port), via
+                    )
         return None
 
     def network(self) -> InterfaceAddresses:
@@ -112,7 +114,7 @@ class _HostNetwork:
 
 def _test_connections(
     host: _HostNetwork, live: str, *, shared: bool
-) -> Iterator[tuple[str, Packet]]:
+) -> Iterator[tuple[str, FirewallPacket]]:
     """Yield the connections with which the live and the saved firewall rules are compared.
 
     Each is a description and the connection's first packet. If the table is ``shared`` with other
@@ -135,7 +137,7 @@ def _test_connections(
 
 
 def _is_blocked_after_boot(
-    first: Packet, live: Ruleset, saved: Ruleset, *, established: bool
+    first: FirewallPacket, live: Ruleset, saved: Ruleset, *, established: bool
 ) -> bool:
     """Return whether a connection is certainly allowed now and certainly blocked after a boot.
 
@@ -143,7 +145,7 @@ def _is_blocked_after_boot(
     connection is already ``established``, tables that exist only in ``live`` are known to allow it.
     """
 
-    def verdicts_now(packet: Packet) -> frozenset[Verdict]:
+    def verdicts_now(packet: FirewallPacket) -> frozenset[Verdict]:
         return combine_verdicts(
             possible_verdicts(table, packet, saved.get(key) if key in _SHARED else None)
             for key, table in tables_for(live, packet).items()
@@ -160,10 +162,10 @@ def _is_blocked_after_boot(
 
 def _compare_with_live_rules(
     heading: str, lines: Mapping[str, list[str]], host: _HostNetwork
-) -> SavedFirewall:
+) -> FirewallRulesFile:
     syntax, _, file = heading.partition(" ")
     if lines["unchecked"] or not lines["saved"]:
-        return SavedFirewall(file=file, unchecked="".join(lines["unchecked"]))
+        return FirewallRulesFile(file=file, unchecked="".join(lines["unchecked"]))
     if syntax == "nft":
         live, saved = (read_nft("".join(lines[it])) for it in ("live", "saved"))
     else:
@@ -175,7 +177,7 @@ def _compare_with_live_rules(
         for description, packet in _test_connections(host, " ".join(lines["live"]), shared=shared)
         if _is_blocked_after_boot(packet, live, saved, established=packet == login)
     )
-    return SavedFirewall(file=file, blocked=tuple(blocked), scripts=tuple(lines["script"]))
+    return FirewallRulesFile(file=file, blocked=tuple(blocked), scripts=tuple(lines["script"]))
 
 
 def _split_output(lines: Lines) -> tuple[_HostNetwork, list[tuple[str, dict[str, list[str]]]]]:
@@ -194,14 +196,14 @@ def _split_output(lines: Lines) -> tuple[_HostNetwork, list[tuple[str, dict[str,
     return host, files
 
 
-def read_firewalls(lines: Lines) -> tuple[SavedFirewall, ...]:
+def read_firewalls(lines: Lines) -> tuple[FirewallRulesFile, ...]:
     """Parse the output of ``firewall.sh``. Raises ``ValueError`` or ``KeyError``."""
     host, files = _split_output(lines)
     return tuple(_compare_with_live_rules(heading, parts, host) for heading, parts in files)
 
 
 def _read_listings(
-    lines: Lines, parsed: Collection[str], units: Collection[LoadedUnit]
+    lines: Lines, parsed: Collection[str], units: Collection[LoadedSystemdUnit]
 ) -> FirewallRuleListings:
     """Parse the listings. The rules of the ``parsed`` scripts are known, and raise no doubt."""
     host, files = _split_output(lines)
@@ -218,7 +220,7 @@ def _read_listings(
     )
 
 
-def _unsaved_rules(reader: FactParser) -> Observed[tuple[UnsavedRule, ...]]:
+def _unsaved_rules(reader: FactParser) -> Observed[tuple[UnsavedFirewallRule, ...]]:
     if reader.fact("firewall", lambda lines: "unprivileged" in lines).value:
         return reader.denied("firewall", "the firewall rules")
     statements = reader.fact(HOOKS.name, read_hooks).value or ()
@@ -239,7 +241,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-FIREWALL = FactTopic(
+FIREWALL = HostFactTopic(
     _parse_facts,
     (
         shell_section(

@@ -14,10 +14,10 @@ from ipaddress import ip_network
 from pathlib import PurePosixPath
 from typing import TypeVar
 
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
+from blackstart.drivers.sections import NotUnderstood, ShellScriptFile, shell_section
 from blackstart.model.hosts.manual_changes import UnsavedSetting
 from blackstart.model.hosts.network import Nic
-from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES, LoadedUnit
+from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES, LoadedSystemdUnit
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.docker import DOCKER
 from blackstart.observe.collect.host.subject import FactParser, Lines, derive_fact
@@ -73,7 +73,7 @@ _POLICY_ROUTERS = re.compile(
 )
 """Matches the units and containers that add policy routes from their own settings."""
 T = TypeVar("T")
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _HOOKS = _SH("hooks", READ=" ".join(_READ), EXECUTED=" ".join(_EXECUTED))
 HOOKS = shell_section(
     "hooks", 8, _HOOKS, source="configuration of network daemons, and scripts that run at boot"
@@ -81,7 +81,7 @@ HOOKS = shell_section(
 
 
 @dataclass(frozen=True, slots=True)
-class SettingCommand:
+class SystemSettingCommand:
     """A line in a script or configuration file that changes a network or kernel setting.
 
     ``origin`` is the file that systemd or a daemon reads directly, which may call the script.
@@ -96,7 +96,7 @@ class SettingCommand:
     card: str = ""
 
 
-def read_hooks(lines: Lines) -> tuple[SettingCommand, ...]:
+def read_hooks(lines: Lines) -> tuple[SystemSettingCommand, ...]:
     """Parse statements from ``KIND FILE WORD...`` and ``by FILE OTHER`` lines.
 
     Raises ``ValueError``.
@@ -120,7 +120,7 @@ def read_hooks(lines: Lines) -> tuple[SettingCommand, ...]:
             # A variable may hold any address that its file mentions.
             meant = frozenset(words).union(values.get(file, ()) if "$" in words else ())
             found += [
-                SettingCommand(it, kind, meant, blocks.get(file, ""))
+                SystemSettingCommand(it, kind, meant, blocks.get(file, ""))
                 for it in _root_callers(file, by)
             ]
     return tuple(found)
@@ -146,8 +146,8 @@ def _units_reading(file: str) -> list[str]:
 
 
 def _executed_at_boot(
-    found: Iterable[SettingCommand], units: Iterable[LoadedUnit]
-) -> Iterator[SettingCommand]:
+    found: Iterable[SystemSettingCommand], units: Iterable[LoadedSystemdUnit]
+) -> Iterator[SystemSettingCommand]:
     started = [
         it.name for it in units if it.wanted_by or it.triggered_by or it.enabled == "enabled"
     ]
@@ -156,15 +156,15 @@ def _executed_at_boot(
         names = [name for name in started for it in readers if fnmatchcase(name, it)]
         if item.words & {"%i", "%I"}:
             instances = (name.partition("@")[2].removesuffix(".service") for name in names)
-            yield SettingCommand(item.origin, item.kind, frozenset(instances))
+            yield SystemSettingCommand(item.origin, item.kind, frozenset(instances))
         elif names or not readers:
             yield item
     for name in started:
         if client := re.fullmatch(r"(?:dhclient|dhcpcd|udhcpc)@(.+)\.service", name):
-            yield SettingCommand(name, "lease", frozenset(client.groups()))
+            yield SystemSettingCommand(name, "lease", frozenset(client.groups()))
 
 
-def boot_statements(reader: FactParser) -> Observed[tuple[SettingCommand, ...]]:
+def boot_statements(reader: FactParser) -> Observed[tuple[SystemSettingCommand, ...]]:
     """Return the statements that the next boot will execute."""
     found = reader.fact(HOOKS.name, read_hooks)
     if found.value is None:
@@ -180,7 +180,7 @@ def boot_statements(reader: FactParser) -> Observed[tuple[SettingCommand, ...]]:
 class BootSettingSources:
     """What may restore a setting at boot: scripts, and the names of units and containers."""
 
-    statements: tuple[SettingCommand, ...]
+    statements: tuple[SystemSettingCommand, ...]
     programs: tuple[str, ...]
 
     def runs(self, pattern: re.Pattern[str]) -> bool:
@@ -227,7 +227,7 @@ def _applies_setting(item: UnsavedSetting, restorers: BootSettingSources) -> boo
     )
 
 
-def brings_interface_up(found: Iterable[SettingCommand], card: Nic) -> bool | None:
+def brings_interface_up(found: Iterable[SystemSettingCommand], card: Nic) -> bool | None:
     """Return whether the statements bring an interface up with all of its IPv4 addresses.
 
     Returns ``None`` if that cannot be determined.
@@ -273,7 +273,7 @@ def without_restored(
     return Observed(source=found.source, value=left)
 
 
-def custom_units_after(units: Iterable[LoadedUnit], *names: str) -> list[str]:
+def custom_units_after(units: Iterable[LoadedSystemdUnit], *names: str) -> list[str]:
     """Return the owner's units that wait for one of these, and so may add to what it sets up."""
     return [
         it.name

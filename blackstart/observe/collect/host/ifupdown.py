@@ -14,10 +14,10 @@ from fnmatch import fnmatchcase
 from itertools import takewhile
 from typing import Any
 
-from blackstart.drivers.sections import ShellFile, builtin_section, parse_yes_no
+from blackstart.drivers.sections import ShellScriptFile, builtin_section, parse_yes_no
 from blackstart.model.hosts.network import GeneratedNetwork, InterfaceConfig
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Rows
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Rows
 
 MAIN = "/etc/network/interfaces"
 GENERATED = f"{MAIN}.d/sdn"
@@ -36,11 +36,11 @@ SUCCESSOR = "/etc/network/ifupdown2/ifupdown2.conf"
 
 With classic ifupdown, udev brings those interfaces up, and nothing waits for them.
 """
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 @dataclass(slots=True)
-class _Interface:
+class _IfupdownInterface:
     file: str
     line: int
     options: dict[str, str] = field(default_factory=dict)
@@ -48,20 +48,22 @@ class _Interface:
 
 def read_interfaces(files: Mapping[str, Rows]) -> tuple[InterfaceConfig, ...]:
     """Parse the declared interfaces except the loopback; empty if ifupdown configures none."""
-    declared: dict[str, _Interface] = {}
+    declared: dict[str, _IfupdownInterface] = {}
     classes: dict[str, set[str]] = {}
-    current: _Interface | None = None
+    current: _IfupdownInterface | None = None
     for file, number, words in _logical_lines(files):
         match words:
             case [kind, *names] if kind == "auto" or kind.startswith("allow-"):
                 classes.setdefault(kind.removeprefix("allow-"), set()).update(names)
                 current = None
             case ["iface", name, *_]:
-                current = declared.setdefault(_ALIAS.sub("", name), _Interface(file, number))
+                current = declared.setdefault(
+                    _ALIAS.sub("", name), _IfupdownInterface(file, number)
+                )
             case ["mapping", *names]:
                 # A script chooses one of several stanzas for the NIC.
                 for name in names:
-                    declared.setdefault(name, _Interface(file, number))
+                    declared.setdefault(name, _IfupdownInterface(file, number))
                 current = None
             case [("source" | "source-directory" | "rename" | "template"), *_]:
                 current = None
@@ -173,7 +175,7 @@ def _source_pattern_matches(file: str, pattern: str, word: str) -> bool:
 
 
 def _build_stanza(
-    name: str, interface: _Interface, *, auto: bool, late: bool, ifupdown2: bool
+    name: str, interface: _IfupdownInterface, *, auto: bool, late: bool, ifupdown2: bool
 ) -> InterfaceConfig:
     options = interface.options
     ports = [
@@ -221,7 +223,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-IFUPDOWN = FactTopic(
+IFUPDOWN = HostFactTopic(
     _parse_facts,
     (builtin_section("staged", _SH("staged"), source=f"{MAIN}.new, /etc/netplan"),),
     {MAIN: "words", f"{MAIN}.d/*": "words", SUCCESSOR: "forced"},

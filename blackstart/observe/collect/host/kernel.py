@@ -14,19 +14,19 @@ from typing import Any, get_args
 from blackstart.drivers.sections import (
     FOUND,
     NotUnderstood,
-    ShellFile,
+    ShellScriptFile,
     builtin_section,
     only_if_path_exists,
     shell_section,
 )
-from blackstart.model.hosts.boot import BootLoader, BootPool, KernelReleases, MenuTimeout
+from blackstart.model.hosts.boot import BootLoader, BootPool, GrubMenuTimeout, KernelReleases
 from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed, propagate_unknown
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files, Lines, Rows
+from blackstart.observe.collect.host.subject import FactParser, Files, HostFactTopic, Lines, Rows
 
 PINS = ("/etc/kernel/next-boot-pin", "/etc/kernel/proxmox-boot-pin")
 PARTITIONS = "/etc/kernel/proxmox-boot-uuids"
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 LIST_KERNELS = _SH("kernels")
 _BOOT_POOL = _SH("boot_pool", PARTITIONS=PARTITIONS)
 _LINE = re.compile(r"^(/[^:]+):(\d+):([^#]*)")
@@ -86,7 +86,7 @@ def read_loader(lines: Lines) -> BootLoader:
     return BootLoader(named=named, grub=tuple(grub))
 
 
-def parse_menu_timeouts(lines: Lines) -> tuple[MenuTimeout, ...]:
+def parse_menu_timeouts(lines: Lines) -> tuple[GrubMenuTimeout, ...]:
     """Parse every numeric ``timeout`` in the GRUB menus. Raises ``ValueError``."""
     found = []
     for line in lines:
@@ -94,7 +94,7 @@ def parse_menu_timeouts(lines: Lines) -> tuple[MenuTimeout, ...]:
         if match is None:
             raise NotUnderstood(line[:80])
         found += [
-            MenuTimeout(file=match[1], line=int(match[2]), text=text, seconds=int(seconds))
+            GrubMenuTimeout(file=match[1], line=int(match[2]), text=text, seconds=int(seconds))
             for text, seconds in _TIMEOUT.findall(match[3])
         ]
     return tuple(found)
@@ -154,7 +154,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-KERNEL = FactTopic(
+KERNEL = HostFactTopic(
     _parse_facts,
     (
         builtin_section(

@@ -9,7 +9,7 @@ from typing import Any
 from blackstart.drivers.sections import (
     HIDDEN,
     NotUnderstood,
-    ShellFile,
+    ShellScriptFile,
     builtin_section,
     only_if_path_exists,
     parse_yes_no,
@@ -20,7 +20,7 @@ from blackstart.linux.virtualisation import SET_CONTAINER_TYPE, SYSTEMD_MARKER
 from blackstart.model.hosts.boot import ClusterFile, LastEnd
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.state import OOM, OOM_COUNT, read_count, read_oom
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 
 _JOURNAL = ("journalctl", "-b", "-q", "--no-pager")
 # Message ids of systemd (sd-messages.h): a unit failed; a unit's process was OOM-killed.
@@ -41,7 +41,7 @@ _ENDS: dict[str, LastEnd] = {
     "no earlier boot": "no earlier boot",
     "nothing kept": "nothing kept",
 }
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _JOURNAL_SEEN = HIDDEN + _SH("journal_seen")
 _LAST_END = _JOURNAL_SEEN + _SH("last_end")
 _CONTROLLER = "if [ -e /dev/ipmi0 ]; then echo yes; else echo no; fi"
@@ -126,7 +126,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-MACHINE = FactTopic(
+MACHINE = HostFactTopic(
     _parse_facts,
     (
         builtin_section("container", SET_CONTAINER_TYPE + _SH("container"), source=SYSTEMD_MARKER),

@@ -12,14 +12,14 @@ from typing import Any
 
 from blackstart.drivers.sections import (
     NotUnderstood,
-    ShellFile,
+    ShellScriptFile,
     builtin_section,
     only_if_path_exists,
 )
 from blackstart.model.hosts.manual_changes import (
     IscsiSession,
-    ManualProcess,
-    ManualProcesses,
+    ManuallyStartedProcess,
+    ManuallyStartedProcesses,
     Routing,
     UnsavedSetting,
 )
@@ -27,8 +27,8 @@ from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import not_restored_at_boot
 from blackstart.observe.collect.host.subject import (
     FactParser,
-    FactTopic,
     Files,
+    HostFactTopic,
     Lines,
     Rows,
     derive_fact,
@@ -44,7 +44,7 @@ _FLAGS = (
     *("/etc/default/kubelet", "/etc/sysconfig/kubelet", "/var/lib/kubelet/kubeadm-flags.env"),
     *("/etc/systemd/system/kubelet.service", "/etc/systemd/system/kubelet.service.d/*.conf"),
 )
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _LEFT = _SH("by_hand", SECONDS=paced_seconds(5))
 PLACES = _SH("places")
 _ROUTING = _SH("routing", FIND_PLACES=PLACES, SECONDS=paced_seconds(5))
@@ -107,14 +107,14 @@ def read_iscsi(lines: Lines) -> tuple[IscsiSession, ...]:
     return tuple(found)
 
 
-def parse_leftover_programs(lines: Lines) -> ManualProcesses:
+def parse_leftover_programs(lines: Lines) -> ManuallyStartedProcesses:
     """Parse the servers that were started by hand from a login session. Raises ``ValueError``.
 
     The output lists their process ids, then all listening sockets, and the files that might start
     them at boot.
     """
     if not lines:
-        return ManualProcesses()
+        return ManuallyStartedProcesses()
     word, *processes = lines[0].split()
     if word != "left":
         raise NotUnderstood(lines[0][:80])
@@ -128,9 +128,9 @@ def parse_leftover_programs(lines: Lines) -> ManualProcesses:
         elif not _LOOPBACK.match(listens[1]):
             for name, process in _PROGRAM.findall(listens[2]):
                 if process in processes and name not in _SSH_PROGRAMS:
-                    server = ManualProcess(name=name, address=listens[1], pid=int(process))
+                    server = ManuallyStartedProcess(name=name, address=listens[1], pid=int(process))
                     left[name, listens[1]] = server
-    return ManualProcesses(left=tuple(left.values()), restarters=tuple(files))
+    return ManuallyStartedProcesses(left=tuple(left.values()), restarters=tuple(files))
 
 
 def read_routing(lines: Lines) -> Routing:
@@ -166,7 +166,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-BY_HAND = FactTopic(
+BY_HAND = HostFactTopic(
     _parse_facts,
     (
         builtin_section("early", _SH("early"), source="/proc/cmdline"),

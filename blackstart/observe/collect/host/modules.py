@@ -7,11 +7,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
+from blackstart.drivers.sections import NotUnderstood, ShellScriptFile, shell_section
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 # With a single kernel there is nothing to compare.
 _IF_SEVERAL_KERNELS = """kernels=0
 for file in /lib/modules/*/modules.dep; do kernels=$((kernels + 1)); done
@@ -52,4 +52,6 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
 IN_USE = _SH("built_modules")
 """Shell text that prints the modules in use, as each kernel lists them."""
 _COMPARED = shell_section("built_modules", 8, IN_USE, source="/lib/modules/*/modules.dep")
-MODULES = FactTopic(_parse_facts, (replace(_COMPARED, line=_IF_SEVERAL_KERNELS % _COMPARED.line),))
+MODULES = HostFactTopic(
+    _parse_facts, (replace(_COMPARED, line=_IF_SEVERAL_KERNELS % _COMPARED.line),)
+)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.model.hosts.fstab import STRICT_TYPES
 from blackstart.model.hosts.storage import RejectedMountOption
 from blackstart.observe.collect.host.subject import Lines
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _REJECTED = {"rejected": True, "unchecked": False}
 MOUNT_OPTIONS = shell_section(
     "mount_options",

@@ -9,7 +9,7 @@ from itertools import takewhile
 from posixpath import basename
 from typing import Any
 
-from blackstart.drivers.sections import HIDDEN, ShellFile, builtin_section, shell_section
+from blackstart.drivers.sections import HIDDEN, ShellScriptFile, builtin_section, shell_section
 from blackstart.linux.mounts import parse_mounts, unescape
 from blackstart.model.hosts.boot import Bound, Content, CrypttabLine, FstabLine
 from blackstart.model.hosts.fstab import COMES_AND_GOES
@@ -17,7 +17,13 @@ from blackstart.model.hosts.storage import BlockDevice, MountedFilesystem
 from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.mount_options import MOUNT_OPTIONS, read_mount_options
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines, Rows, derive_fact
+from blackstart.observe.collect.host.subject import (
+    FactParser,
+    HostFactTopic,
+    Lines,
+    Rows,
+    derive_fact,
+)
 from blackstart.pace import paced_seconds
 
 # --- Disks, partitions and volumes
@@ -56,7 +62,7 @@ _CONTENT: dict[str, Content] = {
     "closed": "no right",
 }
 _MOUNTED = """while read -r line; do printf '%s\\n' "$line"; done </proc/self/mounts"""
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _LOCAL = "ext2|ext3|ext4|xfs|btrfs|zfs|vfat|f2fs|jfs|bcachefs"
 """File system types on local block devices; any other type may have a dead server."""
 
@@ -257,7 +263,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-MOUNTS = FactTopic(
+MOUNTS = HostFactTopic(
     _parse_facts,
     (
         builtin_section("mounted", _MOUNTED, source="/proc/self/mounts"),

@@ -7,10 +7,10 @@ from typing import Any
 
 from blackstart.drivers.sections import shell_section
 from blackstart.linux import resolvers
-from blackstart.model.hosts.boot import HostsLine
+from blackstart.model.hosts.boot import EtcHostsLine
 from blackstart.model.hosts.network import ResolvedHostname
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files, Lines, Rows
+from blackstart.observe.collect.host.subject import FactParser, Files, HostFactTopic, Lines, Rows
 
 HOSTS, RESOLVED = "/etc/hosts", "/etc/systemd/resolved.conf"
 TEMPLATES = "/etc/cloud/templates/hosts."
@@ -21,17 +21,17 @@ read -r own </proc/sys/kernel/hostname; printf '%s\\n' "$own"
 exec getent ahosts "$own" """
 
 
-def read_hosts(rows: Rows) -> tuple[HostsLine, ...]:
+def read_hosts(rows: Rows) -> tuple[EtcHostsLine, ...]:
     """Parse the entries of a hosts file; a ``#`` starts a comment anywhere."""
     lines = ((number, text.partition("#")[0].split()) for number, text in rows)
     return tuple(
-        HostsLine(file=HOSTS, line=number, address=fields[0], names=tuple(fields[1:]))
+        EtcHostsLine(file=HOSTS, line=number, address=fields[0], names=tuple(fields[1:]))
         for number, fields in lines
         if len(fields) > 1
     )
 
 
-def parse_hosts_with_persistence(files: Files) -> tuple[HostsLine, ...]:
+def parse_hosts_with_persistence(files: Files) -> tuple[EtcHostsLine, ...]:
     """Parse ``/etc/hosts``, marking the entries that cloud-init will remove at the next boot."""
     rows = files.get(HOSTS, ())
     templates = [read_hosts(files[path]) for path in files if path.startswith(TEMPLATES)]
@@ -87,7 +87,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-NAMES = FactTopic(
+NAMES = HostFactTopic(
     _parse_facts,
     (shell_section("own_name", 6, _OWN_NAME, statuses=(0, 2), source="getent ahosts $(hostname)"),),
     {

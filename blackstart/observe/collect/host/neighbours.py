@@ -6,12 +6,12 @@ from contextlib import suppress
 from functools import partial
 from itertools import pairwise
 
-from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.linux import resolvers
 from blackstart.model.network.site_network import HostNetwork
 from blackstart.observe.collect.host.subject import Lines
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _TABLES = _SH("tables") + resolvers.SCRIPT
 _REFRESH = _SH("refresh", RESOLVERS=resolvers.LIST_SERVERS)
 _SOURCE = "ip neigh, bridge fdb"

@@ -18,8 +18,8 @@ from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import HOOKS, boot_statements, brings_interface_up
 from blackstart.observe.collect.host.subject import (
     FactParser,
-    FactTopic,
     Files,
+    HostFactTopic,
     Lines,
     Rows,
     derive_fact,
@@ -279,7 +279,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-NETWORK = FactTopic(
+NETWORK = HostFactTopic(
     _parse_facts,
     (
         builtin_section("listening", LISTENING, source="/proc/net/tcp, /proc/net/tcp6"),

@@ -10,14 +10,14 @@ from fnmatch import fnmatchcase
 from pathlib import PurePosixPath
 from typing import Any
 
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.model.hosts.network import Fate, InterfaceConfig, Nic
 from blackstart.model.hosts.units import NETWORK_MANAGER_UNIT, NETWORKD_UNIT
 from blackstart.model.network.vlans import DEFAULT_VLAN, parse_default_vlan
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import boot_statements
 from blackstart.observe.collect.host.network import LINK_DIRECTORIES, parse_interfaces
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files, Rows
+from blackstart.observe.collect.host.subject import FactParser, Files, HostFactTopic, Rows
 
 # --- INI-style files: systemd.syntax(7), nm-settings-keyfile(5)
 
@@ -497,7 +497,7 @@ def _networkd_stanza(
 # Generators are netplan-generate(8), systemd-network-generator(8), nm-initrd-generator(8), and
 # NetworkManager itself for a wired NIC without a profile.
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _OF_NETPLAN = re.compile(r"(?:10-)?netplan-(.+)\.(network|netdev|nmconnection)")
 _OF_A_BOOT = re.compile(
     r"[79][01]-|.*(dracut|cloud-init|initrd)|default_connection\.|Wired connection \d+\."
@@ -577,7 +577,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-NETWORKS = FactTopic(
+NETWORKS = HostFactTopic(
     _parse_facts,
     files={
         f"{place}/{pattern}": "network"

@@ -15,7 +15,7 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.drivers.timeouts import observe
-from blackstart.model.snapshots.readiness import HostFiles
+from blackstart.model.snapshots.readiness import HostPathFacts
 from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
 
@@ -43,17 +43,17 @@ def file_sections(paths: Sequence[str]) -> tuple[ScriptSection, ...]:
 
 def collect_path_states(
     runner: CommandRunner, host: str, paths: Iterable[str]
-) -> Observed[HostFiles]:
+) -> Observed[HostPathFacts]:
     """Test which of these absolute paths exist on a host. Never raises ``DriverError``."""
     wanted = sorted(set(paths))
 
-    def read() -> HostFiles:
+    def read() -> HostPathFacts:
         lines = require_outputs(run(runner, host, file_sections(wanted), timeout_s=TIMEOUT_S))
         rows = (line.partition(" ") for line in lines.get("paths", ()))
         there = {path: word == "yes" for word, _, path in rows}
         missing, arc = set(wanted) - set(there), "".join(lines["arc"])
         if missing or not arc.isdigit():
             raise NotUnderstood(", ".join(sorted(missing)) or arc)
-        return HostFiles(exists=there, arc_least=int(arc))
+        return HostPathFacts(exists=there, arc_least=int(arc))
 
     return observe(f"ssh {host}: test -e", read)

@@ -14,13 +14,13 @@ from typing import Any
 from blackstart.drivers.sections import (
     NO_RIGHT,
     NotUnderstood,
-    ShellFile,
+    ShellScriptFile,
     only_if_path_exists,
     shell_section,
 )
 from blackstart.model.hosts.podman import PodmanContainer
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 
 _FIELDS = (
     *(".Name", ".HostConfig.RestartPolicy.Name", ".HostConfig.AutoRemove", ".IsInfra"),
@@ -36,7 +36,7 @@ _REMOVED = "{{.HostConfig.AutoRemove}}"
 _FORMAT = shlex.quote(
     "|".join(f"{{{{{field}}}}}" for field in _FIELDS).replace(_REMOVED, f"{_REMOVED}{_DETACHED}")
 )
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _SCRIPT = _SH("podman", NO_RIGHT=NO_RIGHT, FORMAT=_FORMAT)
 _PROJECT_FORMAT = shlex.quote('{{.Name}}|{{index .Config.Labels "com.docker.compose.project"}}')
 _PROJECTS_SCRIPT = _SH("podman", NO_RIGHT=NO_RIGHT, FORMAT=_PROJECT_FORMAT)
@@ -98,7 +98,7 @@ def read_compose_projects(lines: Lines) -> dict[str, tuple[str, ...]]:
     return projects
 
 
-PODMAN = FactTopic(
+PODMAN = HostFactTopic(
     _parse_facts,
     (only_if_path_exists(shell_section("podman", 15, _SCRIPT, source="podman inspect"), *_PATHS),),
 )

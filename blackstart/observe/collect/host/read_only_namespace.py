@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import shlex
 
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.linux.mounts import NETWORK_TYPES
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _UNSHARE = "unshare --mount --propagation private"
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from blackstart.drivers.sections import HIDDEN, ShellFile, only_if_path_exists, shell_section
+from blackstart.drivers.sections import HIDDEN, ShellScriptFile, only_if_path_exists, shell_section
 from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 def parse_initrd_ip_settings(lines: Lines) -> tuple[FileLine, ...]:
@@ -25,7 +25,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {"initrd_ssh_ip_settings": reader.fact("unlock_address", parse_initrd_ip_settings)}
 
 
-REMOTE_UNLOCK = FactTopic(
+REMOTE_UNLOCK = HostFactTopic(
     _parse_facts,
     (
         only_if_path_exists(

@@ -10,16 +10,21 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from blackstart.drivers.sections import NotUnderstood, ShellFile, only_if_path_exists, shell_section
+from blackstart.drivers.sections import (
+    NotUnderstood,
+    ShellScriptFile,
+    only_if_path_exists,
+    shell_section,
+)
 from blackstart.model.hosts.manual_changes import SETTINGS, UnsavedSetting
-from blackstart.model.hosts.unsaved import UnsavedRule
+from blackstart.model.hosts.unsaved import UnsavedFirewallRule
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.addresses import ADDRESSES
 from blackstart.observe.collect.host.hooks import not_restored_at_boot
 from blackstart.observe.collect.host.manual_changes import PLACES
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines, derive_fact
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines, derive_fact
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _UNWRITTEN = PLACES + _SH("unwritten", ADDRESSES=ADDRESSES)
 _ZONE = re.compile(r"^(\S+)(?: \(.*\))?$")
 _NAT_TABLE = "iptables nat "
@@ -43,7 +48,7 @@ def parse_runtime_only_settings(lines: Lines) -> tuple[UnsavedSetting, ...]:
 
 
 def with_nat_rules(
-    settings: Observed[tuple[UnsavedSetting, ...]], rules: Observed[tuple[UnsavedRule, ...]]
+    settings: Observed[tuple[UnsavedSetting, ...]], rules: Observed[tuple[UnsavedFirewallRule, ...]]
 ) -> Observed[tuple[UnsavedSetting, ...]]:
     """Add the unsaved NAT rules of iptables to the settings, as ``CHAIN RULE`` of kind ``nat``."""
     nat = [
@@ -93,7 +98,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-UNWRITTEN = FactTopic(
+UNWRITTEN = HostFactTopic(
     _parse_facts,
     (
         shell_section("unwritten", 8, _UNWRITTEN, source="/proc/sys, ip route, iptables, /etc"),

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from blackstart.drivers.sections import HIDDEN, ShellFile, only_if_path_exists, shell_section
+from blackstart.drivers.sections import HIDDEN, ShellScriptFile, only_if_path_exists, shell_section
 from blackstart.model.hosts.boot import (
     SelinuxProgram,
 )
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 def read_labels(lines: Lines) -> tuple[SelinuxProgram, ...]:
@@ -35,7 +35,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {"selinux_labels": reader.fact("labels", read_labels)}
 
 
-SELINUX = FactTopic(
+SELINUX = HostFactTopic(
     _parse_facts,
     (
         only_if_path_exists(

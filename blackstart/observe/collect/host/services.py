@@ -12,17 +12,21 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Literal
 
-from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell_section
-from blackstart.model.hosts.services import ChangedService, MissingServiceDependency, RejectedUnit
+from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellScriptFile, shell_section
+from blackstart.model.hosts.services import (
+    InvalidSystemdUnit,
+    MissingServiceDependency,
+    ServiceWithChangedFiles,
+)
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.read_only_namespace import with_read_only_mounts
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 from blackstart.observe.collect.host.unit_settings import for_each_service
 
 STARTUP_S = 1.0
 """A file that changes within this time of a service's start was written by the start itself."""
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _PROBE = "import sys; del sys.path[0]\n" + Path(__file__).with_name("python_probe.py").read_text()
 """The source of ``python_probe``, which first drops the service's directory from sys.path."""
 _DEFAULT = "default target: "
@@ -50,28 +54,28 @@ def parse_unmet_needs(lines: Lines) -> tuple[MissingServiceDependency, ...]:
     )
 
 
-def parse_rejected_units(lines: Lines) -> tuple[RejectedUnit, ...]:
+def parse_rejected_units(lines: Lines) -> tuple[InvalidSystemdUnit, ...]:
     """Parse the fatal messages of ``systemd-analyze verify``. Raises ``ValueError``."""
     details = {match[1]: match[2] for match in map(_REFUSED.fullmatch, reversed(lines)) if match}
-    found: dict[str, RejectedUnit] = {}
+    found: dict[str, InvalidSystemdUnit] = {}
     for line in lines:
         unit, message = "", line
         if planned := _NOT_PLANNED.fullmatch(line):
             unit, message = planned[1], planned[2]
         if match := _OF_A_UNIT.fullmatch(message):
-            item = RejectedUnit(
+            item = InvalidSystemdUnit(
                 unit=unit or match[1],
                 reason=_REASONS.get(match[2], "invalid"),
                 culprit=match[1],
                 detail=details.get(match[1], ""),
             )
         elif match := _DELETED.fullmatch(line):
-            item = RejectedUnit(unit=match[1], reason="cycle", culprit=match[1])
+            item = InvalidSystemdUnit(unit=match[1], reason="cycle", culprit=match[1])
         elif line.startswith(_DEFAULT):
             culprit = line.removeprefix(_DEFAULT)
-            item = RejectedUnit(unit="multi-user.target", reason="target", culprit=culprit)
+            item = InvalidSystemdUnit(unit="multi-user.target", reason="target", culprit=culprit)
         elif planned and "cyclic" in message:
-            item = RejectedUnit(unit=unit, reason="cycle", culprit=unit)
+            item = InvalidSystemdUnit(unit=unit, reason="cycle", culprit=unit)
         elif planned or _REFUSED.fullmatch(line) or line.startswith(_RUNTIME_MASK):
             continue
         else:
@@ -80,7 +84,7 @@ def parse_rejected_units(lines: Lines) -> tuple[RejectedUnit, ...]:
     return tuple(it for it in found.values() if f"{_RUNTIME_MASK}{it.culprit}" not in lines)
 
 
-def parse_changed_services(lines: Lines) -> tuple[ChangedService, ...]:
+def parse_changed_services(lines: Lines) -> tuple[ServiceWithChangedFiles, ...]:
     """Find the services whose files changed after they started. Raises ``ValueError``.
 
     A file that the service's own program has written is not a change.
@@ -124,7 +128,7 @@ def parse_changed_services(lines: Lines) -> tuple[ChangedService, ...]:
             and any(f"{path}/".startswith(f"{place}/") for place in places)
         ]
         if paths := tuple(dict.fromkeys((*newer, *replaced[pids.get(unit, "")]))):
-            found.append(ChangedService(unit=unit, files=paths))
+            found.append(ServiceWithChangedFiles(unit=unit, files=paths))
     return tuple(found)
 
 
@@ -141,7 +145,7 @@ _NEEDS = HIDDEN + for_each_service(_SH("settings_files") + _EXAMINE_NEEDS)
 _LISTING = for_each_service(_SH("settings_files") + _SH("changed"))
 _CHANGED = _SH("service_files", LISTING=shlex.quote(_LISTING))
 
-SERVICES = FactTopic(
+SERVICES = HostFactTopic(
     _parse_facts,
     (
         shell_section("unit_needs", 30, _NEEDS, source="unit files on disk, getent, ldd"),

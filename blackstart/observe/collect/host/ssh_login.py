@@ -13,13 +13,13 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
 from typing import Any
 
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
-from blackstart.model.hosts.access import LoginObstacle, SshLoginAfterReboot
+from blackstart.drivers.sections import NotUnderstood, ShellScriptFile, shell_section
+from blackstart.model.hosts.access import SshLoginAfterReboot, SshLoginObstacle
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 from blackstart.observe.collect.host.unit_settings import for_each_service
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _KEY_PROBLEMS = {
     "missing": "is missing or empty",
     "unreadable": "is not readable by the user",
@@ -153,7 +153,9 @@ def read_login(lines: Lines) -> SshLoginAfterReboot:
             login.config[key].append(value)
         else:
             raise NotUnderstood(line[:80])
-    obstacles = tuple(LoginObstacle(problem=it, setting=key) for it, key in _login_obstacles(login))
+    obstacles = tuple(
+        SshLoginObstacle(problem=it, setting=key) for it, key in _login_obstacles(login)
+    )
     return SshLoginAfterReboot(
         state="checked", user=login.user, source=login.client, obstacles=obstacles
     )
@@ -163,7 +165,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {"ssh_login_after_reboot": reader.fact("ssh_login", read_login)}
 
 
-SSH_LOGIN = FactTopic(
+SSH_LOGIN = HostFactTopic(
     _parse_facts,
     (
         shell_section(

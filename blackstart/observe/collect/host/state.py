@@ -12,8 +12,8 @@ from uuid import UUID
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
     NotUnderstood,
-    SectionOutput,
-    ShellFile,
+    ScriptSectionOutput,
+    ShellScriptFile,
     builtin_section,
     program_section,
     run,
@@ -42,7 +42,7 @@ _STATES = {
 }  # fmt: skip
 
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _OOM = _SH("oom", HAS_LINES=HAS_LINES, BANNER=BOOT_BANNER, MOST_LINES=MOST_OOM_LINES)
 
 
@@ -130,7 +130,7 @@ def collect_mounts(
     return FactParser(host, (MOUNTS,), answers).fact("mounts", _parse_mounts)
 
 
-def parse_host_state(host: str, answers: Mapping[str, SectionOutput]) -> HostFactsWithVotes:
+def parse_host_state(host: str, answers: Mapping[str, ScriptSectionOutput]) -> HostFactsWithVotes:
     """Parse one host's output into its state; an unreadable fact has an error."""
     reader = FactParser(host, STATE, answers)
     kills = reader.fact("oom_count", read_count)

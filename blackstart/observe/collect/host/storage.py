@@ -13,7 +13,7 @@ from typing import Any
 from blackstart.drivers.sections import (
     FOUND,
     HIDDEN,
-    ShellFile,
+    ShellScriptFile,
     only_if_path_exists,
     program_section,
     shell_section,
@@ -30,9 +30,9 @@ from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.clusters.kinds.md_array import ARRAYS
 from blackstart.observe.collect.host.mounts import read_devices
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files, Lines, Rows
+from blackstart.observe.collect.host.subject import FactParser, Files, HostFactTopic, Lines, Rows
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _LSBLK = ("lsblk", "-J", "-l", "-o", "PATH,TYPE,FSTYPE,UUID,LABEL,PARTUUID,PARTLABEL,TRAN")
 _LINK = ("-printf", "%p %l\\n")
 # On Debian, and on other distributions (mdadm.conf(5)).
@@ -264,7 +264,7 @@ POOLS = only_if_path_exists(
     "/sys/module/dm_raid",
     "/sys/fs/btrfs",
 )
-STORAGE = FactTopic(
+STORAGE = HostFactTopic(
     _parse_facts,
     (
         ARRAYS,

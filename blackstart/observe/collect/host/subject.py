@@ -1,4 +1,4 @@
-"""The building blocks of the boot script: a ``FactTopic`` has the commands and parsers of a topic.
+"""The building blocks of the boot script: a ``HostFactTopic`` has commands and their parsers.
 
 To add a fact, add a field to ``HostBootFacts``, and a command with its parser to the module of its
 subject; longer scripts go into the ``.sh`` file beside it. To add a subject, create such a module
@@ -13,10 +13,10 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Any, Literal, NoReturn, TypeVar
 
-from blackstart.drivers.sections import NO_RIGHT, ScriptSection, SectionOutput
+from blackstart.drivers.sections import NO_RIGHT, ScriptSection, ScriptSectionOutput
 from blackstart.drivers.timeouts import observe
 from blackstart.errors import Rejected
-from blackstart.model.results.cause import Cause, needs_root_cause, no_systemd_cause
+from blackstart.model.results.cause import FindingRootCause, needs_root_cause, no_systemd_cause
 from blackstart.model.values.observed import Observed, propagate_unknown
 
 # --- Parsing the files that the boot script sends, with their names and line numbers
@@ -141,12 +141,15 @@ class FactParser:
     """A helper that turns one host's output into facts; an unreadable fact has an error."""
 
     def __init__(
-        self, host: str, sections: Iterable[ScriptSection], answers: Mapping[str, SectionOutput]
+        self,
+        host: str,
+        sections: Iterable[ScriptSection],
+        answers: Mapping[str, ScriptSectionOutput],
     ) -> None:
         self._host = host
         self._sources = {section.name: section.source for section in sections}
         self._answers = answers
-        kind = answers.get("container", SectionOutput()).lines
+        kind = answers.get("container", ScriptSectionOutput()).lines
         self._container = kind[0].removeprefix("container").strip() if kind else ""
         self._is_root = not any(it.startswith("user ") for it in kind) or "user 0" in kind
         self._files = (
@@ -170,7 +173,7 @@ class FactParser:
         source, error = f"ssh {self._host}: {self._sources[section]}", NO_RIGHT + what
         return Observed(source=source, error=error, because=self._shared_cause(error))
 
-    def _shared_cause(self, error: str) -> Cause | None:
+    def _shared_cause(self, error: str) -> FindingRootCause | None:
         """Return "no systemd" or "needs root" as the root cause of an error, or else ``None``."""
         if _NO_SYSTEMD.search(error):
             return no_systemd_cause(self._host, self._container)
@@ -209,7 +212,7 @@ class FactParser:
 
 
 @dataclass(frozen=True, slots=True)
-class FactTopic:
+class HostFactTopic:
     """One topic of the script that reads a host, such as Docker or mounts.
 
     - ``facts``: parses the output into fields of ``HostBootFacts``, by name.

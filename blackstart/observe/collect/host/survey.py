@@ -7,7 +7,7 @@ from typing import get_args
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.hypervisors import DRIVERS
-from blackstart.drivers.sections import SectionOutput, builtin_section, run, shell_section
+from blackstart.drivers.sections import ScriptSectionOutput, builtin_section, run, shell_section
 from blackstart.errors import Rejected
 from blackstart.linux.resolvers import BEHIND_RESOLVED, RESOLV_CONF
 from blackstart.model.hosts.survey import HostDiscoveryFacts, Kind, RunningDaemons, TcpListener
@@ -23,7 +23,7 @@ from blackstart.observe.collect.host.neighbours import NEIGHBOURS, parse_host_ne
 from blackstart.observe.collect.host.network import LISTENING, parse_interfaces
 from blackstart.observe.collect.host.podman import COMPOSE_PROJECTS, read_compose_projects
 from blackstart.observe.collect.host.storage import ETAB, read_exports
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 from blackstart.observe.collect.host.ups import read_power
 
 MOST_LISTENERS = 500
@@ -52,7 +52,7 @@ for file in /proc/net/udp /proc/net/udp6; do
 done
 [ ! -d /run/systemd/system ] ||
     systemctl list-units --type=service --state=active --plain --no-legend --full"""
-_FILES = FactTopic(
+_FILES = HostFactTopic(
     lambda _: {}, files={RESOLV_CONF: "all", BEHIND_RESOLVED: "all", FSTAB: "table", ETAB: "all"}
 )
 _SHARED = ("own_name", "cards", "mounted", "docker", "container", "power")
@@ -77,7 +77,7 @@ def survey_host(runner: CommandRunner, host: str, *, timeout_s: float) -> HostDi
     return parse_survey(host, answers)
 
 
-def parse_survey(host: str, answers: Mapping[str, SectionOutput]) -> HostDiscoveryFacts:
+def parse_survey(host: str, answers: Mapping[str, ScriptSectionOutput]) -> HostDiscoveryFacts:
     """Parse one host's output into a survey; an unreadable fact has an error."""
     reader = FactParser(host, SECTIONS, answers)
     return HostDiscoveryFacts(

@@ -9,9 +9,15 @@ from dataclasses import replace
 from typing import TypeVar
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, ScriptSection, SectionOutput, run
+from blackstart.drivers.sections import (
+    CUT_OFF,
+    NOT_REACHED,
+    ScriptSection,
+    ScriptSectionOutput,
+    run,
+)
 from blackstart.errors import DriverError
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.values.observed import Observed
 from blackstart.pace import suggested_slowness, timeout_factor
 
@@ -30,7 +36,7 @@ def is_timeout(error: str | None) -> bool:
 
 def run_with_retry(
     runner: CommandRunner, host: str, sections: Sequence[ScriptSection], *, timeout_s: float
-) -> Mapping[str, SectionOutput]:
+) -> Mapping[str, ScriptSectionOutput]:
     """Run the script's sections on a host, and retry once those that timed out.
 
     A retry often succeeds because the host's caches are warm by then. Each attempt has
@@ -55,7 +61,7 @@ def explain_timeout(fact: Observed[T], subject: str = "") -> Observed[T]:
     """
     if (fact.because and fact.because.fix) or not is_timeout(fact.error):
         return fact
-    cause = Cause(
+    cause = FindingRootCause(
         subject or fact.source, f"{fact.source} timed out ({fact.error})", FIX, timed_out=True
     )
     return fact.model_copy(update={"because": cause})

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.pace import paced_seconds
 
 PROGRAM_S = paced_seconds(12)
 """The timeout of one configuration test or import probe."""
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 def for_each_service(definitions: str, units: str = "'*.service'") -> str:

@@ -6,14 +6,19 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from blackstart.drivers.sections import ShellFile, builtin_section, parse_yes_no, program_section
+from blackstart.drivers.sections import (
+    ShellScriptFile,
+    builtin_section,
+    parse_yes_no,
+    program_section,
+)
 from blackstart.linux.mounts import NFS_TYPES
 from blackstart.linux.systemd import listed_units, parse_blocks
-from blackstart.model.hosts.boot import EmergencyShell
-from blackstart.model.hosts.units import ALWAYS_THERE, UNIT_FILES, LoadedUnit
+from blackstart.model.hosts.boot import EmergencyShellFacts
+from blackstart.model.hosts.units import ALWAYS_THERE, UNIT_FILES, LoadedSystemdUnit
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.state import FAILED, parse_failed_units
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Files
+from blackstart.observe.collect.host.subject import FactParser, Files, HostFactTopic
 
 _UNIT_PROPERTIES = (
     "Id,LoadState,ActiveState,SubState,UnitFileState,FragmentPath,SourcePath,Where,NeedDaemonReload,"
@@ -24,7 +29,7 @@ _UNITS = (
     *("*.service", "*.mount", "*.automount", "*.swap", "*.target"),
     *("*.socket", "*.timer", "*.path"),
 )
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _UNIT_FILES = (
     "systemctl",
     "list-unit-files",
@@ -45,7 +50,7 @@ def read_autostarted(files: Files) -> tuple[str, ...]:
     return tuple(path.rpartition("/")[2].removesuffix(".xml") for path in links)
 
 
-def read_units(lines: Sequence[str]) -> tuple[LoadedUnit, ...]:
+def read_units(lines: Sequence[str]) -> tuple[LoadedSystemdUnit, ...]:
     """Parse the units in the output of ``systemctl show``.
 
     Raises ``ValueError`` or ``KeyError`` for invalid input, including empty output, since every
@@ -78,9 +83,9 @@ def is_emergency_login_forced(files: Files) -> bool:
     )
 
 
-def _parse_unit(block: dict[str, str]) -> LoadedUnit:
+def _parse_unit(block: dict[str, str]) -> LoadedSystemdUnit:
     options = block.get("Options", "") if block.get("Type") in NFS_TYPES else ""
-    return LoadedUnit(
+    return LoadedSystemdUnit(
         name=block["Id"],
         load=block["LoadState"],
         active=block["ActiveState"],
@@ -116,13 +121,13 @@ def _sorted_units(block: dict[str, str], *keys: str) -> tuple[str, ...]:
     return tuple(sorted(listed_units(block, *keys)))
 
 
-def _emergency_shell_fact(reader: FactParser) -> Observed[EmergencyShell]:
+def _emergency_shell_fact(reader: FactParser) -> Observed[EmergencyShellFacts]:
     """Return whether a person can log in to the emergency shell, as when a required mount fails."""
     locked = reader.fact("root", lambda lines: parse_yes_no(lines, "locked", "open"))
     forced = reader.fact_from_files(_OVERRIDES, is_emergency_login_forced)
     if locked.value is None or forced.value is None:
         return propagate_unknown(locked if locked.value is None else forced)
-    shell = EmergencyShell(root_locked=locked.value, forced=forced.value)
+    shell = EmergencyShellFacts(root_locked=locked.value, forced=forced.value)
     return Observed(source=f"{locked.source}; {forced.source}", value=shell)
 
 
@@ -146,7 +151,7 @@ _SHOWN = program_section(
     source="systemctl show",
 )
 
-UNITS = FactTopic(
+UNITS = HostFactTopic(
     _parse_facts,
     (
         builtin_section("root", _SH("root"), source="root in /etc/shadow"),

@@ -18,9 +18,9 @@ from blackstart.model.firewall.connections import (
 )
 from blackstart.model.firewall.listing import SINGLE_BAN, filters_input, read_ruleset
 from blackstart.model.firewall.rules import ACCEPT, DROP, ruleset_verdicts
-from blackstart.model.hosts.unsaved import UnsavedRule
+from blackstart.model.hosts.unsaved import UnsavedFirewallRule
 from blackstart.observe.collect.host.hooks import BootSettingSources
-from blackstart.observe.hoststate.model import Firewall
+from blackstart.observe.hoststate.model import FirewallState
 from blackstart.observe.hoststate.subjects.firewall_rules import NAT
 
 _VERSIONS = {"iptables": 4, "ip6tables": 6}
@@ -54,15 +54,15 @@ class FirewallRuleListings:
         scripts: The scripts and units that might add any rule at boot.
     """
 
-    live: Firewall
-    saved: Firewall
+    live: FirewallState
+    saved: FirewallState
     network: InterfaceAddresses
     files: Mapping[str, str]
     ignored: Collection[str]
     scripts: tuple[str, ...]
 
 
-def candidate_rules(listings: FirewallRuleListings) -> Iterator[UnsavedRule]:
+def candidate_rules(listings: FirewallRuleListings) -> Iterator[UnsavedFirewallRule]:
     """Yield the live rules that are in no file, unless they belong to a known program."""
     live, saved = listings.live, listings.saved
     bridges = {*_BRIDGE.findall(" ".join(it for rules in live.iptables.values() for it in rules))}
@@ -83,7 +83,7 @@ def candidate_rules(listings: FirewallRuleListings) -> Iterator[UnsavedRule]:
             )
             managed = _MANAGED.match(f"{chain} {rule}") or bridges & {*rule.split()}
             if matters and not (managed or SINGLE_BAN.fullmatch(rule)):
-                yield UnsavedRule(
+                yield UnsavedFirewallRule(
                     chain=chain,
                     text=rule,
                     file=file,
@@ -103,7 +103,7 @@ def _position(rule: str, live: Sequence[str], saved: Sequence[str]) -> Literal["
     return "" if len(follows) > 1 or _is_policy(rule) else "last" if True in follows else "first"
 
 
-def is_restored(rule: UnsavedRule, restorers: BootSettingSources) -> bool:
+def is_restored(rule: UnsavedFirewallRule, restorers: BootSettingSources) -> bool:
     """Return whether a boot script or a daemon may add the rule again."""
     program, table, _ = rule.chain.split(" ", 2)
     if program in _VERSIONS:
@@ -117,8 +117,8 @@ def is_restored(rule: UnsavedRule, restorers: BootSettingSources) -> bool:
 
 
 def with_effects(
-    listings: FirewallRuleListings, rules: Sequence[UnsavedRule]
-) -> tuple[UnsavedRule, ...]:
+    listings: FirewallRuleListings, rules: Sequence[UnsavedFirewallRule]
+) -> tuple[UnsavedFirewallRule, ...]:
     """Add the ports that would open to the input rules, or omit those rules if there are none."""
     inputs = [
         it
@@ -133,7 +133,9 @@ def with_effects(
     )
 
 
-def _opened_ports(listings: FirewallRuleListings, lost: Sequence[UnsavedRule]) -> tuple[str, ...]:
+def _opened_ports(
+    listings: FirewallRuleListings, lost: Sequence[UnsavedFirewallRule]
+) -> tuple[str, ...]:
     """Return the servers that a client certainly cannot reach now, and can without these rules."""
     live = listings.live
     tables, lines = set(), set()
@@ -167,6 +169,6 @@ def _opened_ports(listings: FirewallRuleListings, lost: Sequence[UnsavedRule]) -
     return tuple(dict.fromkeys(opened))
 
 
-def _blocked_ports(rules: Iterable[UnsavedRule]) -> set[str]:
+def _blocked_ports(rules: Iterable[UnsavedFirewallRule]) -> set[str]:
     texts = (it.text.partition("dport")[2] for it in rules if _BLOCKS.search(it.text))
     return {port for text in texts for port in re.findall(r"\d+", text)}

@@ -5,16 +5,21 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from blackstart.drivers.sections import NotUnderstood, ShellFile, only_if_path_exists, shell_section
+from blackstart.drivers.sections import (
+    NotUnderstood,
+    ShellScriptFile,
+    only_if_path_exists,
+    shell_section,
+)
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.hosts.boot import (
-    DockerApiClient,
+    DockerApiContainer,
     PackageVersions,
 )
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _PACKAGES = ("containerd.io", "docker.io", "lxc-pve")
 
 
@@ -31,7 +36,7 @@ def read_upgrades(lines: Lines) -> PackageVersions:
             case [kind, package, version] if kind in versions:
                 versions[kind][package] = version
             case ["client", name, image, built]:
-                clients.append(DockerApiClient(name=name, image=image, built=built))
+                clients.append(DockerApiContainer(name=name, image=image, built=built))
             case words if words != ["confined"]:
                 raise NotUnderstood(line[:80])
     return PackageVersions(
@@ -46,7 +51,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {"docker_upgrades": reader.fact("upgrades", read_upgrades)}
 
 
-UPGRADES = FactTopic(
+UPGRADES = HostFactTopic(
     _parse_facts,
     (
         only_if_path_exists(

@@ -11,19 +11,19 @@ from typing import Any
 from blackstart.drivers.sections import (
     HIDDEN,
     NotUnderstood,
-    ShellFile,
+    ShellScriptFile,
     only_if_path_exists,
     shell_section,
 )
 from blackstart.model.hosts.boot import MonitoredUps
 from blackstart.model.hosts.power import (
     HOOK_TIMEOUT_S,
-    BatteryTimer,
+    ApplianceUpsConfig,
     HostPowerConfig,
     ShutdownHook,
-    UpsAppliance,
+    UpsBatteryTimer,
     UpsMisconfiguration,
-    UpsSoftware,
+    UpsSoftwareConfig,
     WakeOnLanNic,
     WakeOnLanScript,
     WatchedUps,
@@ -32,7 +32,7 @@ from blackstart.model.hosts.power import (
 from blackstart.model.values.ip_addresses import without_port
 from blackstart.model.values.observed import Observed
 from blackstart.model.values.versions import is_version_at_least
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 from blackstart.observe.collect.host.timeouts import explain_timeout
 from blackstart.observe.collect.host.ups_scripts import (
     SENDS_MESSAGES,
@@ -43,7 +43,7 @@ from blackstart.observe.collect.host.ups_scripts import (
     shutdown_delay_of,
 )
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _SOFTWARE = ("/etc/nut/", "/etc/ups/", "/etc/apcupsd/")
 _APPLIANCES = ("/usr/syno/etc/ups/", "/usr/local/opnsense/")
 _WOLNUT = ("/etc/wolnut", "/opt/wolnut", "/srv/wolnut", "/root/wolnut", "/home/*/wolnut")
@@ -113,14 +113,14 @@ def read_power(lines: Lines) -> HostPowerConfig:
     )
 
 
-def _parse_appliance(line: str) -> UpsAppliance:
+def _parse_appliance(line: str) -> ApplianceUpsConfig:
     """Parse the UPS settings of a Synology DSM or OPNsense appliance.
 
     The line is ``SYSTEM FILE cabled|client yes|no [SECONDS]``: how it is connected to the UPS,
     whether it cuts the UPS's power, and its shutdown timer.
     """
     system, file, role, cuts, *seconds = line.split()
-    return UpsAppliance(
+    return ApplianceUpsConfig(
         system="DSM" if system == "DSM" else "OPNsense",
         file=file,
         cabled=role == "cabled",
@@ -134,7 +134,7 @@ def _parse_key_values(lines: list[str]) -> dict[str, str]:
     return {key: value.strip() for key, _, value in (line.partition(" ") for line in lines)}
 
 
-def _parse_ups_software(lines: list[str]) -> UpsSoftware:
+def _parse_ups_software(lines: list[str]) -> UpsSoftwareConfig:
     groups: dict[str, list[str]] = defaultdict(list)
     for line in lines:
         kind, _, rest = line.partition(" ")
@@ -146,7 +146,7 @@ def _parse_ups_software(lines: list[str]) -> UpsSoftware:
     watched = tuple(_parse_monitored_upses(lines, drivers))
     versions = [*groups["version"], *(it.values.get("VERSION", "") for it in watched)]
     version = _VERSION.search(" ".join(versions))
-    return UpsSoftware(
+    return UpsSoftwareConfig(
         program="nut" if program == "nut" else "apcupsd",
         directory=directory,
         version=version[0] if version else "",
@@ -273,10 +273,10 @@ def _notify_commands(groups: _Grouped, event: str) -> tuple[Command, ...]:
     return commands_for_event(groups["notifier-does"] or groups["notifier"], event)
 
 
-def _notifycmd_timers(groups: _Grouped, directory: str) -> Iterator[BatteryTimer]:
+def _notifycmd_timers(groups: _Grouped, directory: str) -> Iterator[UpsBatteryTimer]:
     """Yield a shutdown timer of unknown delay if NUT's NOTIFYCMD shuts the host down on battery."""
     if shutdown_action_of(_notify_commands(groups, "ONBATT")) in ("force", "stop"):
-        yield BatteryTimer(
+        yield UpsBatteryTimer(
             name="NOTIFYCMD",
             after_s=None,
             action="unknown",
@@ -328,7 +328,7 @@ def _upssched_defect(groups: _Grouped, directory: str) -> UpsMisconfiguration | 
     return None
 
 
-def _upssched_timers(groups: _Grouped, directory: str, event: str) -> Iterator[BatteryTimer]:
+def _upssched_timers(groups: _Grouped, directory: str, event: str) -> Iterator[UpsBatteryTimer]:
     """Yield the timers and immediate commands that upssched.conf(5) starts for a UPS event."""
     rules = [] if groups["upssched-lacks"] else _upssched_rules(groups, "at")
     cancelled = {rule[3] for rule in rules if (rule[0], rule[2]) == ("ONLINE", "CANCEL-TIMER")}
@@ -339,7 +339,7 @@ def _upssched_timers(groups: _Grouped, directory: str, event: str) -> Iterator[B
             continue
         commands = commands_for_event(groups["handler-does"], name)
         start = "0" if at_once else seconds
-        yield BatteryTimer(
+        yield UpsBatteryTimer(
             name=name,
             after_s=float(start) + shutdown_delay_of(commands) if start.isdigit() else None,
             action=shutdown_action_of(commands, SENDS_MESSAGES),
@@ -357,7 +357,7 @@ def _apcupsd_shutdown_fields(groups: _Grouped, directory: str) -> dict[str, Any]
     own = commands_for_event(groups["command-does"])
     replaced = ("exit", "99") in own or groups["command-does"] == ["?"]
     timeout = _parse_key_values(groups["set"]).get("TIMEOUT", "0")
-    timer = BatteryTimer(
+    timer = UpsBatteryTimer(
         name="TIMEOUT",
         after_s=float(timeout) if timeout.isdigit() else None,
         action="force" if groups["driver"] else "stop",
@@ -403,7 +403,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
 _NUT = HIDDEN + _SH("nut_syntax")
 _POWER = _SH("power", WOLNUT=" ".join(f'"$top"{place}' for place in _WOLNUT))
 _SHUTDOWNS = _SH("shutdowns", BEGUN=_SHUTDOWN_BEGUN)
-UPS = FactTopic(
+UPS = HostFactTopic(
     _parse_facts,
     (
         only_if_path_exists(

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
+from blackstart.drivers.sections import NotUnderstood, ShellScriptFile, shell_section
 from blackstart.model.hosts.unsaved import VolatileDirectory
-from blackstart.observe.collect.host.subject import FactTopic, Lines
+from blackstart.observe.collect.host.subject import HostFactTopic, Lines
 
 
 def parse_volatile_directories(lines: Lines) -> tuple[VolatileDirectory, ...]:
@@ -26,7 +26,7 @@ def parse_volatile_directories(lines: Lines) -> tuple[VolatileDirectory, ...]:
     return tuple(found)
 
 
-VOLATILE_FILES = FactTopic(
+VOLATILE_FILES = HostFactTopic(
     lambda reader: {
         "directories_wiped_at_boot": reader.fact("volatile_files", parse_volatile_directories)
     },
@@ -34,7 +34,7 @@ VOLATILE_FILES = FactTopic(
         shell_section(
             "volatile_files",
             8,
-            ShellFile(__file__)("volatile_files"),
+            ShellScriptFile(__file__)("volatile_files"),
             source="find in /tmp, /run and each tmpfs",
         ),
     ),

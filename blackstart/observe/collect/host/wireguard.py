@@ -14,20 +14,20 @@ from typing import Any
 
 from blackstart.drivers.sections import (
     NotUnderstood,
-    SectionOutput,
-    ShellFile,
+    ScriptSectionOutput,
+    ShellScriptFile,
     only_if_installed,
     shell_section,
 )
-from blackstart.model.hosts.units import LoadedUnit
-from blackstart.model.hosts.unsaved import UnsavedPeer
+from blackstart.model.hosts.units import LoadedSystemdUnit
+from blackstart.model.hosts.unsaved import UnsavedWireGuardPeer
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import (
     BootSettingSources,
     custom_units_after,
     without_restored,
 )
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, Lines, derive_fact
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines, derive_fact
 from blackstart.observe.collect.host.units import read_units
 from blackstart.observe.hoststate.subject import HostScriptOutput, lines_with_tag
 from blackstart.observe.hoststate.subjects import kernel_settings
@@ -46,7 +46,7 @@ _NOT_COMPARABLE = re.compile(r"(?im)^(SaveConfig=|PublicKeyFile=|PublicKey=@)")
 
 
 @dataclass
-class _Configuration:
+class _WireGuardConfig:
     """The public lines of an interface's files, without white space."""
 
     file: str
@@ -65,14 +65,14 @@ class _Configuration:
         return found
 
 
-def _parse_configurations(lines: Lines) -> dict[str, _Configuration]:
-    found: dict[str, _Configuration] = {}
+def _parse_configurations(lines: Lines) -> dict[str, _WireGuardConfig]:
+    found: dict[str, _WireGuardConfig] = {}
     script, interface = "".join(lines_with_tag(lines, "script")[:1]), ""
     for line in (it for it in lines if not it.startswith("script ")):
         if line.startswith("file "):
             _, interface, file = line.split(" ", 2)
             # A network manager's file comes last, and is often imported from that of wg-quick.
-            found.setdefault(interface, _Configuration(file, doubt=script)).file = file
+            found.setdefault(interface, _WireGuardConfig(file, doubt=script)).file = file
         elif interface:
             found[interface].lines.append("".join(line.split()))
         else:
@@ -80,12 +80,16 @@ def _parse_configurations(lines: Lines) -> dict[str, _Configuration]:
     return {name: it for name, it in found.items() if not any(map(_NOT_COMPARABLE.match, it.lines))}
 
 
-def _unsaved_peers(lines: Lines, saved: Mapping[str, _Configuration]) -> Iterator[UnsavedPeer]:
+def _unsaved_peers(
+    lines: Lines, saved: Mapping[str, _WireGuardConfig]
+) -> Iterator[UnsavedWireGuardPeer]:
     if not saved and lines_with_tag(lines, "unavailable"):
         return  # only root may list peers, but there is no interface
     if unexpected := next((it for it in lines if "\t" not in it), ""):
         raise NotUnderstood(unexpected[:80])
-    live = kernel_settings.WIREGUARD.parse(HostScriptOutput({"wireguard": SectionOutput(lines)}))
+    live = kernel_settings.WIREGUARD.parse(
+        HostScriptOutput({"wireguard": ScriptSectionOutput(lines)})
+    )
     peers = {interface: it.peers() for interface, it in saved.items()}
     for name, allowed in live.items():
         interface, _, key = name.partition("/")
@@ -94,7 +98,7 @@ def _unsaved_peers(lines: Lines, saved: Mapping[str, _Configuration]) -> Iterato
         if missing := tuple(
             it for it in allowed.split() if it not in peers[interface].get(key, ())
         ):
-            yield UnsavedPeer(
+            yield UnsavedWireGuardPeer(
                 interface=interface,
                 key=key,
                 addresses=missing,
@@ -104,7 +108,7 @@ def _unsaved_peers(lines: Lines, saved: Mapping[str, _Configuration]) -> Iterato
             )
 
 
-def _other_source(interface: str, file: str, units: Sequence[LoadedUnit]) -> str:
+def _other_source(interface: str, file: str, units: Sequence[LoadedSystemdUnit]) -> str:
     """Return what else may give an interface its peers at boot, if anything."""
     name = f"wg-quick@{interface}.service"
     if file.startswith("/etc/wireguard/") and not any(it.name == name for it in units):
@@ -112,7 +116,7 @@ def _other_source(interface: str, file: str, units: Sequence[LoadedUnit]) -> str
     return ", ".join(custom_units_after(units, name))
 
 
-def _is_restored(peer: UnsavedPeer, restorers: BootSettingSources) -> bool:
+def _is_restored(peer: UnsavedWireGuardPeer, restorers: BootSettingSources) -> bool:
     return restorers.runs(_MANAGERS) or restorers.may_add("peer", " ".join(peer.addresses))
 
 
@@ -128,8 +132,11 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
 
 
 _SAVED = shell_section(
-    "saved_peers", 8, ShellFile(__file__)("saved_peers"), source="WireGuard's configuration files"
+    "saved_peers",
+    8,
+    ShellScriptFile(__file__)("saved_peers"),
+    source="WireGuard's configuration files",
 )
-WIREGUARD = FactTopic(
+WIREGUARD = HostFactTopic(
     _parse_facts, (*kernel_settings.WIREGUARD.sections, only_if_installed(_SAVED, "wg", ":"))
 )

@@ -9,19 +9,19 @@ from collections.abc import Mapping, Sequence
 from blackstart.drivers.sections import (
     NotUnderstood,
     ScriptSection,
-    ShellFile,
+    ShellScriptFile,
     program_section,
     shell_section,
 )
 from blackstart.linux import databases
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE, option_values, parse_mountinfo
-from blackstart.model.hosts.open_writes import FileOpenForWriting, HostWrites, ShareMount
+from blackstart.model.hosts.open_writes import FileOpenForWriting, HostShareWrites, ShareMount
 from blackstart.observe.collect.writes import contents
 from blackstart.observe.collect.writes.addresses import normalise_address
 from blackstart.pace import paced_seconds
 
 MAX_HEADERS = 50
-_SHELL = ShellFile(__file__)
+_SHELL = ShellScriptFile(__file__)
 
 
 def sections(
@@ -45,7 +45,7 @@ def sections(
     )
 
 
-def parse(outputs: Mapping[str, Sequence[str]]) -> HostWrites:
+def parse(outputs: Mapping[str, Sequence[str]]) -> HostShareWrites:
     """Parse the output of ``sections``. Raises ``ValueError``."""
     records: dict[str, list[str]] = defaultdict(list)
     for line in outputs["files"]:
@@ -55,7 +55,7 @@ def parse(outputs: Mapping[str, Sequence[str]]) -> HostWrites:
         raise NotUnderstood("the list of open files is incomplete; it needs awk and /proc")
     mounts = {line.split()[0]: _parse_mount(line) for line in records["mount"]}
     rows = (line.split() for line in outputs["addresses"])
-    return HostWrites(
+    return HostShareWrites(
         addresses=frozenset(
             normalise_address(row[3].partition("/")[0])
             for row in rows

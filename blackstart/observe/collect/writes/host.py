@@ -5,7 +5,7 @@ from __future__ import annotations
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import builtin_section, run
 from blackstart.errors import Rejected
-from blackstart.model.hosts.open_writes import HostWrites, ServerQuery
+from blackstart.model.hosts.open_writes import FileServerQuery, HostShareWrites
 from blackstart.observe.collect.writes import client, server
 from blackstart.pace import paced
 
@@ -16,7 +16,9 @@ NEEDS_ROOT = (
 _IS_ROOT = builtin_section("root", "[ ! -O / ] || echo yes")
 
 
-def read_open_writes(runner: CommandRunner, host: str, query: ServerQuery | None) -> HostWrites:
+def read_open_writes(
+    runner: CommandRunner, host: str, query: FileServerQuery | None
+) -> HostShareWrites:
     """Read a host as a client, and also as a server if ``query`` names it.
 
     Raises ``DriverError``, or ``ValueError`` for unexpected output.

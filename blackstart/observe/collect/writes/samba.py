@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from blackstart.drivers.sections import NotUnderstood
-from blackstart.model.hosts.open_writes import ClientOpenFile
+from blackstart.model.hosts.open_writes import NasClientOpenFile
 from blackstart.observe.collect.writes.addresses import normalise_address
 from blackstart.observe.collect.writes.contents import content_by_name
 
@@ -22,7 +22,7 @@ _OPEN = re.compile(
 )
 
 
-def parse_smbstatus(lines: Sequence[str]) -> tuple[ClientOpenFile, ...]:
+def parse_smbstatus(lines: Sequence[str]) -> tuple[NasClientOpenFile, ...]:
     """Parse the JSON or text form, or no output if Samba is not running. Raises ``ValueError``."""
     text = "\n".join(lines).strip()
     if not text:
@@ -30,7 +30,7 @@ def parse_smbstatus(lines: Sequence[str]) -> tuple[ClientOpenFile, ...]:
     return tuple(_parse_json(text) if text.startswith("{") else _parse_text(lines))
 
 
-def _parse_json(text: str) -> Iterator[ClientOpenFile]:
+def _parse_json(text: str) -> Iterator[NasClientOpenFile]:
     status = json.loads(text)
     clients = {
         entry["server_id"]["pid"]: _address(entry[key])
@@ -44,7 +44,7 @@ def _parse_json(text: str) -> Iterator[ClientOpenFile]:
                 yield _served_file(client, file["service_path"], file["filename"])
 
 
-def _parse_text(lines: Sequence[str]) -> Iterator[ClientOpenFile]:
+def _parse_text(lines: Sequence[str]) -> Iterator[NasClientOpenFile]:
     if not any(line.startswith("Samba version") for line in lines):
         raise NotUnderstood(f"smbstatus printed {' '.join(lines)[:120]!r}")
     clients = {match[1]: _address(match[2]) for line in lines if (match := _SESSION.match(line))}
@@ -64,6 +64,8 @@ def _address(machine: str) -> str:
     return machine
 
 
-def _served_file(client: str, share: str, name: str) -> ClientOpenFile:
+def _served_file(client: str, share: str, name: str) -> NasClientOpenFile:
     path = f"{share.rstrip('/')}/{name}"
-    return ClientOpenFile(protocol="smb", client=client, path=path, content=content_by_name(path))
+    return NasClientOpenFile(
+        protocol="smb", client=client, path=path, content=content_by_name(path)
+    )

@@ -12,15 +12,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 
-from blackstart.drivers.sections import NotUnderstood, ScriptSection, ShellFile, shell_section
+from blackstart.drivers.sections import NotUnderstood, ScriptSection, ShellScriptFile, shell_section
 from blackstart.linux.mounts import parse_mountinfo, unescape
 from blackstart.model.hosts.mount_probe import PORTS
 from blackstart.model.hosts.open_writes import (
-    ClientOpenFile,
-    ClientTraffic,
+    FileServerQuery,
+    NasClientOpenFile,
+    NasClientTraffic,
+    NasWriteActivity,
     NfsExport,
-    ServerQuery,
-    ServerWrites,
     ShareProtocol,
 )
 from blackstart.observe.collect.writes.addresses import address_of_endpoint
@@ -29,13 +29,13 @@ from blackstart.observe.collect.writes.samba import parse_smbstatus
 from blackstart.pace import paced_seconds
 
 SAMPLE_S = 3
-_SHELL = ShellFile(__file__)
+_SHELL = ShellScriptFile(__file__)
 _CONNECTION = re.compile(r"\d+\s+\d+\s+\S+:(\d+)\s+(\S+:\d+)\s*")
 _NFS4_OPEN = re.compile(r'.* superblock: "([^"]+)"(?:, filename: "(.*?)", owner: )?')
 _ROOT_EXPORT = re.compile(r"[(,]fsid=(0|root)[,)]")
 
 
-def sections(query: ServerQuery) -> Iterator[ScriptSection]:
+def sections(query: FileServerQuery) -> Iterator[ScriptSection]:
     """Yield the sections that query the server for the protocols in ``query``."""
     functions = _SHELL("functions")
     activity = functions + _SHELL("activity", SAMPLE_S=SAMPLE_S)
@@ -51,14 +51,14 @@ def sections(query: ServerQuery) -> Iterator[ScriptSection]:
         yield shell_section("samba", 15, _SHELL("samba"), source="smbstatus")
 
 
-def parse(outputs: Mapping[str, Sequence[str]]) -> ServerWrites:
+def parse(outputs: Mapping[str, Sequence[str]]) -> NasWriteActivity:
     """Parse the output of ``sections``. Raises ``ValueError``."""
     first, last = _parse_samples(outputs["activity"])
     paths = [line.partition(" ")[::2] for line in outputs.get("paths", ())]
     written = None
     if first.written is not None and last.written is not None:
         written = max(last.written - first.written, 0)
-    return ServerWrites(
+    return NasWriteActivity(
         files=(
             *_parse_nfs4_opens(outputs.get("nfs4", ()), paths),
             *parse_smbstatus(outputs.get("samba", ())),
@@ -71,7 +71,7 @@ def parse(outputs: Mapping[str, Sequence[str]]) -> ServerWrites:
 
 
 @dataclass
-class _ServerCounters:
+class _FileServerCounters:
     """The server's counters at one moment. Connections are keyed by protocol and endpoint."""
 
     received: Counter[tuple[ShareProtocol, str]] = field(default_factory=Counter)
@@ -81,15 +81,15 @@ class _ServerCounters:
     locks: set[str] = field(default_factory=set)
 
 
-def _parse_samples(lines: Sequence[str]) -> list[_ServerCounters]:
+def _parse_samples(lines: Sequence[str]) -> list[_FileServerCounters]:
     _, *blocks = re.split(r"(?m)^sample$", "\n".join(lines))
     if len(blocks) != 2:
         raise NotUnderstood(f"expected two samples of the connections, got {len(blocks)}")
     return [_parse_sample(block.splitlines()) for block in blocks]
 
 
-def _parse_sample(lines: Sequence[str]) -> _ServerCounters:
-    sample, export = _ServerCounters(), ""
+def _parse_sample(lines: Sequence[str]) -> _FileServerCounters:
+    sample, export = _FileServerCounters(), ""
     for line, following in zip(lines, [*lines[1:], ""], strict=True):
         if connection := _CONNECTION.fullmatch(line):
             protocol: ShareProtocol = "nfs" if int(connection[1]) == PORTS["nfs"] else "smb"
@@ -110,7 +110,9 @@ def _parse_sample(lines: Sequence[str]) -> _ServerCounters:
     return sample
 
 
-def _traffic_between(first: _ServerCounters, last: _ServerCounters) -> Iterator[ClientTraffic]:
+def _traffic_between(
+    first: _FileServerCounters, last: _FileServerCounters
+) -> Iterator[NasClientTraffic]:
     totals: dict[tuple[ShareProtocol, str], tuple[int, int]] = {}
     growth = last.received - first.received, last.sent - first.sent
     for protocol, endpoint in last.received:
@@ -118,12 +120,12 @@ def _traffic_between(first: _ServerCounters, last: _ServerCounters) -> Iterator[
         received, sent = totals.get(key, (0, 0))
         totals[key] = received + growth[0][protocol, endpoint], sent + growth[1][protocol, endpoint]
     for (protocol, client), (received, sent) in totals.items():
-        yield ClientTraffic(protocol=protocol, client=client, received=received, sent=sent)
+        yield NasClientTraffic(protocol=protocol, client=client, received=received, sent=sent)
 
 
 def _parse_nfs4_opens(
     lines: Sequence[str], paths: Sequence[tuple[str, str]]
-) -> Iterator[ClientOpenFile]:
+) -> Iterator[NasClientOpenFile]:
     client, has_expired = "", False
     for line in lines:
         key, _, value = line.partition(": ")
@@ -137,12 +139,12 @@ def _parse_nfs4_opens(
 
 def _nfs_file(
     client: str, identity: str, name: str, paths: Sequence[tuple[str, str]]
-) -> ClientOpenFile:
+) -> NasClientOpenFile:
     """Describe the file ``MAJOR:MINOR:INODE``, with its full path if the search has found it."""
     major, minor, inode = identity.split(":")
     found = {path for number, path in paths if number == inode and path.endswith(name)}
     path = found.pop() if len(found) == 1 else name.lstrip("/") or f"inode {inode}"
-    return ClientOpenFile(
+    return NasClientOpenFile(
         protocol="nfs",
         client=client,
         path=path,
@@ -153,7 +155,7 @@ def _nfs_file(
 
 
 def _parse_exports(
-    lines: Sequence[str], first: _ServerCounters, last: _ServerCounters
+    lines: Sequence[str], first: _FileServerCounters, last: _FileServerCounters
 ) -> Iterator[NfsExport]:
     mounts = parse_mountinfo(line[6:] for line in lines if line.startswith("mount "))
     entries = [line.split()[1:] for line in lines if line.startswith("export /")]

@@ -22,7 +22,7 @@ from blackstart.observe.hoststate.agent.behaviour_processes import (
     LOG_FILE,
     MOST_DESCRIPTORS,
     MOST_FILES,
-    ProcessDescriptors,
+    ProcessFileDescriptors,
     describe_files,
     describe_processes,
     generalise,
@@ -65,7 +65,7 @@ def read_behaviour(services: RunningServices, requests: tuple[float, float]) -> 
 def describe_services(services: RunningServices) -> Json:
     """Describe the processes, files and sockets of each service, in a child process."""
     holders = {
-        owner: [ProcessDescriptors(process) for process in processes[:MOST_PROCESSES]]
+        owner: [ProcessFileDescriptors(process) for process in processes[:MOST_PROCESSES]]
         for owner, processes in services.owners.items()
     }
     network = ServiceSockets(services, holders)
@@ -90,7 +90,7 @@ def _describe(
     services: RunningServices,
     network: ServiceSockets,
     owner: str,
-    holders: Sequence[ProcessDescriptors],
+    holders: Sequence[ProcessFileDescriptors],
 ) -> Json:
     files = ProcessFileView(services, holders[0])
     excluded = _excluded_paths(services, owner)
@@ -144,7 +144,7 @@ def _excluded_paths(services: RunningServices, owner: str) -> list[str]:
 
 
 def _limits_reached(
-    service: Json, holders: Sequence[ProcessDescriptors]
+    service: Json, holders: Sequence[ProcessFileDescriptors]
 ) -> Iterator[tuple[str, str]]:
     limits = {"files": MOST_FILES, "listeners": MOST_PEERS, "connections": MOST_PEERS}
     for aspect, most in limits.items():
@@ -157,7 +157,7 @@ def _limits_reached(
 
 
 def _mark_configured_ports(
-    services: RunningServices, listeners: Json, holders: Sequence[ProcessDescriptors]
+    services: RunningServices, listeners: Json, holders: Sequence[ProcessFileDescriptors]
 ) -> None:
     numbers = {key: key.partition("/")[0] for key in listeners}
     high = {key: number for key, number in numbers.items() if int(number or 0) >= HIGH_PORTS}
@@ -169,7 +169,7 @@ def _mark_configured_ports(
 
 
 def _paths_of_lost_groups(
-    services: RunningServices, owner: str, service: Json, holders: Sequence[ProcessDescriptors]
+    services: RunningServices, owner: str, service: Json, holders: Sequence[ProcessFileDescriptors]
 ) -> Iterator[tuple[str, str]]:
     """Yield each group that the service had in the baseline, with a path that needs it."""
     earlier = services.request.get("groups", {}).get(owner, {})
@@ -189,7 +189,7 @@ def _paths_of_lost_groups(
 
 
 def _log_files(
-    service: Json, holders: Sequence[ProcessDescriptors], files: ProcessFileView
+    service: Json, holders: Sequence[ProcessFileDescriptors], files: ProcessFileView
 ) -> Iterator[tuple[str, str, str]]:
     """Yield the name, the descriptor and the path of each log file that a service writes."""
     for holder in holders:

@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from blackstart.observe.hoststate.agent.behaviour_processes import ProcessDescriptors
+from blackstart.observe.hoststate.agent.behaviour_processes import ProcessFileDescriptors
 from blackstart.observe.hoststate.agent.jobs import read_text
 
 MAX_THREADS = 64
@@ -16,7 +16,7 @@ _SAMPLES = 10
 
 
 def find_blocked(
-    holders: Mapping[str, Sequence[ProcessDescriptors]], period_s: float
+    holders: Mapping[str, Sequence[ProcessFileDescriptors]], period_s: float
 ) -> dict[str, list[str]]:
     """Return each owner's programs that have a thread which does not wake up within a period."""
     suspects = [

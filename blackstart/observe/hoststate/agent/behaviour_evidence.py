@@ -14,7 +14,7 @@ from functools import cache
 from itertools import islice
 
 from blackstart.linux.resolvers import RESOLV_CONF, parse_servers
-from blackstart.observe.hoststate.agent.behaviour_processes import ProcessDescriptors
+from blackstart.observe.hoststate.agent.behaviour_processes import ProcessFileDescriptors
 from blackstart.observe.hoststate.agent.jobs import read_text
 from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts_of, resolve
 from blackstart.observe.hoststate.agent.services import RunningServices
@@ -36,7 +36,7 @@ def _has_devices() -> bool:
 class ProcessFileView:
     """The files that a process sees, except those whose reading could hang or wake a disk."""
 
-    def __init__(self, services: RunningServices, holder: ProcessDescriptors) -> None:
+    def __init__(self, services: RunningServices, holder: ProcessFileDescriptors) -> None:
         self._services, self._holder = services, holder
         self._root = f"/proc/{holder.pid}/root" if holder.process.container else ""
 

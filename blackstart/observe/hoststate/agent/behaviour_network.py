@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from blackstart.observe.hoststate.agent.behaviour_processes import (
     UNMANAGED,
-    ProcessDescriptors,
+    ProcessFileDescriptors,
     generalise,
 )
 from blackstart.observe.hoststate.agent.behaviour_sockets import (
@@ -38,7 +38,7 @@ class ServiceSockets:
     """
 
     def __init__(
-        self, services: RunningServices, holders: Mapping[str, Sequence[ProcessDescriptors]]
+        self, services: RunningServices, holders: Mapping[str, Sequence[ProcessFileDescriptors]]
     ) -> None:
         self._services, self._holders, self._now = services, holders, next_inode()
         self.errors: dict[str, str] = {}
@@ -102,7 +102,7 @@ class ServiceSockets:
             if inode in self._unix and self._unix[inode].is_listening
         }
 
-    def named_sockets(self, holder: ProcessDescriptors) -> dict[str, str]:
+    def named_sockets(self, holder: ProcessFileDescriptors) -> dict[str, str]:
         """Return the Unix sockets in a process's arguments and environment, by their paths.
 
         Each maps to the owner that listens there, or to nothing. A value that is not known to be a
@@ -132,7 +132,7 @@ class ServiceSockets:
             return self._listeners[inode].transport == "tcp"
         return inode in self._unix and self._unix[inode].is_listening
 
-    def _sockets(self, owner: str) -> Iterator[tuple[ProcessDescriptors, int, int]]:
+    def _sockets(self, owner: str) -> Iterator[tuple[ProcessFileDescriptors, int, int]]:
         """Yield each socket of a service once, with the oldest process that holds it."""
         seen = set()
         for holder in self._holders[owner]:
@@ -216,7 +216,7 @@ class ServiceSockets:
                 return f"container {key}"
         return ""
 
-    def _follows_client(self, holder: ProcessDescriptors, number: int) -> bool:
+    def _follows_client(self, holder: ProcessFileDescriptors, number: int) -> bool:
         """Return whether a descriptor may have been opened while a client was being served.
 
         The kernel assigns the lowest free number. So that client's connection lies between the
@@ -227,7 +227,7 @@ class ServiceSockets:
             for lower in range(holder.first_listener, number)
         )
 
-    def _describe(self, holder: ProcessDescriptors, inode: int) -> Json:
+    def _describe(self, holder: ProcessFileDescriptors, inode: int) -> Json:
         """Estimate a socket's age, which the kernel does not record, from its inode number."""
         first = holder.first_inode
         distance = inode - first

@@ -30,7 +30,7 @@ _VARIABLE = re.compile(r"[0-9A-Za-z]{20,}|[0-9a-f-]{8,}(?![a-z])|\d+(?![a-z]{3})
 _DYNAMIC_IDS = range(61184, 65520)
 
 
-class ProcessDescriptors:
+class ProcessFileDescriptors:
     """A process with its open descriptors, by number.
 
     Attributes:
@@ -109,7 +109,7 @@ def generalise(path: str) -> str:
     return _VARIABLE.sub("*", path).encode(errors="replace").decode()
 
 
-def describe_processes(holders: Sequence[ProcessDescriptors]) -> Json:
+def describe_processes(holders: Sequence[ProcessFileDescriptors]) -> Json:
     """Describe the oldest process of each program, with the accounts of all that run it."""
     programs: Json = {}
     for holder in holders:
@@ -127,7 +127,7 @@ def describe_processes(holders: Sequence[ProcessDescriptors]) -> Json:
     return programs
 
 
-def _account_name(holder: ProcessDescriptors, table: str, number: int) -> str:
+def _account_name(holder: ProcessFileDescriptors, table: str, number: int) -> str:
     if number in _DYNAMIC_IDS:
         return "dynamic"
     names = {"0": "root"} if holder.process.container else _account_names(table)
@@ -141,7 +141,7 @@ def _account_names(table: str) -> dict[str, str]:
     return {number: name for name, number in reversed(rows)}
 
 
-def describe_files(holders: Sequence[ProcessDescriptors], excluded: Sequence[str]) -> Json:
+def describe_files(holders: Sequence[ProcessFileDescriptors], excluded: Sequence[str]) -> Json:
     """Describe the open files, devices and watched file systems. None of them is accessed."""
     files: Json = {}
     seen = set()
@@ -165,7 +165,7 @@ def describe_files(holders: Sequence[ProcessDescriptors], excluded: Sequence[str
     return files
 
 
-def _describe_file(holder: ProcessDescriptors, number: int) -> Json:
+def _describe_file(holder: ProcessFileDescriptors, number: int) -> Json:
     info = read_text(f"/proc/{holder.pid}/fdinfo/{number}", 4096)
     fields = re.search(r"flags:\s+(\d+)\nmnt_id:\s+(\d+)", info)
     if fields is None:
@@ -195,7 +195,7 @@ def _covers(upper: MountInfoEntry, lower: MountInfoEntry) -> bool:
     return (upper.device, upper.root) != (lower.device, hidden)
 
 
-def _watched_mounts(holder: ProcessDescriptors, number: int) -> Iterator[MountInfoEntry]:
+def _watched_mounts(holder: ProcessFileDescriptors, number: int) -> Iterator[MountInfoEntry]:
     info = read_text(f"/proc/{holder.pid}/fdinfo/{number}", 1 << 15)
     for device in {int(text, 16) for text in re.findall(r"sdev:(\w+) ", info)}:
         name = f"{device >> 20}:{device & 0xFFFFF}"

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from blackstart.observe.hoststate.agent.behaviour_network import SYSTEM_BUS, ServiceSockets
 from blackstart.observe.hoststate.agent.behaviour_processes import (
     LOG_FILE,
-    ProcessDescriptors,
+    ProcessFileDescriptors,
     describe_files,
 )
 from blackstart.observe.hoststate.agent.jobs import read_text
@@ -21,7 +21,7 @@ _STARTUP_WRITES = 2
 
 
 def find_roles(
-    network: ServiceSockets, owner: str, holders: Sequence[ProcessDescriptors]
+    network: ServiceSockets, owner: str, holders: Sequence[ProcessFileDescriptors]
 ) -> dict[str, str]:
     """Return the role of each program that has one. ``holders`` are in the order of their start."""
     roles: dict[str, set[str]] = {}
@@ -35,8 +35,8 @@ def find_roles(
 
 
 def _roles(
-    network: ServiceSockets, owner: str, holders: Sequence[ProcessDescriptors]
-) -> Iterator[tuple[ProcessDescriptors, str]]:
+    network: ServiceSockets, owner: str, holders: Sequence[ProcessFileDescriptors]
+) -> Iterator[tuple[ProcessFileDescriptors, str]]:
     """Yield each later process with its role.
 
     A process runs on demand if it has a client but no listener of its own, if its supervisor has
@@ -69,7 +69,7 @@ def _roles(
 
 
 def _is_working(
-    network: ServiceSockets, owner: str, holder: ProcessDescriptors, sockets: set[int]
+    network: ServiceSockets, owner: str, holder: ProcessFileDescriptors, sockets: set[int]
 ) -> bool:
     """Return whether a process keeps a connection of its own in use, and writes data."""
     for inode in sockets:
@@ -95,11 +95,11 @@ def _is_in_use(traffic: dict[str, int], age_s: float) -> bool:
     return traffic["idle_s"] <= min(IN_USE_S, age_s / 2)
 
 
-def _writes_steadily(holder: ProcessDescriptors) -> bool:
+def _writes_steadily(holder: ProcessFileDescriptors) -> bool:
     return ((count_writes([holder]) or 0) - _STARTUP_WRITES) * IN_USE_S >= holder.age_s
 
 
-def _holds_data_file(holder: ProcessDescriptors) -> bool:
+def _holds_data_file(holder: ProcessFileDescriptors) -> bool:
     return any(
         file["kind"] == "file"
         and file["mode"] != "read"
@@ -108,7 +108,7 @@ def _holds_data_file(holder: ProcessDescriptors) -> bool:
     )
 
 
-def count_writes(holders: Sequence[ProcessDescriptors]) -> int | None:
+def count_writes(holders: Sequence[ProcessFileDescriptors]) -> int | None:
     """Return the number of write calls of these processes, if the kernel counts them."""
     counters = "".join(read_text(f"/proc/{holder.pid}/io") for holder in holders)
     counts = re.findall(r"syscw: (\d+)", counters)

@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 
 from blackstart.observe.hoststate.agent.behaviour_network import ServiceSockets
-from blackstart.observe.hoststate.agent.behaviour_processes import ProcessDescriptors
+from blackstart.observe.hoststate.agent.behaviour_processes import ProcessFileDescriptors
 from blackstart.observe.hoststate.agent.crontabs import SYSTEM_CRONTABS, USER_CRONTABS
 from blackstart.observe.hoststate.agent.jobs import Json, read_text
 
@@ -21,7 +21,7 @@ _CAP_NET_ADMIN, _CAP_SYS_ADMIN = 12, 21
 
 
 def describe_upcoming(
-    network: ServiceSockets, holders: Mapping[str, Sequence[ProcessDescriptors]]
+    network: ServiceSockets, holders: Mapping[str, Sequence[ProcessFileDescriptors]]
 ) -> Json:
     """Return the owners that run a script, and the seconds until the next job of cron or at."""
     has_at_job = any(map(glob.glob, AT_JOBS))
@@ -31,7 +31,9 @@ def describe_upcoming(
     }
 
 
-def _may_act(network: ServiceSockets, owner: str, holders: Sequence[ProcessDescriptors]) -> bool:
+def _may_act(
+    network: ServiceSockets, owner: str, holders: Sequence[ProcessFileDescriptors]
+) -> bool:
     """Return whether an owner runs a script or a job, other than one that waits for a server."""
     if owner.startswith("container "):
         return any(map(_controls_host, holders))
@@ -50,7 +52,7 @@ def _may_act(network: ServiceSockets, owner: str, holders: Sequence[ProcessDescr
     return bool(in_script - parents)
 
 
-def _controls_host(holder: ProcessDescriptors) -> bool:
+def _controls_host(holder: ProcessFileDescriptors) -> bool:
     """Return whether a container's process may mount, or may change the host's firewall."""
     match = re.search(r"CapEff:\s(\w+)", read_text(f"/proc/{holder.pid}/status"))
     capabilities = int(match[1], 16) if match else 0

@@ -81,7 +81,7 @@ def read_hosts(root: str = "", omit: Sequence[str] = ()) -> dict[str, list[str]]
     return hosts
 
 
-class ClientResolver:
+class ClientDnsResolver:
     """Resolves names with one client's settings, as nsswitch.conf(5) and resolv.conf(5) specify."""
 
     def __init__(
@@ -126,7 +126,7 @@ class ClientResolver:
         return {"error": result}
 
 
-class HostResolver(ClientResolver):
+class HostDnsResolver(ClientDnsResolver):
     """Uses the host's C library if nsswitch.conf has other sources, such as resolved or mDNS."""
 
     def look_up(self, name: str, *, is_local: bool = False) -> Json:

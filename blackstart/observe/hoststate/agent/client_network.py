@@ -15,7 +15,7 @@ from contextlib import suppress
 from blackstart.linux.networks import is_loopback
 from blackstart.observe.hoststate.agent.behaviour_sockets import netlink_attributes
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT, Json, enter_network
-from blackstart.observe.hoststate.agent.protocols import DirectTransport, ask
+from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport, ask
 
 QUERIES_PER_SECOND = 5
 MAX_REFUSALS = 2
@@ -49,7 +49,7 @@ def in_parallel(tasks: Iterable[Callable[[], object]]) -> None:
         raise errors[0]
 
 
-class SharedRequestLimits:
+class SharedDnsQueryLimits:
     """The limits that all clients of a host share, because a resolver sees them as one.
 
     Attributes:
@@ -90,7 +90,7 @@ class NetworkNamespace:
         replies: The result of each query so far, by server and name.
     """
 
-    def __init__(self, pid: int, limits: SharedRequestLimits) -> None:
+    def __init__(self, pid: int, limits: SharedDnsQueryLimits) -> None:
         self.pid, self.limits = pid, limits
         self.replies: dict[str, dict[str, str]] = {}
         self._addresses: dict[tuple[str, str], list[str]] = {}
@@ -124,7 +124,7 @@ class NetworkNamespace:
         enter_network(self.pid)
         question = {"protocol": "dns", "address": server, "port": 53, "name": name, "path": kind}
         timeout_s = limits.timeout_s / 3 if name == LOCAL_NAME else limits.timeout_s
-        reply = ask(question | {"wants_addresses": True}, DirectTransport(), timeout_s)
+        reply = ask(question | {"wants_addresses": True}, DirectSocketTransport(), timeout_s)
         if reply.get("refused") and not (is_loopback(server) or server in limits.own):
             limits.refused.setdefault(server, []).append(name)
         self._addresses[server, name] = reply.get("addresses", [])
@@ -181,7 +181,7 @@ class NetworkNamespace:
         """Return whether a TCP connection can be opened."""
         enter_network(self.pid)
         question = {"protocol": "connect", "address": address, "port": port}
-        return "error" not in ask(question, DirectTransport(), self.limits.timeout_s)
+        return "error" not in ask(question, DirectSocketTransport(), self.limits.timeout_s)
 
 
 def mtu_of(interface: str) -> int:

@@ -13,12 +13,12 @@ from blackstart.observe.hoststate.agent.behaviour_sockets import read_namespace
 from blackstart.observe.hoststate.agent.client_names import (
     DOCKER_RESOLVER,
     NAME,
-    ClientResolver,
-    HostResolver,
+    ClientDnsResolver,
+    HostDnsResolver,
     read_hosts,
     read_settings,
 )
-from blackstart.observe.hoststate.agent.client_network import NetworkNamespace, SharedRequestLimits
+from blackstart.observe.hoststate.agent.client_network import NetworkNamespace, SharedDnsQueryLimits
 from blackstart.observe.hoststate.agent.client_setup import (
     is_daemon_json_loaded,
     read_docker_settings,
@@ -41,7 +41,7 @@ MAX_NAMES, MAX_FILE_NAMES, MAX_PEERS = 3, 32, 8
 _EVERY_INODE = range(1 << 32)
 
 
-class ClientGroup:
+class EquivalentNetworkClients:
     """The clients that have the same networks and settings. One of them is tested for all.
 
     Attributes:
@@ -50,7 +50,7 @@ class ClientGroup:
     """
 
     def __init__(
-        self, resolver: ClientResolver, container: Json, *, is_repeat: bool = False
+        self, resolver: ClientDnsResolver, container: Json, *, is_repeat: bool = False
     ) -> None:
         self.resolver, self.container, self.is_repeat = resolver, container, is_repeat
         self.members: list[str] = []
@@ -60,7 +60,7 @@ class ClientGroup:
         self.paths: Json = {}
 
 
-class ClientTestPlanner:
+class ConnectivityTestPlanner:
     """Chooses what to test. With an ``earlier`` report, it repeats what worked then."""
 
     def __init__(self, services: RunningServices) -> None:
@@ -71,7 +71,7 @@ class ClientTestPlanner:
         # A later read has more time, so that it can repeat all that a baseline had time for.
         total_s = services.timeout_s * (1.75 if self.earlier else 1.1)
         own, refused = services.request["addresses"], self.request["refused"]
-        self.limits = SharedRequestLimits(0.375 * services.timeout_s, total_s, own, refused)
+        self.limits = SharedDnsQueryLimits(0.375 * services.timeout_s, total_s, own, refused)
         self.limits.refused_before = self.earlier.get("refused", {})
         self.host, self.settings = NetworkNamespace(os.getppid(), self.limits), read_settings()
         self.docker = read_docker_settings(services)
@@ -89,7 +89,7 @@ class ClientTestPlanner:
         self.aliases = {alias for own in self.containers.values() for alias in own["aliases"]}
         self.clients: Json = {}
 
-    def plan(self, remote: Sequence[str]) -> list[ClientGroup]:
+    def plan(self, remote: Sequence[str]) -> list[EquivalentNetworkClients]:
         """Return the groups, beginning with the host. ``remote`` are its present peers."""
         groups = self._group_clients()
         if self.earlier:
@@ -98,8 +98,12 @@ class ClientTestPlanner:
             self._choose_targets(groups, remote)
         return groups
 
-    def _group_clients(self) -> list[ClientGroup]:
-        groups = {HOST: ClientGroup(HostResolver(self.host, self.settings, read_hosts()), {})}
+    def _group_clients(self) -> list[EquivalentNetworkClients]:
+        groups = {
+            HOST: EquivalentNetworkClients(
+                HostDnsResolver(self.host, self.settings, read_hosts()), {}
+            )
+        }
         groups[HOST].members.append(HOST)
         namespaces = {"": self.host}
         for member, container in self.containers.items():
@@ -123,8 +127,8 @@ class ClientTestPlanner:
                     network, NetworkNamespace(container["pid"], self.limits)
                 )
                 is_repeat = any(group.resolver.settings == settings for group in groups.values())
-                groups[key] = ClientGroup(
-                    ClientResolver(namespace, settings, hosts), container, is_repeat=is_repeat
+                groups[key] = EquivalentNetworkClients(
+                    ClientDnsResolver(namespace, settings, hosts), container, is_repeat=is_repeat
                 )
             groups[key].members.append(member)
         return [*groups.values()]
@@ -151,16 +155,18 @@ class ClientTestPlanner:
                 return [*read_settings(f"/proc/{container['pid']}/root")["servers"]]
         return []
 
-    def _earlier_clients(self, group: ClientGroup) -> list[Json]:
+    def _earlier_clients(self, group: EquivalentNetworkClients) -> list[Json]:
         return [*filter(None, map(self.earlier.get("clients", {}).get, group.members))]
 
-    def _repeat_targets(self, groups: Sequence[ClientGroup]) -> None:
+    def _repeat_targets(self, groups: Sequence[EquivalentNetworkClients]) -> None:
         for group in groups:
             for client in self._earlier_clients(group):
                 group.names += [name for name, was in client["lookups"].items() if was["addresses"]]
                 group.peers += client["paths"]
 
-    def _choose_targets(self, groups: Sequence[ClientGroup], remote: Sequence[str]) -> None:
+    def _choose_targets(
+        self, groups: Sequence[EquivalentNetworkClients], remote: Sequence[str]
+    ) -> None:
         host, *others = groups
         names, addresses = find_host_targets(self.services, self.settings["search"])
         names = [name for name in dict.fromkeys(names) if name not in host.resolver.hosts]
@@ -192,7 +198,7 @@ class ClientTestPlanner:
             group.names += [label for label, _, domain in split if domain in search]
             group.names += [*group.resolver.hosts][:MAX_FILE_NAMES]
 
-    def _add_siblings(self, group: ClientGroup) -> None:
+    def _add_siblings(self, group: EquivalentNetworkClients) -> None:
         """Add another container on each of a group's named networks."""
         for network in sorted(
             {*group.container["networks"]} - {"bridge", "podman", "host", "none"}

@@ -14,7 +14,7 @@ from contextlib import suppress
 
 from blackstart.linux.networks import ENGINE_BRIDGE, TRANSIENT_INTERFACE
 from blackstart.linux.resolvers import RESOLV_CONF
-from blackstart.observe.hoststate.agent.behaviour_processes import ProcessDescriptors
+from blackstart.observe.hoststate.agent.behaviour_processes import ProcessFileDescriptors
 from blackstart.observe.hoststate.agent.client_network import mtu_of
 from blackstart.observe.hoststate.agent.jobs import Json, read_text
 from blackstart.observe.hoststate.agent.processes import ListeningSocket, listening_sockets
@@ -126,7 +126,9 @@ def is_daemon_json_loaded(services: RunningServices) -> bool:
     """Return whether Docker has started since daemon.json was last changed or removed."""
     with suppress(OSError, KeyError):
         path = DAEMON_JSON if os.path.exists(DAEMON_JSON) else os.path.dirname(DAEMON_JSON)
-        started_at = time.time() - ProcessDescriptors(services.owners["docker.service"][0]).age_s
+        started_at = (
+            time.time() - ProcessFileDescriptors(services.owners["docker.service"][0]).age_s
+        )
         return os.stat(path).st_ctime <= started_at
     return True
 

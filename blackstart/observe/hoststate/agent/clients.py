@@ -13,8 +13,8 @@ from blackstart.linux.networks import is_loopback
 from blackstart.observe.hoststate.agent.client_network import LOCAL_NAME, in_parallel
 from blackstart.observe.hoststate.agent.client_plan import (
     HOST,
-    ClientGroup,
-    ClientTestPlanner,
+    ConnectivityTestPlanner,
+    EquivalentNetworkClients,
     is_routable,
     read_connections,
 )
@@ -40,10 +40,10 @@ def start_clients(services: RunningServices) -> Job:
     """Start the read, and return a function that waits for its report."""
     if "clients" not in services.request:
         return dict
-    return start_job(lambda: ClientTestRunner(services).run(), 6 * services.timeout_s)
+    return start_job(lambda: ConnectivityTestRunner(services).run(), 6 * services.timeout_s)
 
 
-class ClientTestRunner(ClientTestPlanner):
+class ConnectivityTestRunner(ConnectivityTestPlanner):
     """Runs the tests that it has planned, in one read of all clients."""
 
     def run(self) -> Json:
@@ -78,7 +78,7 @@ class ClientTestRunner(ClientTestPlanner):
         clients = {member: self.clients[member] for member in (HOST, *self.containers)}
         return report | {"clients": clients, "refused": self.limits.refused}
 
-    def _test(self, group: ClientGroup) -> None:
+    def _test(self, group: EquivalentNetworkClients) -> None:
         namespace = group.resolver.namespace
         report = {"settings": group.resolver.settings, "lookups": group.lookups}
         report |= {"paths": group.paths, "replies": namespace.replies}
@@ -104,7 +104,7 @@ class ClientTestRunner(ClientTestPlanner):
             details = {"networks": own.get("networks", ()), "has_own_servers": bool(own.get("dns"))}
             self.clients[member] = report | details
 
-    def _find_paths(self, group: ClientGroup) -> None:
+    def _find_paths(self, group: EquivalentNetworkClients) -> None:
         """Look up the route to each peer. A container's gateway is the first beyond its host."""
         namespace, settings = group.resolver.namespace, group.resolver.settings
         servers = filter(is_routable, (*settings["servers"], *settings["upstreams"]))
@@ -124,7 +124,7 @@ class ClientTestRunner(ClientTestPlanner):
             elif address := known.get(peer, peer):
                 group.paths[peer] = namespace.route(address)
 
-    def _may_ping(self, group: ClientGroup, peer: str) -> bool:
+    def _may_ping(self, group: EquivalentNetworkClients, peer: str) -> bool:
         path = group.paths[peer]
         if not self.may_send or peer in _ANY_REMOTE or "interface" not in path:
             return False
@@ -134,7 +134,7 @@ class ClientTestRunner(ClientTestPlanner):
             )
         return peer in self.containers or ("/" not in peer and self._is_in_site(path["address"]))
 
-    def _ping(self, group: ClientGroup, peer: str) -> None:
+    def _ping(self, group: EquivalentNetworkClients, peer: str) -> None:
         path = group.paths[peer]
         path["works"] = group.resolver.namespace.ping(path["address"])
         if self.earlier and group.container and path["works"] is False:
@@ -142,14 +142,14 @@ class ClientTestRunner(ClientTestPlanner):
         elif path["works"] is False:
             path["is_neighbour"] = path["address"] in read_neighbours()
 
-    def _test_new_default_route(self, group: ClientGroup) -> None:
+    def _test_new_default_route(self, group: EquivalentNetworkClients) -> None:
         for client in self._earlier_clients(group)[:1]:
             was, now = client["paths"].get(INTERNET), group.paths.get(INTERNET)
             keys = ("gateway",) if group.container else ("gateway", "interface", "source")
             if was and now and any(was[key] != now.get(key, "") for key in keys):
                 now["works"] = self._reaches_mirror(group)
 
-    def _test_internet(self, groups: Sequence[ClientGroup]) -> bool | None:
+    def _test_internet(self, groups: Sequence[EquivalentNetworkClients]) -> bool | None:
         """Test the internet without DNS, if a resolver has stopped resolving the outside name."""
         name = self.outside_name
         has_failed = any(
@@ -161,7 +161,7 @@ class ClientTestRunner(ClientTestPlanner):
         )
         return self._reaches_mirror(groups[0]) if has_failed else None
 
-    def _reaches_mirror(self, group: ClientGroup) -> bool | None:
+    def _reaches_mirror(self, group: EquivalentNetworkClients) -> bool | None:
         """Connect to the host's package mirror; return ``None`` if that cannot be tried."""
         if not self.may_send or self.outside_port in (0, *self.services.request["exclude_ports"]):
             return None
@@ -171,7 +171,7 @@ class ClientTestRunner(ClientTestPlanner):
                 return group.resolver.namespace.connects(addresses[0], self.outside_port)
         return None
 
-    def _test_names(self, group: ClientGroup) -> None:
+    def _test_names(self, group: EquivalentNetworkClients) -> None:
         """Look up each name, and query each resolver singly."""
         resolver, settings = group.resolver, group.resolver.settings
         is_internal = "interface" not in group.paths.get(INTERNET, {"interface": "the host's"})

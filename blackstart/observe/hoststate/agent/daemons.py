@@ -14,7 +14,7 @@ from contextlib import suppress
 from functools import partial
 from itertools import takewhile
 
-from blackstart.observe.hoststate.agent.behaviour_processes import UNMANAGED, ProcessDescriptors
+from blackstart.observe.hoststate.agent.behaviour_processes import UNMANAGED, ProcessFileDescriptors
 from blackstart.observe.hoststate.agent.jobs import Json, enter_root, read_text, run_jobs
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.services import RunningServices
@@ -62,7 +62,7 @@ def _is_scheduled(lineage: Sequence[HostProcess]) -> bool:
     """Return whether a process is part of a job that cron has started by the clock."""
     if len(lineage) < 2 or not lineage[-1].name.startswith("cron"):
         return False
-    job_s, daemon_s = (ProcessDescriptors(process).age_s for process in lineage[-2:])
+    job_s, daemon_s = (ProcessFileDescriptors(process).age_s for process in lineage[-2:])
     return job_s < min(daemon_s - BOOT_JOB_S, LONGEST_JOB_S)
 
 

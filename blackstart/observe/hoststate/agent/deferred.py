@@ -40,7 +40,7 @@ Needs = dict[str, str]
 
 
 @dataclass
-class TriggeredJob:
+class CronOrSystemdJob:
     """The jobs of one trigger unit or of one of cron's files.
 
     ``users`` has the user who runs each program, if that is known. ``script`` is the text of a job
@@ -67,7 +67,7 @@ def _read(triggered: dict[str, str], disks: DiskIndex) -> Json:
     return {name: examine(job, disks) for name, job in jobs.items()}
 
 
-def _units(triggered: dict[str, str]) -> Iterator[tuple[str, TriggeredJob]]:
+def _units(triggered: dict[str, str]) -> Iterator[tuple[str, CronOrSystemdJob]]:
     if not triggered:
         return
     services = [*dict.fromkeys(triggered.values())]
@@ -78,13 +78,13 @@ def _units(triggered: dict[str, str]) -> Iterator[tuple[str, TriggeredJob]]:
             yield trigger, job
 
 
-def job_of_unit(unit: dict[str, str]) -> TriggeredJob:
+def job_of_unit(unit: dict[str, str]) -> CronOrSystemdJob:
     """Return what a service needs, given its properties.
 
     Only its first command counts, because that may create the files of the later ones.
     """
     files = re.findall(r"(?m)^(/[^*?\n]*) \(ignore_errors=no\)", unit.get("EnvironmentFiles", ""))
-    job = TriggeredJob(dict.fromkeys(files, "file"))
+    job = CronOrSystemdJob(dict.fromkeys(files, "file"))
     directory = unit.get("WorkingDirectory", "")
     if re.match("/.", directory) and not any(unit.get(f"{kind}Directory") for kind in _CREATED):
         job.needs[directory] = "directory"
@@ -99,9 +99,9 @@ def job_of_unit(unit: dict[str, str]) -> TriggeredJob:
     return job
 
 
-def _cron_jobs() -> Iterator[tuple[str, TriggeredJob]]:
+def _cron_jobs() -> Iterator[tuple[str, CronOrSystemdJob]]:
     for file in read_cron_files():
-        job = TriggeredJob({}, file.obstacles, script=file.script)
+        job = CronOrSystemdJob({}, file.obstacles, script=file.script)
         for user, line in file.entries:
             needs = needs_of_command(line) | directories_of_command(line)
             job.needs |= needs
@@ -159,7 +159,7 @@ def _is_usable(path: str, role: str, user: str) -> bool:
     return os.path.isfile(path) and (role == "file" or _is_executable(path, user))
 
 
-def examine(job: TriggeredJob, disks: DiskIndex) -> Json:
+def examine(job: CronOrSystemdJob, disks: DiskIndex) -> Json:
     """Return the fields of ``ScheduledJobFiles``. An argument is named only if it is a program."""
     mounts = mounts_of("self")
 

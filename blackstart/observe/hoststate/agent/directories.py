@@ -211,12 +211,14 @@ class ProcessPathReader:
                 start = "." if role.startswith(WORKING_DIRECTORY) else path
                 source = wanted.get("source") or path
                 is_counted = "uncounted" not in wanted
-                place = _PathLocation(start, path, source, sources[role], is_counted, readers[role])
+                place = _ProcessPathLocation(
+                    start, path, source, sources[role], is_counted, readers[role]
+                )
                 found[role] = self._read_place(place, mounts, descriptors)
         return found
 
     def _read_place(
-        self, place: _PathLocation, mounts: Sequence[MountInfoEntry], descriptors: int
+        self, place: _ProcessPathLocation, mounts: Sequence[MountInfoEntry], descriptors: int
     ) -> Json:
         try:
             with _opened(place.start) as opened:
@@ -243,7 +245,9 @@ class ProcessPathReader:
             found = {"kind": "missing"} if missing else {"error": describe_error(error).lower()}
             return found | {"detached": place.inode is not None}
 
-    def _count(self, place: _PathLocation, found: Json, mounts: Sequence[MountInfoEntry]) -> Json:
+    def _count(
+        self, place: _ProcessPathLocation, found: Json, mounts: Sequence[MountInfoEntry]
+    ) -> Json:
         """Count the files at a place. Raises ``OSError``."""
         if found["kind"] == "file" and not found["is_remote"]:
             database = measure_databases({"": place.start})
@@ -264,7 +268,7 @@ class ProcessPathReader:
 
 
 @dataclass(frozen=True)
-class _PathLocation:
+class _ProcessPathLocation:
     start: str
     path: str
     on_host: str

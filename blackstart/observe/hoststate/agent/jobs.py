@@ -32,13 +32,13 @@ def run_jobs(jobs: Mapping[str, Job], timeout_s: float) -> dict[str, Json]:
     """
     waiting = list(jobs)[::-1]
     results: dict[str, Json] = {}
-    busy: dict[int, _Worker] = {}
+    busy: dict[int, _JobWorkerProcess] = {}
     is_stalled = False
     # On a slow processor, every job takes longer than STALL_S, and so does each wake-up.
     stall_s = max(STALL_S, min(time.process_time() / 10, LONGEST_STALL_S))
     while waiting or busy:
         if waiting and len(busy) < (AT_ONCE if is_stalled else 1):
-            worker = _Worker(jobs)
+            worker = _JobWorkerProcess(jobs)
             worker.assign(waiting.pop(), timeout_s)
             busy[worker.channel.fileno()] = worker
         left_s = max(min(worker.deadline for worker in busy.values()) - time.monotonic(), 0)
@@ -60,7 +60,7 @@ def run_jobs(jobs: Mapping[str, Job], timeout_s: float) -> dict[str, Json]:
 
 def start_job(job: Job, timeout_s: float) -> Job:
     """Start a job in the background, and return a function that waits for its result."""
-    worker = _Worker({"": job})
+    worker = _JobWorkerProcess({"": job})
     worker.assign("", timeout_s)
 
     def wait() -> Json:
@@ -73,7 +73,7 @@ def start_job(job: Job, timeout_s: float) -> Job:
     return wait
 
 
-class _Worker:
+class _JobWorkerProcess:
     """A child process that runs the jobs whose names it is sent."""
 
     def __init__(self, jobs: Mapping[str, Job]) -> None:

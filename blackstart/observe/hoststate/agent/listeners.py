@@ -17,8 +17,8 @@ from blackstart.observe.hoststate.agent.greetings import greeting_questions, rea
 from blackstart.observe.hoststate.agent.jobs import Json, read_text
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.web_servers import (
-    VirtualHost,
     WebServerConfig,
+    WebVirtualHost,
     is_host_name,
     read_apache,
     read_caddy,
@@ -167,7 +167,7 @@ def _simple_server(
                 hosts.setdefault(name, []).extend(upstreams)
         return WebServerConfig(
             [
-                VirtualHost(number, number == 443, [name], {"/": upstreams})
+                WebVirtualHost(number, number == 443, [name], {"/": upstreams})
                 for number in (80, 443)
                 for name, upstreams in hosts.items()
             ]
@@ -176,7 +176,7 @@ def _simple_server(
         if re.search(rf"(?<![a-z])({pattern})", about, re.IGNORECASE):
             path = _START_PAGES.get(pattern, "/")
             return WebServerConfig(
-                [VirtualHost(abs(number), number < 0, [], {path: []}) for number in numbers]
+                [WebVirtualHost(abs(number), number < 0, [], {path: []}) for number in numbers]
             )
     command = " ".join(process.arguments)
     serves = (
@@ -187,7 +187,7 @@ def _simple_server(
     if not serves or tcp_ports != 1:
         return WebServerConfig()
     if re.search(r"--(ssl-)?certfile", command):
-        return WebServerConfig([VirtualHost(port, True, [], {"/": []})])
+        return WebServerConfig([WebVirtualHost(port, True, [], {"/": []})])
     return WebServerConfig(only_http=True)
 
 
@@ -207,7 +207,7 @@ def _http_questions(server: WebServerConfig, port: int) -> Iterator[Json]:
     if port in server.other_ports:
         return
     if not sites and server.only_http:
-        sites = [VirtualHost(port, port in (443, 8443), [], {"/": []})]
+        sites = [WebVirtualHost(port, port in (443, 8443), [], {"/": []})]
     tls = any(it.tls for it in [it for it in sites if it.is_enabled] or sites)
     seen: set[tuple[str, str]] = set()
     for site in sites:

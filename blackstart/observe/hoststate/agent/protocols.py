@@ -29,7 +29,7 @@ _MQTT_CODES = (
 )
 
 
-class PortTransport(Protocol):
+class PortTransportProtocol(Protocol):
     """The way to a host's ports. Both methods raise ``OSError``."""
 
     def connect(self, address: str, port: int, timeout_s: float) -> socket.socket:
@@ -39,8 +39,8 @@ class PortTransport(Protocol):
         """Send a UDP datagram and return the reply."""
 
 
-class DirectTransport:
-    """The ``PortTransport`` through this computer's own network stack."""
+class DirectSocketTransport:
+    """The ``PortTransportProtocol`` through this computer's own network stack."""
 
     def connect(self, address: str, port: int, timeout_s: float) -> socket.socket:
         """Open a TCP connection."""
@@ -58,7 +58,7 @@ class DirectTransport:
             return udp.recv(4096)
 
 
-def ask(question: Json, transport: PortTransport, timeout_s: float) -> Json:
+def ask(question: Json, transport: PortTransportProtocol, timeout_s: float) -> Json:
     """Send a question to its ``address`` and ``port``. A failure is an answer with an ``error``."""
     seen: Json = {}
 
@@ -94,7 +94,7 @@ def ask(question: Json, transport: PortTransport, timeout_s: float) -> Json:
     return {**answer, **seen}
 
 
-def _resolve(question: Json, transport: PortTransport, timeout_s: float) -> Json:
+def _resolve(question: Json, transport: PortTransportProtocol, timeout_s: float) -> Json:
     labels = [it.encode() for it in question["name"].split(".") if it]
     kind = DNS_TYPES[question["path"]]
     query = os.urandom(2) + struct.pack("!5H", 0x0100, 1, 0, 0, 0)

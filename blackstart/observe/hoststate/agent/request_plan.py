@@ -12,7 +12,7 @@ from blackstart.observe.hoststate.agent.dialogues import DIALOGUES
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT, Job, Json, read_text, run_jobs
 from blackstart.observe.hoststate.agent.pods import entry_questions
 from blackstart.observe.hoststate.agent.processes import HostProcess
-from blackstart.observe.hoststate.agent.protocols import DirectTransport, ask
+from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport, ask
 from blackstart.observe.hoststate.agent.services import LOOPBACK, RunningServices, ServiceEndpoint
 from blackstart.observe.hoststate.agent.skipped_listeners import (
     ACTIVATORS,
@@ -254,7 +254,7 @@ def _send(questions: Sequence[Json], request: Json) -> Json:
             timeout_s = request["timeout_s"] / (
                 4 if question.get("name") == "." or is_new_side else 1
             )
-            answers[key] = answer = ask(question, DirectTransport(), timeout_s)
+            answers[key] = answer = ask(question, DirectSocketTransport(), timeout_s)
             refusals[key in answered] += bool(answer.get("refused"))
             timeouts += answer.get("error") == TIMED_OUT
     return answers

@@ -20,7 +20,7 @@ _BOOKKEEPING = re.compile(rb"(?i)^sqlite_|migrat|schema|version|changelog|_fts\d
 
 
 def measure_databases(paths: Mapping[str, str]) -> Json:
-    """Return the fields of ``ServiceDirectory`` for these files, given by their names in it."""
+    """Return the fields of ``ServiceDirectoryState`` for these files, by their names in it."""
     sizes, filled = {}, {}
     for name, path in paths.items():
         with suppress(OSError), ExitStack() as stack:

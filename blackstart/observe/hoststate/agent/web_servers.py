@@ -29,7 +29,7 @@ _LOCAL_CLIENT = re.compile(r"\b(127\.|all\b|local\b|0\.0\.0\.0/0)")
 
 
 @dataclass
-class VirtualHost:
+class WebVirtualHost:
     """A virtual host on one port. ``paths`` maps each application's path to its upstreams.
 
     A ``guarded`` one has access rules, so it may refuse a request. One that is not enabled may
@@ -56,7 +56,7 @@ class WebServerConfig:
     longer name speaks HTTP too. ``other_ports`` must not get a request.
     """
 
-    sites: list[VirtualHost] = field(default_factory=list)
+    sites: list[WebVirtualHost] = field(default_factory=list)
     roots: list[str] = field(default_factory=list)
     only_http: bool = False
     other_ports: set[int] = field(default_factory=set)
@@ -212,7 +212,7 @@ def _add_nginx_server(
         if "proxy_protocol" in words or ("http2" in words and "ssl" not in words):
             server.other_ports.add(port)
         elif not words[0].startswith("unix:") and "quic" not in words:
-            server.sites.append(VirtualHost(port, "ssl" in words, names, paths, roots, guarded))
+            server.sites.append(WebVirtualHost(port, "ssl" in words, names, paths, roots, guarded))
 
 
 def _parse_nginx(file: str, base: str, depth: int = 0) -> list[Directive]:
@@ -252,11 +252,11 @@ def read_apache(process: HostProcess) -> WebServerConfig:
     files = (process.option("-f"), *usual, "/usr/local/apache2/conf/httpd.conf")
     file = next((it for it in files if read_text(it)), "")
     server = WebServerConfig(only_http=bool(file))
-    site = main = VirtualHost(0, paths={"/": []})
+    site = main = WebVirtualHost(0, paths={"/": []})
     lines = [*_apache_lines(file, posixpath.dirname(file).removesuffix("/conf"))]
     for key, *values in _resolve_apache_proxies(lines):
         if key == "<virtualhost":
-            site = VirtualHost(_port_of(values[0].rstrip(">"), 80), paths={"/": []})
+            site = WebVirtualHost(_port_of(values[0].rstrip(">"), 80), paths={"/": []})
             server.sites.append(site)
         elif key == "</virtualhost>":
             site = main
@@ -352,7 +352,7 @@ def read_caddy(process: HostProcess) -> WebServerConfig:
                 usable = [it for it in names if is_host_name(it) or it in certified]
                 usable = [it for it in usable if it in certified or not (tls and on_demand)]
                 if usable or not (tls or names):
-                    site = VirtualHost(port, tls, usable, {"/": upstreams}, roots, guarded)
+                    site = WebVirtualHost(port, tls, usable, {"/": upstreams}, roots, guarded)
                     site.lan_only = _excludes_loopback(allowed)
                     server.sites.append(site)
     return server

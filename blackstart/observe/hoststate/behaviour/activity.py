@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from blackstart.observe.hoststate.behaviour.exposure import fault_of, names_interruption
 from blackstart.observe.hoststate.behaviour.signs import (
-    BehaviourDifference,
     EvidenceStrength,
     ServiceBeforeAfter,
+    ServiceBehaviourChange,
 )
 from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S
 
@@ -20,7 +20,7 @@ IDLE_S = 60.0
 """For how long a steady writer may stay idle after the fault has ended."""
 
 
-def idle_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
+def idle_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:
     """Yield a sign if a steady writer has written nothing since an error about the fault.
 
     Such a service still runs and responds, but has paused its work until someone resumes it.
@@ -46,7 +46,7 @@ def idle_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
     left_s = max(pair.new.unix_time(now.seen_at), fault.ended_at) + IDLE_S - pair.new.taken_at
     if left_s > 0:
         text = "may have stopped working after an error"
-        yield BehaviourDifference(
+        yield ServiceBehaviourChange(
             "errors",
             key,
             EvidenceStrength.WEAK,
@@ -57,7 +57,7 @@ def idle_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
         )
     else:
         text = "was writing steadily, and has written nothing since this error"
-        yield BehaviourDifference(
+        yield ServiceBehaviourChange(
             "errors",
             key,
             EvidenceStrength.STRONG,

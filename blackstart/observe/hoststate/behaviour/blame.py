@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.behaviour.errors import new_errors
-from blackstart.observe.hoststate.behaviour.model import HostBehaviour, LoggedError
+from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour, LoggedError
 from blackstart.observe.hoststate.behaviour.templates import digest, message_of, template_digest
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.model import HostState, ServiceRequest
+from blackstart.observe.hoststate.model import HostState, ServiceProbeRequest
 
 _UPSTREAM = re.compile(r"unix[:/]/*(/[^\s:|]+)|^(.*?):(\d+)")
 _MYSQL = r"mysql|mariadb|SQLSTATE\[HY000\] \[2002"
@@ -25,7 +25,7 @@ _REJECTION = re.compile(r"(?i)connect|auth|login|denied")
 
 
 @dataclass(frozen=True, slots=True)
-class FailureChain:
+class ServiceFailureChain:
     """The services behind a loss, from the nearest to the one at fault, and that one's error."""
 
     chain: tuple[str, ...] = ()
@@ -43,7 +43,7 @@ def peers_of(owner: str, state: HostState) -> list[str]:
     return peers + [name for name, other in containers.items() if named & {*other.addresses}]
 
 
-def question_of(problem: StateRegression, state: HostState) -> ServiceRequest | None:
+def question_of(problem: StateRegression, state: HostState) -> ServiceProbeRequest | None:
     """Return the request whose answer was lost."""
     exchange = (state.answers.value or {}).get(problem.subject.partition("#")[0])
     return exchange.question if exchange and problem.part == "answers" else None
@@ -102,18 +102,18 @@ def is_known(line: str, owner: str, before: HostState) -> bool:
     return not digests.isdisjoint(behaviour.services[owner].errors)
 
 
-def blame(problem: StateRegression, before: HostState, after: HostState) -> FailureChain:
+def blame(problem: StateRegression, before: HostState, after: HostState) -> ServiceFailureChain:
     """Explain the loss of a service that still runs, with errors that are new and belong to it."""
     old, new = before.behaviour.value, after.behaviour.value
     if old is None or new is None:
-        return FailureChain()
+        return ServiceFailureChain()
     if question := question_of(problem, before):
         exchange = (after.answers.value or {}).get(question.id)
         status = exchange.answer.final if exchange else 0
         return _blame_for_answer(problem, question, status, before, (old, new))
     errors = new_errors(old, new, problem.owner)
     if problem.kind == "errors" and problem.part == "behaviour":
-        return FailureChain(
+        return ServiceFailureChain(
             line=_best(e for key, e in errors.items() if problem.subject.endswith(key))
         )
     names = {digest(generalise(need[5:])) for need in problem.needs if need.startswith("path ")}
@@ -124,16 +124,16 @@ def blame(problem: StateRegression, before: HostState, after: HostState) -> Fail
         # A network error that does not name the lost item is about something else.
         fitting = (e for e in own if e.category != "network" or problem.kind == "connections")
         line = line or _best(error for error in fitting if error.is_severe or error.category)
-    return FailureChain(line=line)
+    return ServiceFailureChain(line=line)
 
 
 def _blame_for_answer(
     problem: StateRegression,
-    question: ServiceRequest,
+    question: ServiceProbeRequest,
     status: int,
     before: HostState,
-    reads: tuple[HostBehaviour, HostBehaviour],
-) -> FailureChain:
+    reads: tuple[HostServiceBehaviour, HostServiceBehaviour],
+) -> ServiceFailureChain:
     old, new = reads
 
     def provoked(owner: str) -> list[LoggedError]:
@@ -148,9 +148,9 @@ def _blame_for_answer(
     databases = [server.owner for server in (before.databases.value or {}).values()]
     for owner in (*peers_of(serving, before), *databases) if status in (500, 503) else ():
         if line := _best(error for error in provoked(owner) if _REJECTION.search(error.line)):
-            return FailureChain((*backends, owner), line)
+            return ServiceFailureChain((*backends, owner), line)
     if backends and (line := _best(provoked(serving))):
-        return FailureChain(backends, line)
+        return ServiceFailureChain(backends, line)
     errors = provoked(problem.owner)
     if question.upstreams or question.roots or question.name:
         targets = [*question.upstreams, *question.roots, question.name]
@@ -162,7 +162,7 @@ def _blame_for_answer(
             for e in new_errors(old, new, serving).values()
             if e.is_severe and not e.is_of_client and e.category != "network"
         ]
-    return FailureChain(backends if not errors else (), _best(errors))
+    return ServiceFailureChain(backends if not errors else (), _best(errors))
 
 
 def _best(errors: Iterable[LoggedError]) -> str:

@@ -17,9 +17,9 @@ from blackstart.observe.hoststate.behaviour.servers import lost_server_sign
 from blackstart.observe.hoststate.behaviour.signs import (
     LASTING_S,
     RECENT_S,
-    BehaviourDifference,
     EvidenceStrength,
     ServiceBeforeAfter,
+    ServiceBehaviourChange,
 )
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.observe.hoststate.model import RANDOM_PORTS, HostState
@@ -31,7 +31,7 @@ _POOLED_PORTS = frozenset({389, 636, 1433, 3306, 5432, 6379, 6432, 9200, 11211, 
 _WEB_PORTS = frozenset({80, 443, 853, 8080, 8443})
 
 
-def connection_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
+def connection_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:
     """Yield a sign for each peer to which a service is no longer connected."""
     for key, was in pair.was.connections.items():
         if key in pair.now.connections or was.is_fleeting or _is_replaced(pair, was):
@@ -46,7 +46,7 @@ def connection_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
             strength = min(
                 strength, EvidenceStrength.MODERATE if pair.restarted else EvidenceStrength.WEAK
             )
-        yield BehaviourDifference(
+        yield ServiceBehaviourChange(
             "connections",
             key.removeprefix("container "),
             strength,
@@ -201,7 +201,7 @@ def _upstreams(state: HostState, owner: str) -> Iterator[str]:
             yield from exchange.question.upstreams
 
 
-def listener_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
+def listener_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:
     """Yield a sign for each lost listener that the host's list of ports does not decide.
 
     These are the ports in the kernel's range, those inside containers, and Unix sockets.
@@ -229,7 +229,7 @@ def listener_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
         else:
             strength = EvidenceStrength.WEAK
         what = f"port {key}" if port else key
-        yield BehaviourDifference(
+        yield ServiceBehaviourChange(
             "listeners",
             key,
             strength,

@@ -7,13 +7,13 @@ from itertools import pairwise
 
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.behaviour.exposure import fault_of, was_exposed
-from blackstart.observe.hoststate.behaviour.model import HostBehaviour, LoggedError
+from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour, LoggedError
 from blackstart.observe.hoststate.behaviour.signs import (
     LASTING_S,
     START_S,
-    BehaviourDifference,
     EvidenceStrength,
     ServiceBeforeAfter,
+    ServiceBehaviourChange,
 )
 from blackstart.observe.hoststate.behaviour.templates import digest
 from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S
@@ -26,7 +26,9 @@ RETRY_S = 12
 """The time within which a program that has just failed usually tries again."""
 
 
-def new_errors(old: HostBehaviour, new: HostBehaviour, owner: str) -> dict[str, LoggedError]:
+def new_errors(
+    old: HostServiceBehaviour, new: HostServiceBehaviour, owner: str
+) -> dict[str, LoggedError]:
     """Return the errors of a service that its earlier run did not log, the oldest first."""
     if owner not in old.services or owner not in new.services:
         return {}
@@ -35,7 +37,7 @@ def new_errors(old: HostBehaviour, new: HostBehaviour, owner: str) -> dict[str, 
     return {key: error for key, error in ordered if key not in known}
 
 
-def error_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
+def error_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:
     """Yield a sign for each new kind of error that no client has caused."""
     for key, error in new_errors(pair.old, pair.new, pair.owner).items():
         times = _unprompted_times(pair, error)
@@ -60,14 +62,14 @@ def error_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
         else:
             continue
         text = "keeps logging a new error" if persists else "has logged a new error"
-        yield BehaviourDifference(
+        yield ServiceBehaviourChange(
             "errors", key, strength, text, after="logged", error=error, has_ended=not persists
         )
 
 
 def _sign_after_fault(
     pair: ServiceBeforeAfter, key: str, error: LoggedError, times: list[float]
-) -> BehaviourDifference | None:
+) -> ServiceBehaviourChange | None:
     """Weigh an error that began with a fault, in a service that used what the fault took away.
 
     It is a loss once a whole interval has passed since the site could recover, and it still
@@ -84,18 +86,18 @@ def _sign_after_fault(
     patience_s = 1.5 * interval_s + SLOWER_S
     if now - times[-1] > patience_s:
         text = "has logged a new error"
-        return BehaviourDifference(
+        return ServiceBehaviourChange(
             "errors", key, EvidenceStrength.WEAK, text, after="logged", error=error, has_ended=True
         )
     decided_at = now + fault.recovered_at - pair.new.taken_at + interval_s
     if times[-1] > decided_at and len(times) >= LEAST_REPEATS:
         text = "keeps logging a new error"
-        return BehaviourDifference(
+        return ServiceBehaviourChange(
             "errors", key, EvidenceStrength.STRONG, text, after="logged", error=error
         )
     due_s = max(decided_at, times[-1]) + patience_s - now + 1
     text = "may still be logging a new error"
-    return BehaviourDifference(
+    return ServiceBehaviourChange(
         "errors", key, EvidenceStrength.WEAK, text, after="logged", error=error, due_s=due_s
     )
 

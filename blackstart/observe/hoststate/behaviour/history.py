@@ -9,7 +9,7 @@ from blackstart.observe.hoststate.behaviour.model import (
     ServiceBehaviour,
     ServiceResource,
 )
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
 
 MOST_ERRORS = 400
@@ -34,7 +34,7 @@ def with_history(
     old, new = previous.behaviour.value if previous else None, state.behaviour.value
     if previous is None or old is None or new is None:
         return state
-    rebooted = StateChangesBuilder(previous, state).rebooted
+    rebooted = HostStateChangesBuilder(previous, state).rebooted
     services = dict(new.services)
     for owner in services.keys() & old.services.keys():
         was, now = old.services[owner], services[owner]

@@ -27,12 +27,12 @@ from blackstart.observe.hoststate.behaviour.resources import (
 from blackstart.observe.hoststate.behaviour.servers import named_socket_signs
 from blackstart.observe.hoststate.behaviour.signs import (
     START_S,
-    BehaviourDifference,
     EvidenceStrength,
     ServiceBeforeAfter,
+    ServiceBehaviourChange,
 )
 from blackstart.observe.hoststate.behaviour.templates import digest
-from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import YOUNG_S
 
 PART = "behaviour"
@@ -52,7 +52,7 @@ _FINDERS = (
 """Each with the field that it needs in full. Causes come before their effects."""
 
 
-def find_signs(pair: ServiceBeforeAfter) -> list[BehaviourDifference]:
+def find_signs(pair: ServiceBeforeAfter) -> list[ServiceBehaviourChange]:
     """Return the signs of a service, weakened where a new version may explain them."""
     signs = [sign for field, find in _FINDERS if field not in pair.now.gaps for sign in find(pair)]
     if not pair.has_new_version:
@@ -65,7 +65,7 @@ def find_signs(pair: ServiceBeforeAfter) -> list[BehaviourDifference]:
     ]
 
 
-def decisive_signs(signs: Sequence[BehaviourDifference]) -> list[BehaviourDifference]:
+def decisive_signs(signs: Sequence[ServiceBehaviourChange]) -> list[ServiceBehaviourChange]:
     """Return the signs that show a loss, alone or together."""
     ended = {sign.holder for sign in signs if sign.kind == "processes"}
     decisive = {id(sign) for sign in signs if sign.strength is EvidenceStrength.STRONG}
@@ -83,7 +83,7 @@ def decisive_signs(signs: Sequence[BehaviourDifference]) -> list[BehaviourDiffer
     ]
 
 
-def _agree(first: BehaviourDifference, second: BehaviourDifference) -> bool:
+def _agree(first: ServiceBehaviourChange, second: ServiceBehaviourChange) -> bool:
     """Return whether two signs point to the same loss. An error is always the second."""
     error = second.error
     if min(first.strength, second.strength) >= EvidenceStrength.MODERATE:
@@ -99,12 +99,14 @@ def _agree(first: BehaviourDifference, second: BehaviourDifference) -> bool:
     return is_named or (first.kind == "connections" and error.category in first.categories)
 
 
-def _was_retried(sign: BehaviourDifference) -> bool:
+def _was_retried(sign: ServiceBehaviourChange) -> bool:
     """Return whether an error was repeated for a while, and has ended."""
     return bool(sign.error and sign.has_ended and sign.error.times[-1] - sign.error.times[0] > 0.9)
 
 
-def judge_services(comparison: StateChangesBuilder, pairs: Sequence[ServiceBeforeAfter]) -> None:
+def judge_services(
+    comparison: HostStateChangesBuilder, pairs: Sequence[ServiceBeforeAfter]
+) -> None:
     """Add the losses, warnings and gaps of these services to a comparison."""
     cut_off = _cut_off(pairs) if comparison.rules.isolated else set()
     for pair in pairs:
@@ -157,7 +159,7 @@ def _add_gaps(pair: ServiceBeforeAfter) -> None:
         pair.comparison.add_gap(pair.owner, "the errors of its start", reason)
 
 
-def _report(pair: ServiceBeforeAfter, signs: Sequence[BehaviourDifference]) -> None:
+def _report(pair: ServiceBeforeAfter, signs: Sequence[ServiceBehaviourChange]) -> None:
     comparison, name = pair.comparison, display_name(pair.owner)
     decisive = decisive_signs(signs)
     # A backup may predate the setting that made the service do something.
@@ -203,7 +205,9 @@ def _has_retired_peer(pair: ServiceBeforeAfter) -> bool:
     )
 
 
-def _named_by_errors(pair: ServiceBeforeAfter, signs: Sequence[BehaviourDifference]) -> list[str]:
+def _named_by_errors(
+    pair: ServiceBeforeAfter, signs: Sequence[ServiceBehaviourChange]
+) -> list[str]:
     """Return the ports, mounts and containers that the errors among these signs name."""
     mentions = {name for sign in signs if sign.error for name in sign.error.mentions}
     state = pair.comparison.before
@@ -215,7 +219,7 @@ def _named_by_errors(pair: ServiceBeforeAfter, signs: Sequence[BehaviourDifferen
     return [need for name, need in names if digest(name) in mentions]
 
 
-def _deserves_warning(pair: ServiceBeforeAfter, sign: BehaviourDifference) -> bool:
+def _deserves_warning(pair: ServiceBeforeAfter, sign: ServiceBehaviourChange) -> bool:
     if sign.strength is EvidenceStrength.WEAK:
         return False
     if sign.error:
@@ -229,7 +233,7 @@ def _deserves_warning(pair: ServiceBeforeAfter, sign: BehaviourDifference) -> bo
     return sign.kind in ("users", "groups", "mounts", "processes") or pair.age_s >= START_S
 
 
-def _fields(pair: ServiceBeforeAfter, sign: BehaviourDifference) -> dict[str, Any]:
+def _fields(pair: ServiceBeforeAfter, sign: ServiceBehaviourChange) -> dict[str, Any]:
     """Return the fields of a sign's ``StateRegression``."""
     owner = pair.owner
     return {
@@ -243,7 +247,7 @@ def _fields(pair: ServiceBeforeAfter, sign: BehaviourDifference) -> dict[str, An
     }
 
 
-def _fix(pair: ServiceBeforeAfter, sign: BehaviourDifference) -> str:
+def _fix(pair: ServiceBeforeAfter, sign: ServiceBehaviourChange) -> str:
     comparison, owner = pair.comparison, pair.owner
     is_system_unit = not (owner.startswith("container ") or comparison.is_user_unit(owner))
     if sign.kind == "mounts" and is_system_unit:

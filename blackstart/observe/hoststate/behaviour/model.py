@@ -27,7 +27,7 @@ class ServiceResource(Record):
     recurs: bool = False
 
 
-class DescriptorGroup(ServiceResource):
+class FileDescriptorGroup(ServiceResource):
     """The first of ``count`` like descriptors, and the first on which its process listens."""
 
     count: int = 1
@@ -40,7 +40,7 @@ class DescriptorGroup(ServiceResource):
         return self.first_listener is None or self.descriptor <= self.first_listener + 1
 
 
-class OutgoingConnection(DescriptorGroup):
+class OutgoingConnection(FileDescriptorGroup):
     """An outgoing connection. That to a Unix socket has a path, no port and no traffic counts.
 
     Attributes:
@@ -81,7 +81,7 @@ class OutgoingConnection(DescriptorGroup):
         return more > max(DOCUMENT_BYTES, 20 * less, _BULK_SEGMENT_BYTES * self.segments)
 
 
-class OpenFile(DescriptorGroup):
+class OpenFile(FileDescriptorGroup):
     """An open ``file`` or ``device``, or a file system with an inotify ``watch``.
 
     Attributes:
@@ -142,7 +142,7 @@ class LoggedError(Record):
     line: str = Field(default="", exclude=True, repr=False)
 
 
-class LogCoverage(Record):
+class LogTimeCoverage(Record):
     """A log that was read completely ``since`` a time, and perhaps at the service's start."""
 
     since: float
@@ -194,7 +194,7 @@ class ServiceBehaviour(Record):
     sockets: tuple[int, ...] | None = None
     blocked: tuple[str, ...] = ()
     writes: WriteCallCount | None = None
-    logs: dict[str, LogCoverage] = {}
+    logs: dict[str, LogTimeCoverage] = {}
     errors: dict[str, LoggedError] = {}
     earlier_errors: tuple[str, ...] = ()
     gaps: dict[str, str] = {}
@@ -210,14 +210,14 @@ class ServiceBehaviour(Record):
         return abs(self.start - other.start) < 1
 
 
-class UpcomingJobs(Record):
+class UpcomingCronJobs(Record):
     """The owners that run ``scripts``, and the time until cron or at starts its next job."""
 
     scripts: tuple[str, ...] = ()
     next_job_s: int
 
 
-class HostBehaviour(Record):
+class HostServiceBehaviour(Record):
     """The services by owner, read ``now``, and the periods in which blackstart sent requests.
 
     ``taken_at`` is ``now`` as a Unix time. ``unix_listeners`` has the program behind each path.
@@ -228,7 +228,7 @@ class HostBehaviour(Record):
     taken_at: float = 0
     requests: tuple[tuple[float, float], ...] = ()
     unix_listeners: dict[str, str] | None = None
-    upcoming: UpcomingJobs | None = None
+    upcoming: UpcomingCronJobs | None = None
 
     def unix_time(self, time: float) -> float:
         """Convert a time on the host's monotonic clock to a Unix time."""

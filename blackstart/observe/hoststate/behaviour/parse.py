@@ -8,9 +8,9 @@ from typing import Any
 from blackstart.observe.hoststate.agent.behaviour_logs import MOST_TIMES
 from blackstart.observe.hoststate.behaviour import templates
 from blackstart.observe.hoststate.behaviour.model import (
-    HostBehaviour,
-    LogCoverage,
+    HostServiceBehaviour,
     LoggedError,
+    LogTimeCoverage,
     ServiceBehaviour,
 )
 from blackstart.observe.hoststate.model import UNAVAILABLE
@@ -20,12 +20,12 @@ from blackstart.runtime.echoes import without_excerpts
 _OUTSIDE_S = 0.7
 
 
-def parse_behaviour(output: HostScriptOutput) -> HostBehaviour:
+def parse_behaviour(output: HostScriptOutput) -> HostServiceBehaviour:
     """Return what the host's services do. Raises ``Unknown``."""
     report = output.agent("behaviour")
     if "services" not in report:
         raise Unknown(report.get("failed") or UNAVAILABLE + report["unavailable"])
-    return HostBehaviour(
+    return HostServiceBehaviour(
         services={owner: _parse_service(fields) for owner, fields in report["services"].items()},
         now=report["now"],
         taken_at=report["taken_at"],
@@ -40,7 +40,7 @@ def _parse_service(fields: Mapping[str, Any]) -> ServiceBehaviour:
     errors: dict[str, LoggedError] = {}
     earlier, logs = set(), {}
     for source, log in fields["logs"].items():
-        logs[source] = LogCoverage(since=log["since"], has_start=log["has_start"])
+        logs[source] = LogTimeCoverage(since=log["since"], has_start=log["has_start"])
         for entry in log["errors"]:
             message = templates.message_of(entry["line"])
             level = templates.level_of(message, is_marked=entry["is_marked"])

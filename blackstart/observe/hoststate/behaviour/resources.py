@@ -16,9 +16,9 @@ from blackstart.observe.hoststate.behaviour.signs import (
     LASTING_S,
     RECENT_S,
     START_S,
-    BehaviourDifference,
     EvidenceStrength,
     ServiceBeforeAfter,
+    ServiceBehaviourChange,
 )
 from blackstart.observe.hoststate.model import HostState
 
@@ -35,7 +35,7 @@ _SHARED_DEVICE = re.compile(
 """Matches devices that are usually open only during a job, such as playing or transcoding."""
 
 
-def process_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
+def process_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:
     """Yield a sign for each program that ran since the service's start, and runs no more."""
     added = pair.now.processes.keys() - pair.was.processes.keys()
     is_replaced = any(
@@ -58,20 +58,22 @@ def process_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
         text = f"no longer runs {name}"
         if is_worker:
             text += ", which kept a connection in use to write data"
-        yield BehaviourDifference("processes", name, strength, text, before="running", holder=name)
+        yield ServiceBehaviourChange(
+            "processes", name, strength, text, before="running", holder=name
+        )
 
 
-def blocked_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
+def blocked_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:
     """Yield a sign for each program that still waits in the kernel after its share has returned."""
     if pair.now.blocked and not pair.was.blocked and uses_interrupted_mount(pair):
         for name in pair.now.blocked:
             text = f"hangs: {name} is stuck in uninterruptible sleep (state D)"
-            yield BehaviourDifference(
+            yield ServiceBehaviourChange(
                 "blocked", name, EvidenceStrength.STRONG, text, "running", "blocked", holder=name
             )
 
 
-def account_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
+def account_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:
     """Yield a sign for each program that runs as another user, and for each lost group."""
     lost: set[str] = set()
     for name, was in pair.was.processes.items():
@@ -85,7 +87,7 @@ def account_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
         if was.accounts and not users:
             before, after = (", ".join(program.accounts) for program in (was, now))
             text = f"ran {name} as the user {before}, and now as {after}"
-            yield BehaviourDifference(
+            yield ServiceBehaviourChange(
                 "users",
                 name,
                 EvidenceStrength.MODERATE,
@@ -97,7 +99,7 @@ def account_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
     for group in sorted(lost - pair.now.groups.keys()):
         path = pair.now.reserved.get(group)
         use = f", which gave it access to {path}" if path else ""
-        yield BehaviourDifference(
+        yield ServiceBehaviourChange(
             "groups",
             group,
             EvidenceStrength.STRONG if path else EvidenceStrength.MODERATE,
@@ -110,14 +112,14 @@ def account_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
         )
 
 
-def prerequisite_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
+def prerequisite_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:
     """Yield a sign for what a service will miss at its next use: a device or a name server."""
     if pair.comparison.rules.isolated:
         return
     for path, was_usable in pair.was.configured_devices.items():
         if was_usable and pair.now.configured_devices.get(path) is False:
             text = f"may no longer use the device {path}, which its settings name"
-            yield BehaviourDifference(
+            yield ServiceBehaviourChange(
                 "devices",
                 path,
                 EvidenceStrength.STRONG,
@@ -128,7 +130,7 @@ def prerequisite_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference
             )
     if pair.was.has_name_server and pair.now.has_name_server is False:
         text = "has no name server in /etc/resolv.conf: it may have started before the host had one"
-        yield BehaviourDifference(
+        yield ServiceBehaviourChange(
             "files",
             "/etc/resolv.conf",
             EvidenceStrength.STRONG,
@@ -138,7 +140,7 @@ def prerequisite_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference
         )
 
 
-def file_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
+def file_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:
     """Yield a sign for each file or device that a service no longer holds."""
     for path, was in pair.was.files.items():
         now = pair.now.files.get(path)
@@ -153,7 +155,7 @@ def file_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
             text = f"held {was.count} devices {path}, and now holds {now.count}"
         else:
             text = f"no longer holds {'the device ' if is_device else ''}{path} open"
-        yield BehaviourDifference(
+        yield ServiceBehaviourChange(
             "devices" if is_device else "files",
             path,
             _device_strength(pair, path, was) if is_device else _file_strength(pair, path, was),
@@ -229,7 +231,7 @@ def _file_strength(pair: ServiceBeforeAfter, path: str, was: OpenFile) -> Eviden
     return EvidenceStrength.WEAK if was.first_listener is None else EvidenceStrength.MODERATE
 
 
-def mount_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
+def mount_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:
     """Yield a sign for each file system that was mounted only after the service had started."""
     hidden = {file.beneath: path for path, file in pair.now.files.items() if file.beneath}
     hidden |= {
@@ -253,7 +255,7 @@ def mount_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
             strength = EvidenceStrength.MODERATE if is_used else EvidenceStrength.WEAK
         else:
             continue
-        yield BehaviourDifference(
+        yield ServiceBehaviourChange(
             "mounts",
             point,
             strength,

@@ -9,16 +9,16 @@ from blackstart.observe.hoststate.agent.behaviour_processes import SESSION, UNMA
 from blackstart.observe.hoststate.agent.behaviour_roles import ON_DEMAND
 from blackstart.observe.hoststate.behaviour.model import OutgoingConnection
 from blackstart.observe.hoststate.behaviour.signs import (
-    BehaviourDifference,
     EvidenceStrength,
     ServiceBeforeAfter,
+    ServiceBehaviourChange,
 )
 from blackstart.observe.hoststate.model import HostState
 
 
 def lost_server_sign(
     pair: ServiceBeforeAfter, key: str, was: OutgoingConnection
-) -> BehaviourDifference | None:
+) -> ServiceBehaviourChange | None:
     """Return a strong sign if the process behind a lost connection is gone, and unreplaced.
 
     Nothing else reports such a process if it is not a service itself.
@@ -37,7 +37,7 @@ def lost_server_sign(
     )
 
 
-def named_socket_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference]:
+def named_socket_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:
     """Yield a sign for each socket that a service names, and that a login had provided.
 
     The service may connect only for a single request, which no read would show.
@@ -51,11 +51,11 @@ def named_socket_signs(pair: ServiceBeforeAfter) -> Iterator[BehaviourDifference
             yield replace(sign, before="listening", is_essential=True)
 
 
-def _stopped_server_sign(item: str, use: str, program: str, peer: str) -> BehaviourDifference:
+def _stopped_server_sign(item: str, use: str, program: str, peer: str) -> ServiceBehaviourChange:
     """Return the sign for a missing program; it is final if a login session had started it."""
     is_by_hand = SESSION.fullmatch(peer) is not None
     origin = "was started by a login session, and " if is_by_hand else ""
-    return BehaviourDifference(
+    return ServiceBehaviourChange(
         "connections",
         item,
         EvidenceStrength.STRONG,

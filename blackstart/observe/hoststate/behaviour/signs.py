@@ -8,13 +8,13 @@ from enum import IntEnum
 
 from blackstart.observe.hoststate.agent.behaviour_roles import ON_DEMAND
 from blackstart.observe.hoststate.behaviour.model import (
-    HostBehaviour,
+    HostServiceBehaviour,
     LoggedError,
     ServiceBehaviour,
     ServiceResource,
 )
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
-from blackstart.observe.hoststate.model import Listener
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.model import ListeningPort
 
 START_S = 60
 """What a service does this soon after its start belongs to the start."""
@@ -39,7 +39,7 @@ class EvidenceStrength(IntEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class BehaviourDifference:
+class ServiceBehaviourChange:
     """One difference in the behaviour of a service.
 
     Attributes:
@@ -83,12 +83,12 @@ class ServiceBeforeAfter:
         host_ports: The ports that the comparison of the host's ports covers.
     """
 
-    comparison: StateChangesBuilder
+    comparison: HostStateChangesBuilder
     owner: str
-    old: HostBehaviour
-    new: HostBehaviour
+    old: HostServiceBehaviour
+    new: HostServiceBehaviour
     lasting: Container[str]
-    host_ports: Mapping[str, Listener]
+    host_ports: Mapping[str, ListeningPort]
 
     @property
     def was(self) -> ServiceBehaviour:

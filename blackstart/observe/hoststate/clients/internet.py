@@ -4,18 +4,20 @@ from __future__ import annotations
 
 from blackstart.observe.hoststate.agent.client_network import NOT_SENT
 from blackstart.observe.hoststate.agent.clients import INTERNET
-from blackstart.observe.hoststate.clients.model import PART, NetworkClients
-from blackstart.observe.hoststate.clients.pair import ClientBeforeAfter
+from blackstart.observe.hoststate.clients.model import PART, HostConnectivityState
+from blackstart.observe.hoststate.clients.pair import ConnectivityBeforeAfter
 from blackstart.observe.hoststate.clients.site import is_on_host
 
 
-def is_internet_up(pair: ClientBeforeAfter) -> bool:
+def is_internet_up(pair: ConnectivityBeforeAfter) -> bool:
     """Return whether something beyond the site has answered. A resolver in the site has a cache."""
     had, has = (_working_public_resolvers(pair, survey) for survey in (pair.earlier, pair.later))
     return bool(has or (pair.later.reaches_mirror and not had & pair.later.host.replies.keys()))
 
 
-def _working_public_resolvers(pair: ClientBeforeAfter, survey: NetworkClients) -> set[str]:
+def _working_public_resolvers(
+    pair: ConnectivityBeforeAfter, survey: HostConnectivityState
+) -> set[str]:
     return {
         server
         for client in survey.clients.values()
@@ -24,7 +26,7 @@ def _working_public_resolvers(pair: ClientBeforeAfter, survey: NetworkClients) -
     }
 
 
-def has_lost_upstream(host: ClientBeforeAfter, server: str) -> bool:
+def has_lost_upstream(host: ConnectivityBeforeAfter, server: str) -> bool:
     """Return whether another machine resolved the outside name, and fails for no local reason."""
     name, path = host.earlier.outside_name, host.new.paths.get(INTERNET)
     worked = any(name in client.resolved_by(server) for client in host.earlier.clients.values())
@@ -36,7 +38,7 @@ def has_lost_upstream(host: ClientBeforeAfter, server: str) -> bool:
     return bool(path and path.interface) and not host.is_newly_filtered(INTERNET)
 
 
-def attribute_failed_recursion(host: ClientBeforeAfter) -> None:
+def attribute_failed_recursion(host: ConnectivityBeforeAfter) -> None:
     """Explain why a DNS server on the host fails on outside names, or excuse it."""
     comparison, is_up = host.comparison, is_internet_up(host)
     path = host.new.paths.get(INTERNET)

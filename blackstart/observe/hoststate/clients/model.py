@@ -11,7 +11,7 @@ NAMES, RESOLVER, PATH, MTU, SERVER = "names", "resolver", "path", "mtu", "server
 """The kinds of this part's problems."""
 
 
-class ResolverSettings(Record):
+class DnsResolverSettings(Record):
     """A client's resolv.conf, and the ``sources`` of host names in its nsswitch.conf.
 
     Attributes:
@@ -40,7 +40,7 @@ class NameLookupResult(Record):
     is_from_file: bool = False
 
 
-class NetworkPath(Record):
+class KernelRoute(Record):
     """The kernel's route to an ``address``. Without an ``interface`` there is none.
 
     Attributes:
@@ -66,7 +66,7 @@ class NetworkPath(Record):
         )
 
 
-class NetworkClient(Record):
+class ClientConnectivity(Record):
     """The host or a container, or the ``error`` that kept it from being tested.
 
     Attributes:
@@ -76,10 +76,10 @@ class NetworkClient(Record):
         has_own_servers: Whether a container was created with name servers of its own.
     """
 
-    settings: ResolverSettings = Field(default_factory=ResolverSettings)
+    settings: DnsResolverSettings = Field(default_factory=DnsResolverSettings)
     lookups: dict[str, NameLookupResult] = Field(default_factory=dict)
     replies: dict[str, dict[str, str]] = Field(default_factory=dict)
-    paths: dict[str, NetworkPath] = Field(default_factory=dict)
+    paths: dict[str, KernelRoute] = Field(default_factory=dict)
     networks: tuple[str, ...] = ()
     has_own_servers: bool = False
     error: str = ""
@@ -120,7 +120,7 @@ class SocketBinding(Record):
     interfaces: tuple[str, ...] | None = None
 
 
-class NetworkClients(Record):
+class HostConnectivityState(Record):
     """The ``clients`` by ``host`` or ``container KEY``, and the host's network set-up.
 
     Attributes:
@@ -134,7 +134,7 @@ class NetworkClients(Record):
         dangling_resolv_conf: The target of /etc/resolv.conf, if that is a link to a missing file.
     """
 
-    clients: dict[str, NetworkClient]
+    clients: dict[str, ClientConnectivity]
     outside_name: str = ""
     outside_port: int = 0
     reaches_mirror: bool | None = None
@@ -149,7 +149,7 @@ class NetworkClients(Record):
     dangling_resolv_conf: str = ""
 
     @property
-    def host(self) -> NetworkClient:
+    def host(self) -> ClientConnectivity:
         """Return the host as a client."""
         return self.clients["host"]
 

@@ -16,21 +16,21 @@ from blackstart.observe.hoststate.changes import StateRegression, join_first_nam
 from blackstart.observe.hoststate.clients import repairs
 from blackstart.observe.hoststate.clients.internet import is_internet_up
 from blackstart.observe.hoststate.clients.model import NAMES, PART, PATH, RESOLVER, NameLookupResult
-from blackstart.observe.hoststate.clients.pair import ClientBeforeAfter
+from blackstart.observe.hoststate.clients.pair import ConnectivityBeforeAfter
 from blackstart.observe.hoststate.clients.site import container_at, is_on_host
 
 LEASE_S = 3600
 """After this time, the name of a machine that was switched off may have expired with its lease."""
 
 
-class LookupDiagnosis(NamedTuple):
+class DnsFailureDiagnosis(NamedTuple):
     """Why lookups fail, and the repair if one is known."""
 
     cause: str
     fix: str = ""
 
 
-def compare_names(pair: ClientBeforeAfter) -> None:
+def compare_names(pair: ConnectivityBeforeAfter) -> None:
     """Record the resolvers and the names that a client has lost."""
     forwarders = () if pair.owner else pair.later.forwarders.values()
     servers = [*pair.new.settings.all_servers, *(server for own in forwarders for server in own)]
@@ -58,7 +58,7 @@ def compare_names(pair: ClientBeforeAfter) -> None:
     else:
         needs = [*_settings_losses(pair)]
     servers_text = ", ".join(map(pair.describe, pair.new.settings.all_servers))
-    cause, fix = diagnosis or LookupDiagnosis(f"its name servers ({servers_text}) fail")
+    cause, fix = diagnosis or DnsFailureDiagnosis(f"its name servers ({servers_text}) fail")
     inspect = pair.comparison.container_command(pair.owner, "inspect") if pair.owner else ""
     shared = fix if is_repair(fix) else cause  # clients with the same repair are one finding
     fix = fix or inspect or "ls -l /etc/resolv.conf && cat /etc/resolv.conf /etc/nsswitch.conf"
@@ -66,7 +66,7 @@ def compare_names(pair: ClientBeforeAfter) -> None:
     pair.add_loss(NAMES, f"{text}: {cause}", fix, cause=shared, needs=tuple(needs), explains=units)
 
 
-def _compare_resolver(pair: ClientBeforeAfter, server: str) -> bool:
+def _compare_resolver(pair: ConnectivityBeforeAfter, server: str) -> bool:
     """Record a resolver in the site that has stopped serving a client; return whether it has."""
     old, new, outside = pair.old, pair.new, pair.earlier.outside_name
     results = {
@@ -104,7 +104,7 @@ def _compare_resolver(pair: ClientBeforeAfter, server: str) -> bool:
     return True
 
 
-def _has_lost_last_server(pair: ClientBeforeAfter) -> bool:
+def _has_lost_last_server(pair: ConnectivityBeforeAfter) -> bool:
     """Return whether a client is left without a name server, even if it had no name to look up."""
     old, new = pair.old, pair.new
     if not (new.replies and any(map(old.is_answered_by, old.settings.all_servers))):
@@ -116,7 +116,7 @@ def _has_lost_last_server(pair: ClientBeforeAfter) -> bool:
     return not (new.settings.servers or new.is_answered_by("127.0.0.1"))
 
 
-def _failed_names(pair: ClientBeforeAfter) -> Iterator[str]:
+def _failed_names(pair: ConnectivityBeforeAfter) -> Iterator[str]:
     """Yield the names that no longer resolve, or that now lead out of the site."""
     before, after = pair.comparison.before, pair.comparison.after
     hostnames = [
@@ -139,14 +139,14 @@ def _failed_names(pair: ClientBeforeAfter) -> Iterator[str]:
             yield name
 
 
-def _describe_failure(pair: ClientBeforeAfter, name: str) -> str:
+def _describe_failure(pair: ConnectivityBeforeAfter, name: str) -> str:
     was, now = pair.old.lookups[name], pair.new.lookups[name]
     if now.error:
         return f"{name} ({now.error})"
     return f"{name} to {was.addresses[0]} (it gets {now.addresses[0]})"
 
 
-def _compare_working_lookups(pair: ClientBeforeAfter) -> None:
+def _compare_working_lookups(pair: ConnectivityBeforeAfter) -> None:
     """Record what the lookups of root cannot show, and those that were not sent."""
     old, new, comparison = pair.old, pair.new, pair.comparison
     worked = [name for name, was in old.lookups.items() if was.addresses and name in new.lookups]
@@ -175,7 +175,7 @@ def _compare_working_lookups(pair: ClientBeforeAfter) -> None:
             pair.add_warning(f"{NAMES}/{name}", text, "cat /etc/hosts /etc/resolv.conf")
 
 
-def _warn_of_public_resolvers(pair: ClientBeforeAfter) -> None:
+def _warn_of_public_resolvers(pair: ConnectivityBeforeAfter) -> None:
     """Warn once of containers that have left the site's resolvers, whose names may be unknown."""
     was, now = (own.settings.upstreams or own.settings.servers for own in (pair.old, pair.new))
     has_left = any(map(pair.is_in_site, was)) and not any(map(pair.is_in_site, now))
@@ -185,7 +185,9 @@ def _warn_of_public_resolvers(pair: ClientBeforeAfter) -> None:
         pair.add_warning(RESOLVER, text, fix)
 
 
-def _diagnose_files(pair: ClientBeforeAfter, failed: Sequence[str]) -> LookupDiagnosis | None:
+def _diagnose_files(
+    pair: ConnectivityBeforeAfter, failed: Sequence[str]
+) -> DnsFailureDiagnosis | None:
     """Find the cause in nsswitch.conf, /etc/hosts or the networks of a container."""
     old, new = pair.old, pair.new
     is_dns_working = any(
@@ -196,19 +198,21 @@ def _diagnose_files(pair: ClientBeforeAfter, failed: Sequence[str]) -> LookupDia
     ):
         was, now = (" ".join(client.settings.sources) for client in (old, new))
         fix = "" if pair.owner else repairs.restore_sources(was)
-        return LookupDiagnosis(
+        return DnsFailureDiagnosis(
             f"/etc/nsswitch.conf has the sources `{now}` instead of `{was}`", fix
         )
     if all(old.lookups[name].is_from_file for name in failed):
         entries = [f"{old.lookups[name].addresses[0]} {name}" for name in failed]
-        return LookupDiagnosis(
+        return DnsFailureDiagnosis(
             f"/etc/hosts no longer has its entry for {failed[0]}",
             repairs.restore_hosts(pair, entries),
         )
     return None
 
 
-def _diagnose_servers(pair: ClientBeforeAfter, failed: Sequence[str]) -> LookupDiagnosis | None:
+def _diagnose_servers(
+    pair: ConnectivityBeforeAfter, failed: Sequence[str]
+) -> DnsFailureDiagnosis | None:
     """Find the cause in resolv.conf, or in the servers behind a stub."""
     old, new = pair.old.settings, pair.new.settings
     manager = "" if pair.owner else pair.later.resolv_conf_manager
@@ -242,31 +246,33 @@ def _diagnose_servers(pair: ClientBeforeAfter, failed: Sequence[str]) -> LookupD
         cause = f"{file} now leads to the name server {now} instead of {was}"
     else:
         return None
-    return LookupDiagnosis(cause, repairs.restore_resolvers(pair))
+    return DnsFailureDiagnosis(cause, repairs.restore_resolvers(pair))
 
 
-def _diagnose_network(pair: ClientBeforeAfter, failed: Sequence[str]) -> LookupDiagnosis | None:
+def _diagnose_network(
+    pair: ConnectivityBeforeAfter, failed: Sequence[str]
+) -> DnsFailureDiagnosis | None:
     """Find a cause between a client and its name servers."""
     settings = pair.new.settings
     for server in settings.all_servers:
         if pair.is_newly_filtered(server):
             cause = f"the host's firewall now drops its DNS queries to {server}"
-            return LookupDiagnosis(cause, repairs.LIST_RULES)
+            return DnsFailureDiagnosis(cause, repairs.LIST_RULES)
         resolved = {name for name in pair.new.resolved_by(server) if name in failed}
         if any(pair.new.lookups[name].error for name in resolved):
             cause = f"the name server {server} works, but lookups end at {settings.servers[0]}"
             is_stale = pair.owner and settings.upstreams == (server,)
-            return LookupDiagnosis(cause, repairs.restore_resolvers(pair) if is_stale else "")
+            return DnsFailureDiagnosis(cause, repairs.restore_resolvers(pair) if is_stale else "")
         if not (resolved or is_loopback(server)) and {*failed} & {
             *pair.later.host.resolved_by(server)
         }:
-            return LookupDiagnosis(
+            return DnsFailureDiagnosis(
                 f"the name server {server} serves the host, but not the container"
             )
     return None
 
 
-def _is_beyond_site(pair: ClientBeforeAfter, failed: Sequence[str]) -> bool:
+def _is_beyond_site(pair: ConnectivityBeforeAfter, failed: Sequence[str]) -> bool:
     """Return whether an outage of the internet, or a machine that is off, may explain failures."""
     before, after = pair.comparison.before, pair.comparison.after
     uptime_s = after.units.value.age_s if after.units.value and pair.comparison.rebooted else 0
@@ -287,7 +293,7 @@ def _is_beyond_site(pair: ClientBeforeAfter, failed: Sequence[str]) -> bool:
     return all(map(is_excused, failed))
 
 
-def _excuse(pair: ClientBeforeAfter, text: str, failed: Sequence[str]) -> None:
+def _excuse(pair: ConnectivityBeforeAfter, text: str, failed: Sequence[str]) -> None:
     is_outside = pair.earlier.outside_name in failed
     reason = "the internet seems to be down" if is_outside else "its machine may be switched off"
     pair.comparison.add_gap("", f"lookups of {join_first_names(failed, 3)}", reason)
@@ -296,7 +302,7 @@ def _excuse(pair: ClientBeforeAfter, text: str, failed: Sequence[str]) -> None:
         pair.add_warning(NAMES, f"{text}: {reason}", f"if it is not, check the resolver {servers}")
 
 
-def _path_losses(pair: ClientBeforeAfter, server: str = "") -> Iterator[str]:
+def _path_losses(pair: ConnectivityBeforeAfter, server: str = "") -> Iterator[str]:
     """Yield the keys of the lost paths that would explain the silence of one or all servers."""
     for address in [server] if server else pair.new.settings.all_servers:
         if not (pair.new.is_answered_by(address) or is_loopback(address)):
@@ -320,7 +326,7 @@ def _path_losses(pair: ClientBeforeAfter, server: str = "") -> Iterator[str]:
             yield f"{PART}/{HOST}/{NAMES}"
 
 
-def _server_losses(pair: ClientBeforeAfter, servers: Sequence[str]) -> Iterator[str]:
+def _server_losses(pair: ConnectivityBeforeAfter, servers: Sequence[str]) -> Iterator[str]:
     """Yield the losses of the host's own DNS servers, if a client uses one."""
     comparison = pair.comparison
     if not any(
@@ -336,7 +342,7 @@ def _server_losses(pair: ClientBeforeAfter, servers: Sequence[str]) -> Iterator[
             yield problem.key
 
 
-def _settings_losses(pair: ClientBeforeAfter) -> Iterator[str]:
+def _settings_losses(pair: ConnectivityBeforeAfter) -> Iterator[str]:
     """Yield the losses that would explain a change of a client's resolver settings."""
     if repairs.has_inherited_change(pair, pair.key):
         yield f"{PART}/{HOST}/{NAMES}"

@@ -10,44 +10,44 @@ from ipaddress import ip_address, ip_interface
 from typing import Any
 
 from blackstart.model.firewall.listing import read_ruleset
-from blackstart.model.firewall.rules import DROP, Packet, ruleset_verdicts
+from blackstart.model.firewall.rules import DROP, FirewallPacket, ruleset_verdicts
 from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.agent.clients import INTERNET
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.clients.model import (
     PART,
-    NetworkClient,
-    NetworkClients,
-    NetworkPath,
+    ClientConnectivity,
+    HostConnectivityState,
+    KernelRoute,
 )
 from blackstart.observe.hoststate.clients.site import is_on_host, is_site_address
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import RANDOM_PORTS, HostState
 
 _FORWARDING = re.compile(r"(?i)forward|postrouting|masquerade|docker|podman")
 
 
 @dataclass(frozen=True)
-class ClientBeforeAfter:
+class ConnectivityBeforeAfter:
     """The client ``key`` in the ``earlier`` and the ``later`` read of its host.
 
     Attributes:
         causes: The first problem with each cause, which all clients of the host share.
     """
 
-    comparison: StateChangesBuilder
-    earlier: NetworkClients
-    later: NetworkClients
+    comparison: HostStateChangesBuilder
+    earlier: HostConnectivityState
+    later: HostConnectivityState
     key: str = HOST
     causes: dict[str, str] = field(default_factory=dict)
 
     @property
-    def old(self) -> NetworkClient:
+    def old(self) -> ClientConnectivity:
         """Return the client in the earlier state."""
         return self.earlier.clients[self.key]
 
     @property
-    def new(self) -> NetworkClient:
+    def new(self) -> ClientConnectivity:
         """Return the client in the later state."""
         return self.later.clients[self.key]
 
@@ -115,13 +115,17 @@ class ClientBeforeAfter:
         )
 
     def _is_dropped(
-        self, state: HostState, survey: NetworkClients, path: NetworkPath, service: tuple[str, int]
+        self,
+        state: HostState,
+        survey: HostConnectivityState,
+        path: KernelRoute,
+        service: tuple[str, int],
     ) -> bool:
         firewall = state.firewall.value
         if firewall is None or not path.source:
             return False
         source, target = ip_address(path.source), ip_address(path.address)
-        packet = Packet(
+        packet = FirewallPacket(
             "output", service[0], source, target, RANDOM_PORTS, service[1], "", path.interface
         )
         reply = replace(packet.reply(), hook="input")

@@ -11,8 +11,8 @@ from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.agent.clients import GATEWAY, INTERNET, INTERNET_6
 from blackstart.observe.hoststate.clients import repairs
 from blackstart.observe.hoststate.clients.internet import is_internet_up
-from blackstart.observe.hoststate.clients.model import MTU, PART, PATH, HostInterface, NetworkPath
-from blackstart.observe.hoststate.clients.pair import ClientBeforeAfter
+from blackstart.observe.hoststate.clients.model import MTU, PART, PATH, HostInterface, KernelRoute
+from blackstart.observe.hoststate.clients.pair import ConnectivityBeforeAfter
 from blackstart.observe.hoststate.clients.site import is_on_host
 from blackstart.observe.hoststate.model import HostState
 
@@ -31,7 +31,7 @@ def routed_networks(state: HostState) -> list[str]:
     ]
 
 
-def compare_link_mtus(host: ClientBeforeAfter) -> None:
+def compare_link_mtus(host: ConnectivityBeforeAfter) -> None:
     """Record each interface in use whose MTU has shrunk. One fix restores them all, in order."""
     old, new = host.earlier.links, host.later.links
     used = {link.name for link in (host.comparison.before.addresses.value or {}).values()}
@@ -61,7 +61,7 @@ def compare_link_mtus(host: ClientBeforeAfter) -> None:
         )
 
 
-def accept_replaced_routes(host: ClientBeforeAfter) -> None:
+def accept_replaced_routes(host: ConnectivityBeforeAfter) -> None:
     """Reduce a missing route to a warning if its destinations are reached in another way."""
     comparison = host.comparison
     for problem in [lost for lost in comparison.lost if lost.part == "routes"]:
@@ -77,7 +77,7 @@ def accept_replaced_routes(host: ClientBeforeAfter) -> None:
             host.causes[f"{paths[0][0].next_hop} {paths[0][1].next_hop}"] = problem.key
 
 
-def _uses_route(path: NetworkPath, route: str) -> bool:
+def _uses_route(path: KernelRoute, route: str) -> bool:
     """Return whether a path follows a route of the main table, such as ``default via ADDRESS``."""
     destination, _, gateway = route.partition(" via ")
     if gateway != path.gateway or not path.interface:
@@ -88,7 +88,7 @@ def _uses_route(path: NetworkPath, route: str) -> bool:
     )
 
 
-def compare_paths(pair: ClientBeforeAfter) -> None:
+def compare_paths(pair: ConnectivityBeforeAfter) -> None:
     """Record each peer that a client no longer reaches, or reaches in another way."""
     for peer, was in pair.old.paths.items():
         now = pair.new.paths.get(peer)
@@ -123,7 +123,9 @@ def compare_paths(pair: ClientBeforeAfter) -> None:
             pair.comparison.add_note("silent, and perhaps switched off", [_describe(pair, peer)])
 
 
-def _is_irrelevant(pair: ClientBeforeAfter, peer: str, was: NetworkPath, now: NetworkPath) -> bool:
+def _is_irrelevant(
+    pair: ConnectivityBeforeAfter, peer: str, was: KernelRoute, now: KernelRoute
+) -> bool:
     """Return whether a path is local, leads to a former resolver, or depends on a provider."""
     is_former = peer in pair.old.settings.all_servers and peer not in pair.new.settings.all_servers
     is_local = "lo" in (was.interface, now.interface) and not peer.startswith("container ")
@@ -134,13 +136,13 @@ def _is_irrelevant(pair: ClientBeforeAfter, peer: str, was: NetworkPath, now: Ne
     return is_former or is_local or is_advertised or bool(TRANSIENT_INTERFACE.match(was.interface))
 
 
-def _describe(pair: ClientBeforeAfter, peer: str) -> str:
+def _describe(pair: ConnectivityBeforeAfter, peer: str) -> str:
     if peer == GATEWAY:
         return f"the gateway {pair.describe(pair.new.paths[peer].address)}"
     return f"the {peer}" if peer in (INTERNET, INTERNET_6) else pair.describe(peer)
 
 
-def _describe_change(pair: ClientBeforeAfter, was: NetworkPath, now: NetworkPath) -> str:
+def _describe_change(pair: ConnectivityBeforeAfter, was: KernelRoute, now: KernelRoute) -> str:
     """Describe how a route of the host differs. IPv6 sources and routers change by themselves."""
     is_ipv4 = "." in was.address
     if was.interface != now.interface or (is_ipv4 and was.gateway != now.gateway):
@@ -150,7 +152,7 @@ def _describe_change(pair: ClientBeforeAfter, was: NetworkPath, now: NetworkPath
     return ""
 
 
-def _why_lost(pair: ClientBeforeAfter, peer: str, was: NetworkPath, now: NetworkPath) -> str:
+def _why_lost(pair: ConnectivityBeforeAfter, peer: str, was: KernelRoute, now: KernelRoute) -> str:
     """Return why a path no longer works; nothing if it does, or if its peer may just be off."""
     if now.works or pair.new.is_answered_by(now.address):
         return ""
@@ -175,7 +177,7 @@ def _why_lost(pair: ClientBeforeAfter, peer: str, was: NetworkPath, now: Network
     )
 
 
-def _describe_overlap(pair: ClientBeforeAfter, was: NetworkPath, now: NetworkPath) -> str:
+def _describe_overlap(pair: ConnectivityBeforeAfter, was: KernelRoute, now: KernelRoute) -> str:
     if pair.owner or ENGINE_BRIDGE.match(was.interface) or not ENGINE_BRIDGE.match(now.interface):
         return ""
     own = (
@@ -187,7 +189,9 @@ def _describe_overlap(pair: ClientBeforeAfter, was: NetworkPath, now: NetworkPat
     return f"the subnet {subnet} of the bridge {now.interface} overlaps it, and takes its route"
 
 
-def _why_silent(pair: ClientBeforeAfter, peer: str, was: NetworkPath, now: NetworkPath) -> str:
+def _why_silent(
+    pair: ConnectivityBeforeAfter, peer: str, was: KernelRoute, now: KernelRoute
+) -> str:
     """Return what has changed on the host's side of a peer that has stopped answering."""
     if peer in (INTERNET, GATEWAY) and is_internet_up(pair):
         return ""
@@ -204,7 +208,7 @@ def _why_silent(pair: ClientBeforeAfter, peer: str, was: NetworkPath, now: Netwo
     return ""
 
 
-def _why_container_is_cut_off(pair: ClientBeforeAfter, peer: str, now: NetworkPath) -> str:
+def _why_container_is_cut_off(pair: ConnectivityBeforeAfter, peer: str, now: KernelRoute) -> str:
     for key in (pair.key, peer):
         if detached := repairs.detached_networks(pair, key):
             return f"{key} is no longer attached to the network {', '.join(detached)}"
@@ -223,7 +227,7 @@ def _why_container_is_cut_off(pair: ClientBeforeAfter, peer: str, now: NetworkPa
     return ""
 
 
-def _explanations(pair: ClientBeforeAfter, peer: str, was: NetworkPath) -> Iterator[str]:
+def _explanations(pair: ConnectivityBeforeAfter, peer: str, was: KernelRoute) -> Iterator[str]:
     """Yield the losses of the host that would explain a lost path."""
     yield from pair.forwarding_losses()
     if pair.owner:
@@ -239,7 +243,7 @@ def _explanations(pair: ClientBeforeAfter, peer: str, was: NetworkPath) -> Itera
         yield f"{PART}/{HOST}/{PATH}/{INTERNET}"
 
 
-def _repair(pair: ClientBeforeAfter, peer: str, was: NetworkPath, now: NetworkPath) -> str:
+def _repair(pair: ConnectivityBeforeAfter, peer: str, was: KernelRoute, now: KernelRoute) -> str:
     after, inspect = pair.comparison.after, f"ip route get {now.address} && ip rule && ip route"
     if pair.owner:
         fix = repairs.reattach(pair, pair.key) or repairs.reattach(pair, peer)
@@ -258,7 +262,7 @@ def _repair(pair: ClientBeforeAfter, peer: str, was: NetworkPath, now: NetworkPa
 
 
 def _add_smaller_mtu(
-    pair: ClientBeforeAfter, peer: str, was: NetworkPath, now: NetworkPath
+    pair: ConnectivityBeforeAfter, peer: str, was: KernelRoute, now: KernelRoute
 ) -> None:
     if pair.causes.setdefault(f"MTU of {pair.key} {was.interface}", peer) != peer:
         return

@@ -24,9 +24,9 @@ from blackstart.model.results.fixes import (
 from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.agent.client_setup import DAEMON_JSON
 from blackstart.observe.hoststate.agent.clients import INTERNET
-from blackstart.observe.hoststate.clients.model import HostInterface, NetworkPath
-from blackstart.observe.hoststate.clients.pair import ClientBeforeAfter
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.clients.model import HostInterface, KernelRoute
+from blackstart.observe.hoststate.clients.pair import ConnectivityBeforeAfter
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
 
 LIST_RULES = "nft list ruleset; iptables-save"
@@ -132,7 +132,7 @@ def restore_route(state: HostState, name: str, route: str) -> str:
     return _persist(name, link, command, networkd, nmcli) if is_usable else ""
 
 
-def remove_default_route(state: HostState, path: NetworkPath) -> str:
+def remove_default_route(state: HostState, path: KernelRoute) -> str:
     """Return the fix for a second gateway that has taken over the default route."""
     link, command = _link(state, path.interface), f"ip route del default {path.next_hop}"
     if link.has_gateway:
@@ -149,7 +149,7 @@ def remove_default_route(state: HostState, path: NetworkPath) -> str:
     )
 
 
-def restore_resolvers(pair: ClientBeforeAfter) -> str:
+def restore_resolvers(pair: ConnectivityBeforeAfter) -> str:
     """Return the fix that gives a client its former name servers and search domains."""
     settings = pair.old.settings
     former = settings.upstreams or settings.servers
@@ -170,7 +170,7 @@ def restore_resolvers(pair: ClientBeforeAfter) -> str:
     return _configure_docker(pair, {"dns": servers, **search})
 
 
-def has_inherited_change(pair: ClientBeforeAfter, key: str) -> bool:
+def has_inherited_change(pair: ConnectivityBeforeAfter, key: str) -> bool:
     """Return whether a container had the host's name servers, and has started with others."""
     old, new = pair.earlier.clients.get(key), pair.later.clients[key]
     if old is None or key == HOST or new.has_own_servers or old.settings == new.settings:
@@ -178,7 +178,7 @@ def has_inherited_change(pair: ClientBeforeAfter, key: str) -> bool:
     return bool({*old.settings.all_servers} & {*pair.earlier.host.settings.all_servers})
 
 
-def units_that_lack_resolv_conf(pair: ClientBeforeAfter) -> list[str]:
+def units_that_lack_resolv_conf(pair: ConnectivityBeforeAfter) -> list[str]:
     """Return the failed DNS servers of a host whose resolv.conf is missing, except its writer."""
     if pair.owner or not pair.later.dangling_resolv_conf:
         return []
@@ -188,7 +188,7 @@ def units_that_lack_resolv_conf(pair: ClientBeforeAfter) -> list[str]:
     return sorted(servers.intersection(failed))
 
 
-def _set_host_resolvers(pair: ClientBeforeAfter, servers: Sequence[str], search: str) -> str:
+def _set_host_resolvers(pair: ConnectivityBeforeAfter, servers: Sequence[str], search: str) -> str:
     listed, lines = " ".join(servers), [f"nameserver {server}" for server in servers]
     searched = [f"search {search}"] if search else []
     write = f"printf '%s\\n' {join([*lines, *searched])} >/etc/resolv.conf"
@@ -247,7 +247,7 @@ def restore_sources(sources: str) -> str:
     )
 
 
-def restore_hosts(pair: ClientBeforeAfter, entries: Sequence[str]) -> str:
+def restore_hosts(pair: ConnectivityBeforeAfter, entries: Sequence[str]) -> str:
     """Return the fix for missing lines of /etc/hosts."""
     if pair.owner:
         hosts = ", ".join(":".join(entry.split()[::-1]) for entry in entries)
@@ -260,13 +260,13 @@ def restore_hosts(pair: ClientBeforeAfter, entries: Sequence[str]) -> str:
     )
 
 
-def restore_container_mtu(pair: ClientBeforeAfter, mtu: int) -> str:
+def restore_container_mtu(pair: ConnectivityBeforeAfter, mtu: int) -> str:
     """Return the fix for the MTU of a container's network."""
     fix = _configure_docker(pair, {"mtu": mtu}) if pair.new.networks == ("bridge",) else ""
     return fix or f"recreate the network {', '.join(pair.new.networks)} with the MTU {mtu}"
 
 
-def _configure_docker(pair: ClientBeforeAfter, settings: Mapping[str, object]) -> str:
+def _configure_docker(pair: ConnectivityBeforeAfter, settings: Mapping[str, object]) -> str:
     """Return a command that changes daemon.json, and starts again all containers that run now."""
     containers = pair.comparison.after.engines.value or {}
     names = {
@@ -284,13 +284,13 @@ def _configure_docker(pair: ClientBeforeAfter, settings: Mapping[str, object]) -
     return f"mkdir -p /etc/docker && {edit} && {restart}{COMMENT}this restarts all containers"
 
 
-def detached_networks(pair: ClientBeforeAfter, key: str) -> list[str]:
+def detached_networks(pair: ConnectivityBeforeAfter, key: str) -> list[str]:
     """Return the networks that a running container has left."""
     old, new = pair.earlier.clients.get(key), pair.later.clients.get(key)
     return [name for name in old.networks if name not in new.networks] if old and new else []
 
 
-def reattach(pair: ClientBeforeAfter, key: str) -> str:
+def reattach(pair: ConnectivityBeforeAfter, key: str) -> str:
     """Return the advice for a container that was recreated without one of its networks."""
     networks = ", ".join(detached_networks(pair, key))
     return networks and f"add the network {networks} to the definition of {key}, and recreate it"
@@ -305,7 +305,7 @@ def _was_edited(state: HostState, unit: str, stem: str) -> bool:
 
 
 def wait_for_networks(
-    comparison: StateChangesBuilder, unit: str, networks: Sequence[tuple[str, str]]
+    comparison: HostStateChangesBuilder, unit: str, networks: Sequence[tuple[str, str]]
 ) -> str:
     """Return the fix for a server that has started before its networks were up.
 

@@ -9,8 +9,8 @@ from blackstart.linux.networks import ENGINE_BRIDGE, TRANSIENT_INTERFACE, TUNNEL
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
 from blackstart.observe.hoststate.clients import repairs
 from blackstart.observe.hoststate.clients.model import PART, SERVER, SocketBinding
-from blackstart.observe.hoststate.clients.pair import ClientBeforeAfter
-from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
+from blackstart.observe.hoststate.clients.pair import ConnectivityBeforeAfter
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import HostState
 
 MAX_SIDE_NETWORKS = 4
@@ -33,7 +33,7 @@ def side_addresses(state: HostState) -> list[str]:
     return [own for own in ranked if own not in state.uplink_addresses[:1]][:MAX_SIDE_NETWORKS]
 
 
-def explain_refused_networks(comparison: StateChangesBuilder) -> None:
+def explain_refused_networks(comparison: HostStateChangesBuilder) -> None:
     """Name the network that a server has stopped answering, if it still answers the host itself."""
     exchanges = comparison.after.answers.value or {}
     lost = {problem.key for problem in comparison.lost}
@@ -50,7 +50,7 @@ def explain_refused_networks(comparison: StateChangesBuilder) -> None:
             comparison.lost[index] = problem.model_copy(update={"text": text, "fix": fix})
 
 
-def compare_servers(host: ClientBeforeAfter, ports: Iterable[str]) -> None:
+def compare_servers(host: ConnectivityBeforeAfter, ports: Iterable[str]) -> None:
     """Record each of these ports that is still open, but not as its clients knew it."""
     comparison = host.comparison
     before, after = (
@@ -81,7 +81,7 @@ def compare_servers(host: ClientBeforeAfter, ports: Iterable[str]) -> None:
                 _improve_port_loss(comparison, port, service, lost if same else ())
 
 
-def _networks(comparison: StateChangesBuilder, state: HostState) -> dict[Network, set[str]]:
+def _networks(comparison: HostStateChangesBuilder, state: HostState) -> dict[Network, set[str]]:
     """Return the host's addresses on each of its networks."""
     networks = {("lo", "127.0.0.0/8"): {"127.0.0.1"}}
     for text, link in (state.addresses.value or {}).items():
@@ -115,7 +115,7 @@ def _is_same_service(old: SocketBinding, new: SocketBinding) -> bool:
 
 
 def _add_loss(
-    comparison: StateChangesBuilder,
+    comparison: HostStateChangesBuilder,
     port: str,
     service: SocketBinding,
     lost: Sequence[Network],
@@ -152,7 +152,7 @@ def _add_loss(
 
 
 def _improve_port_loss(
-    comparison: StateChangesBuilder, port: str, service: SocketBinding, lost: Sequence[Network]
+    comparison: HostStateChangesBuilder, port: str, service: SocketBinding, lost: Sequence[Network]
 ) -> None:
     """Give the repair to the comparison of ports, if that has noticed the loss too."""
     if fix := repairs.wait_for_networks(comparison, service.owner, lost):

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from blackstart.linux.networks import TUNNEL, is_in_site, is_loopback
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.clients.model import MTU, NAMES, PART, NetworkClient
+from blackstart.observe.hoststate.clients.model import MTU, NAMES, PART, ClientConnectivity
 from blackstart.observe.hoststate.model import HostState
 
 
@@ -22,7 +22,7 @@ def is_on_host(state: HostState, address: str) -> bool:
     return is_loopback(address) or address in own or bool(container_at(state, address))
 
 
-def is_site_address(state: HostState, client: NetworkClient, address: str) -> bool:
+def is_site_address(state: HostState, client: ClientConnectivity, address: str) -> bool:
     """Return whether a client reaches an address without the internet, which a tunnel needs."""
     path = client.paths.get(address)
     is_tunnelled = path is not None and TUNNEL.match(path.interface) is not None
@@ -79,7 +79,7 @@ def compared_lookups(before: HostState, after: HostState) -> Iterator[str]:
     if old is None or new is None:
         return
     for key, client in old.clients.items():
-        later = new.clients.get(key, NetworkClient()).lookups
+        later = new.clients.get(key, ClientConnectivity()).lookups
         worked = (
             name for name, was in client.lookups.items() if was.addresses and not was.is_from_file
         )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.guests.boot import compare_boot
 from blackstart.observe.hoststate.guests.inside import Compare, compare_inside
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState, guest_of_process
@@ -36,7 +36,7 @@ def compared_ids(before: HostState | None, after: HostState | None) -> list[str]
     ]
 
 
-def compare_guests(comparison: StateChangesBuilder, compare: Compare) -> None:
+def compare_guests(comparison: HostStateChangesBuilder, compare: Compare) -> None:
     """Record what became of each guest that ran. ``compare`` compares two states of a host."""
     before, after = comparison.before, comparison.after
     if PART in comparison.rules.omit or not (before.guests.known and after.guests.known):

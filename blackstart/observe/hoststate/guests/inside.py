@@ -7,14 +7,14 @@ from collections.abc import Callable
 from blackstart.model.network.address_map import ServerRole
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.causes import group_by_cause, owner_of
-from blackstart.observe.hoststate.changes import StateChanges, StateRegression
-from blackstart.observe.hoststate.comparison import ComparisonOptions
+from blackstart.observe.hoststate.changes import HostStateChanges, StateRegression
+from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.guests import commands
 from blackstart.observe.hoststate.guests.pair import PART, GuestBeforeAfter
 from blackstart.observe.hoststate.logs import explain
 from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE, HostState
 
-Compare = Callable[[HostState, HostState, ComparisonOptions], StateChanges]
+Compare = Callable[[HostState, HostState, StateComparisonOptions], HostStateChanges]
 START_S = 60
 """For how long a guest counts as starting, if no systemd in it can tell."""
 _SYMPTOMS = ("ports", "answers")
@@ -69,7 +69,7 @@ def _without_agent_gaps(state: HostState) -> HostState:
     return state.model_copy(update=dict.fromkeys(parts, omitted))
 
 
-def _forward(pair: GuestBeforeAfter, before: HostState, changes: StateChanges) -> None:
+def _forward(pair: GuestBeforeAfter, before: HostState, changes: HostStateChanges) -> None:
     comparison, prefix = pair.comparison, f"{PART}/{pair.name}/"
     is_starting = not before.units.known and pair.is_younger_than(START_S)
     for cause in group_by_cause((*changes.lost, *changes.pending), before):

@@ -48,7 +48,7 @@ class GuestEvent(Record):
     is_of_this_boot: bool = True
 
 
-class RecognisedScreen(Record):
+class RecognisedConsoleScreen(Record):
     """What was recognised on a screen. ``file`` is its picture on this computer, if one was kept.
 
     ``line`` has only the words that identify a failed boot.
@@ -100,7 +100,7 @@ class GuestState(Record):
     is_windows: bool = False
     activity: GuestActivity = Field(default_factory=GuestActivity)
     event: GuestEvent | None = None
-    screen: RecognisedScreen | None = None
+    screen: RecognisedConsoleScreen | None = None
     has_login: bool = False
     has_reader: bool = False
     not_entered: str = ""

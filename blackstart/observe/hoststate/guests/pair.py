@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.guests.commands import on_its_node
 from blackstart.observe.hoststate.guests.model import GuestState
 
@@ -20,7 +20,7 @@ class GuestBeforeAfter:
     The keyword arguments of the methods are fields of ``StateRegression``.
     """
 
-    comparison: StateChangesBuilder
+    comparison: HostStateChangesBuilder
     name: str
     old: GuestState
     new: GuestState

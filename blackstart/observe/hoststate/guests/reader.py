@@ -17,7 +17,7 @@ from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
-from blackstart.observe.hoststate.guests.scope import GuestScope
+from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
 from blackstart.observe.hoststate.guests.screenshots import (
     needs_screenshot,
     read_screen,
@@ -25,7 +25,7 @@ from blackstart.observe.hoststate.guests.screenshots import (
 )
 from blackstart.observe.hoststate.logs import clean, read_logs
 from blackstart.observe.hoststate.model import UNAVAILABLE, HostState
-from blackstart.observe.hoststate.read import GUESTS_S, RUNNING, StateReader
+from blackstart.observe.hoststate.read import GUESTS_S, RUNNING, HostStateReader
 from blackstart.pace import paced, timeout_factor
 
 AT_ONCE = 6
@@ -60,10 +60,10 @@ class HypervisorReader:
     """
 
     runner: CommandRunner
-    scope: GuestScope
+    scope: GuestInspectionScope
     is_brief: bool = False
     _agents: dict[str, remote.RemoteAgentRunner] = field(default_factory=dict)
-    _readers: dict[str, StateReader] = field(default_factory=dict)
+    _readers: dict[str, HostStateReader] = field(default_factory=dict)
     _entered_from: dict[str, str] = field(default_factory=dict)
     _suspects: dict[str, GuestState] = field(default_factory=dict)
     _earlier: Mapping[str, HostState] = field(default_factory=dict)
@@ -82,7 +82,10 @@ class HypervisorReader:
         first: HostState | None = None,
         last: bool = False,
     ) -> HostState:
-        """Return ``state`` with its guests. The options are those of ``StateReader``'s methods."""
+        """Return ``state`` with its guests.
+
+        The options are those of ``HostStateReader``'s methods.
+        """
         earlier = guests_of(baseline) if baseline else {}
         if not (state.guests.value or earlier):
             return state
@@ -205,9 +208,9 @@ class HypervisorReader:
         logs = read_logs(reader.runner, guest.id, result.owners, before)
         return guest.model_copy(update={"logs": logs}), state
 
-    def _enter(self, guest: GuestState) -> StateReader:
+    def _enter(self, guest: GuestState) -> HostStateReader:
         runner = guest_runner(self.runner, self.scope.node, guest)
-        reader = StateReader(runner, guest.id, self.scope.inventory.compare, _INNER_PARTS)
+        reader = HostStateReader(runner, guest.id, self.scope.inventory.compare, _INNER_PARTS)
         reader.has_python = identify(runner, guest.id)
         reader.is_brief = self.is_brief
         if guest.key in self._earlier:

@@ -6,13 +6,13 @@ import re
 
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 
 _EMULATOR = re.compile(r"kvm|qemu-(system.*|kvm)")
 _CONSOLE_PORT = re.compile(r"5[79]\d\d/tcp")
 
 
-def drop_guest_resources(comparison: StateChangesBuilder) -> None:
+def drop_guest_resources(comparison: HostStateChangesBuilder) -> None:
     """Remove the problems that only repeat that a guest has stopped or moved, which may be fine.
 
     Console ports are assigned in the order in which machines start, so they are never compared.

@@ -13,7 +13,7 @@ from blackstart.observe.hoststate.guests.model import GuestState
 
 
 @dataclass(frozen=True, slots=True)
-class GuestScope:
+class GuestInspectionScope:
     """The guests of one node. Unless it ``enters_declared`` ones, those have their own readers."""
 
     inventory: Inventory

@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 from blackstart.observe.hoststate.guests.boot import KERNEL_BYTES, has_booted, missing_signs
 from blackstart.observe.hoststate.guests.boot_errors import GUEST_DEAD_ENDS
-from blackstart.observe.hoststate.guests.model import GuestState, RecognisedScreen
+from blackstart.observe.hoststate.guests.model import GuestState, RecognisedConsoleScreen
 from blackstart.observe.hoststate.guests.png import to_ppm
 from blackstart.observe.hoststate.guests.screen import (
     CELL_HEIGHT,
@@ -36,7 +36,7 @@ def needs_screenshot(old: GuestState, new: GuestState) -> bool:
     return (new.age_s or 0) >= FIRST_SCREENSHOT_S and not has_booted(old, new)
 
 
-def read_screen(host: str, guest: GuestState, encoded: str) -> RecognisedScreen:
+def read_screen(host: str, guest: GuestState, encoded: str) -> RecognisedConsoleScreen:
     """Recognise the probe's screenshot, and keep the picture only if it shows a failed boot."""
     image = to_ppm(zlib.decompress(base64.b64decode(encoded))) if encoded else b""
     lines = screen_lines(image)
@@ -46,17 +46,17 @@ def read_screen(host: str, guest: GuestState, encoded: str) -> RecognisedScreen:
     lines = [line for line in lines if not _KERNEL_MESSAGE.match(line)]
     for line in reversed(lines[-LAST_LINES:]):
         if _LOGIN_PROMPT.search(line):
-            return RecognisedScreen(has_login_prompt=True)
+            return RecognisedConsoleScreen(has_login_prompt=True)
         for dead_end in GUEST_DEAD_ENDS:
             # A system without a display driver leaves the firmware's output on the screen.
             is_stale = dead_end.in_firmware and guest.activity.nic_driver
             if not is_stale and (match := re.search(dead_end.pattern, line)):
-                return RecognisedScreen(line=match[0], file=_save(host, guest, image))
-    return RecognisedScreen()
+                return RecognisedConsoleScreen(line=match[0], file=_save(host, guest, image))
+    return RecognisedConsoleScreen()
 
 
 def with_screen(
-    guest: GuestState, screen: RecognisedScreen, previous: GuestState | None
+    guest: GuestState, screen: RecognisedConsoleScreen, previous: GuestState | None
 ) -> GuestState:
     """Add a screen. Firmware that retries clears its error, so the ``previous`` one is kept."""
     read_bytes = guest.activity.read_bytes
@@ -65,7 +65,7 @@ def with_screen(
         previous
         and previous.process == guest.process
         and not has_kernel
-        and screen == RecognisedScreen()
+        and screen == RecognisedConsoleScreen()
     ):
         screen = previous.screen or screen
     return guest.model_copy(update={"screen": screen})

@@ -12,22 +12,22 @@ from pathlib import PurePosixPath
 
 from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.kubernetes.entry_points import POD_NETWORK
 from blackstart.observe.hoststate.kubernetes.model import KubernetesState, is_platform
 from blackstart.observe.hoststate.kubernetes.reader import DELETED
-from blackstart.observe.hoststate.model import ServiceRequest
+from blackstart.observe.hoststate.model import ServiceProbeRequest
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable
 from blackstart.observe.hoststate.subjects.workloads import PART, is_retired, may_be_deliberate
 
 _UNREACHED = ("timed out", "connection refused", "no route to host", "502", "503", "504")
 
 
-def attribute_to_workloads(comparison: StateChangesBuilder) -> None:
+def attribute_to_workloads(comparison: HostStateChangesBuilder) -> None:
     """Drop or group the problems of pods. Call this after the subjects have been compared."""
     if (old := comparison.before.kubernetes.value) is None:
         return
-    attribution = _FailureAttribution(comparison, old, comparison.after.kubernetes.value)
+    attribution = _PodFailureAttributor(comparison, old, comparison.after.kubernetes.value)
     for problems in (comparison.lost, comparison.pending, comparison.warnings):
         problems[:] = [*filter(None, map(attribution.relate, [*problems]))]
     attribution.group_unreached(comparison.lost)
@@ -38,8 +38,8 @@ def attribute_to_workloads(comparison: StateChangesBuilder) -> None:
 
 
 @dataclass
-class _FailureAttribution:
-    comparison: StateChangesBuilder
+class _PodFailureAttributor:
+    comparison: HostStateChangesBuilder
     old: KubernetesState
     new: KubernetesState | None
 
@@ -96,7 +96,7 @@ class _FailureAttribution:
         return _with_needs(problem, f"{PART}/{workload}")
 
     def _relate_entry_point(
-        self, problem: StateRegression, question: ServiceRequest
+        self, problem: StateRegression, question: ServiceProbeRequest
     ) -> StateRegression | None:
         is_deleted = problem.after == DELETED
         if self.is_gone(problem.owner) or (is_deleted and may_be_deliberate(self.comparison)):
@@ -131,7 +131,7 @@ class _FailureAttribution:
                 return problem.model_copy(update={"text": text, "fix": edit.remedy})
         return problem
 
-    def _answers_on_node(self, question: ServiceRequest) -> bool:
+    def _answers_on_node(self, question: ServiceProbeRequest) -> bool:
         answers = self.comparison.after.answers.value or {}
         inside, outside = (answers.get(question.id.removesuffix(end)) for end in (FROM_OUTSIDE, ""))
         return bool(inside and outside and outside.answer.error and is_comparable(inside.answer))
@@ -144,7 +144,7 @@ class _FailureAttribution:
         return [via[5:] for via in self._passed_through if via.startswith("node/")]
 
     def _describe_partition(
-        self, problem: StateRegression, question: ServiceRequest
+        self, problem: StateRegression, question: ServiceProbeRequest
     ) -> StateRegression:
         cluster, other = self.new or self.old, question.via.removeprefix("node/")
         names = {

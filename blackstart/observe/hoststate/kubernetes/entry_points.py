@@ -28,7 +28,7 @@ _CLUSTER_NAME = {"protocol": "dns", "name": "kubernetes.default.svc.cluster.loca
 _ROOT = {"protocol": "dns", "name": ".", "path": "NS", "upstreams": ["its upstream resolver"]}
 
 
-class ServicePort(Record):
+class KubernetesServicePort(Record):
     """A Service's port. ``target`` is the number or the name of its pods' port."""
 
     name: str = ""
@@ -50,7 +50,7 @@ class KubernetesService(Record):
     is_node_local: bool = False
     is_external: bool = False
     pods: tuple[str, ...] = ()
-    ports: tuple[ServicePort, ...] = ()
+    ports: tuple[KubernetesServicePort, ...] = ()
 
 
 class IngressRoute(Record):
@@ -81,7 +81,7 @@ class KubernetesNetwork(Record):
 
 
 @dataclass(frozen=True)
-class EntryPoint:
+class PodNetworkEndpoint:
     """A way to reach a pod.
 
     Attributes:
@@ -107,7 +107,7 @@ class EntryPoint:
     is_wanted: bool = True
 
 
-class _Backend(NamedTuple):
+class _ServiceBackendPod(NamedTuple):
     workload: str
     pod: Pod
     container: str
@@ -124,9 +124,9 @@ class _Backend(NamedTuple):
 
 def find_entry_points(
     cluster: KubernetesState, network: KubernetesNetwork
-) -> dict[str, EntryPoint]:
+) -> dict[str, PodNetworkEndpoint]:
     """Return the entry points by name."""
-    finder = _EntryPointFinder(cluster, network)
+    finder = _PodEndpointFinder(cluster, network)
     routes = [*finder.routes()]
     # A proxy's own page says nothing that its routes do not.
     doors = {(address, entry.port) for entry in routes for address in entry.addresses}
@@ -140,7 +140,7 @@ def find_entry_points(
 
 
 def unrequested_routes(
-    network: KubernetesNetwork, entries: Mapping[str, EntryPoint]
+    network: KubernetesNetwork, entries: Mapping[str, PodNetworkEndpoint]
 ) -> dict[str, str]:
     """Return the reason for each host of a route that gets no request, by the name of its gap."""
     reasons = {}
@@ -156,7 +156,7 @@ def unrequested_routes(
 
 
 @dataclass
-class _EntryPointFinder:
+class _PodEndpointFinder:
     cluster: KubernetesState
     network: KubernetesNetwork
 
@@ -176,7 +176,9 @@ class _EntryPointFinder:
         own = self._addresses_of(self.cluster.node)
         return sorted(addresses, key=lambda address: (":" in address, address not in own))
 
-    def _backends(self, service: KubernetesService, port: ServicePort) -> list[_Backend]:
+    def _backends(
+        self, service: KubernetesService, port: KubernetesServicePort
+    ) -> list[_ServiceBackendPod]:
         """Return the containers behind a Service's port; ready ones on this node come first."""
         backends = []
         for workload, pod in (self._pods[uid] for uid in service.pods if uid in self._pods):
@@ -187,15 +189,15 @@ class _EntryPointFinder:
                 if port.target in (own.name, target.removesuffix(f"/{port.transport}"))
             )
             found = next(declared, (pod.main_key, f"{port.target}/{port.transport}"))
-            backends.append(_Backend(workload, pod, *found))
+            backends.append(_ServiceBackendPod(workload, pod, *found))
         node = self.cluster.node
         return sorted(backends, key=lambda own: (not own.pod.is_ready, own.pod.node != node))
 
     def _entry(
-        self, name: str, addresses: Sequence[str], port: int, backends: Sequence[_Backend]
-    ) -> EntryPoint:
+        self, name: str, addresses: Sequence[str], port: int, backends: Sequence[_ServiceBackendPod]
+    ) -> PodNetworkEndpoint:
         is_local = bool(backends) and all(own.pod.node == self.cluster.node for own in backends)
-        return EntryPoint(
+        return PodNetworkEndpoint(
             name,
             self._own_first(addresses),
             port,
@@ -206,7 +208,7 @@ class _EntryPointFinder:
             is_wanted=bool(backends) and backends[0].pod.is_ready,
         )
 
-    def routes(self) -> Iterator[EntryPoint]:
+    def routes(self) -> Iterator[PodNetworkEndpoint]:
         """Yield an entry point for each host, with its start page or else its shortest path."""
         chosen: dict[tuple[str, str], IngressRoute] = {}
         for route in sorted(self.network.routes, key=lambda route: len(route.path)):
@@ -258,15 +260,15 @@ class _EntryPointFinder:
                 doors.setdefault(number, []).append((addresses, number, backends[0].workload))
         return doors
 
-    def services(self) -> Iterator[EntryPoint]:
+    def services(self) -> Iterator[PodNetworkEndpoint]:
         """Yield the entry points of each Service. Only its outermost one is wanted."""
         for name, service in self.network.services.items():
             for port in service.ports:
                 yield from self._of_service_port(name, service, port)
 
     def _of_service_port(
-        self, name: str, service: KubernetesService, port: ServicePort
-    ) -> Iterator[EntryPoint]:
+        self, name: str, service: KubernetesService, port: KubernetesServicePort
+    ) -> Iterator[PodNetworkEndpoint]:
         backends = self._backends(service, port)
         title = f"{name} {port.number}/{port.transport}"
         is_routed = any((name, own) in self._routed for own in (port.name, str(port.number)))
@@ -310,19 +312,21 @@ class _EntryPointFinder:
             )
 
     @cached_property
-    def _on_host_ports(self) -> dict[str, list[_Backend]]:
+    def _on_host_ports(self) -> dict[str, list[_ServiceBackendPod]]:
         """Return the containers that hold a port of their nodes, by the entry point's name."""
-        holders: dict[str, list[_Backend]] = {}
+        holders: dict[str, list[_ServiceBackendPod]] = {}
         for workload, pod in self._pods.values():
             for key, container in pod.containers.items():
                 for target, port in container.ports.items():
                     # The pods of k3s's load balancer only pass requests on to a Service.
                     if port.host_port and "/daemonset/svclb-" not in workload:
                         name = f"the hostPort {port.host_port}/{target.partition('/')[2]} of {key}"
-                        holders.setdefault(name, []).append(_Backend(workload, pod, key, target))
+                        holders.setdefault(name, []).append(
+                            _ServiceBackendPod(workload, pod, key, target)
+                        )
         return holders
 
-    def host_ports(self) -> Iterator[EntryPoint]:
+    def host_ports(self) -> Iterator[PodNetworkEndpoint]:
         """Yield each hostPort. The agent finds the listeners of a pod on the host's network."""
         for name, holders in self._on_host_ports.items():
             backends = sorted(holders, key=lambda own: not own.pod.is_ready)
@@ -332,7 +336,7 @@ class _EntryPointFinder:
                 entry = self._entry(name, addresses, port.host_port, backends)
                 yield replace(entry, questions=_declared_questions(backends, transport, ""))
 
-    def other_nodes(self) -> Iterator[EntryPoint]:
+    def other_nodes(self) -> Iterator[PodNetworkEndpoint]:
         """Yield a port of one ready pod on each other node, to which a connection is harmless."""
         ports = {node: (address, 53) for node, address in self.network.peers.items()}
         for _, pod in self._pods.values():
@@ -347,7 +351,7 @@ class _EntryPointFinder:
                     ports.setdefault(pod.node, (pod.address, number))
         for node, (address, number) in ports.items():
             if node != self.cluster.node:
-                yield EntryPoint(
+                yield PodNetworkEndpoint(
                     POD_NETWORK + node,
                     [address],
                     number,
@@ -364,7 +368,7 @@ def _http(name: str = "", path: str = "/", *, tls: bool = False) -> dict[str, An
 
 
 def _declared_questions(
-    backends: Sequence[_Backend], transport: str, name: str
+    backends: Sequence[_ServiceBackendPod], transport: str, name: str
 ) -> list[dict[str, Any]]:
     """Return the request for a port whose protocol a probe, an image or a port's name declares."""
     if not backends:

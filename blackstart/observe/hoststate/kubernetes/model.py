@@ -103,7 +103,7 @@ class Pod(Record):
         return max(container.restarts for container in self.containers.values())
 
 
-class Workload(Record):
+class KubernetesWorkload(Record):
     """A controller with its pods, the oldest first, or a pod that has no controller.
 
     Attributes:
@@ -136,7 +136,7 @@ class KubernetesNodeState(Record):
     detail: str = Field(default="", exclude=True, repr=False)
 
 
-class ManifestDrift(Record):
+class K3sManifestDrift(Record):
     """An ``item`` that differs from the ``manifest`` which k3s applies at its next start."""
 
     item: str
@@ -172,8 +172,8 @@ class KubernetesState(Record):
     host_names: tuple[str, ...] = ()
     tunnels: tuple[str, ...] = ()
     nodes: dict[str, KubernetesNodeState] = {}
-    workloads: dict[str, Workload] = {}
-    edits: tuple[ManifestDrift, ...] = ()
+    workloads: dict[str, KubernetesWorkload] = {}
+    edits: tuple[K3sManifestDrift, ...] = ()
 
     @property
     def counts(self) -> dict[str, tuple[int, int]]:

@@ -10,8 +10,8 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.hoststate.kubernetes.entry_points import (
     POD_NETWORK,
-    EntryPoint,
     KubernetesNetwork,
+    PodNetworkEndpoint,
     find_entry_points,
     unrequested_routes,
 )
@@ -19,9 +19,9 @@ from blackstart.observe.hoststate.kubernetes.model import ENGINE, KubernetesStat
 from blackstart.observe.hoststate.model import (
     UNAVAILABLE,
     HostState,
-    RequestAndReply,
-    ServiceReply,
-    ServiceRequest,
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
 )
 from blackstart.observe.hoststate.remote import RemoteAgentRunner
 from blackstart.pace import paced, timeout_factor
@@ -46,7 +46,7 @@ class KubernetesReadResult:
 
     parts: Json = field(default_factory=dict)
     request: Json = field(default_factory=dict)
-    unsent: dict[str, RequestAndReply] = field(default_factory=dict)
+    unsent: dict[str, ServiceProbeExchange] = field(default_factory=dict)
 
 
 @dataclass
@@ -60,7 +60,7 @@ class KubernetesReader:
         runner: CommandRunner,
         host: str,
         state: HostState,
-        earlier: list[ServiceRequest] | None,
+        earlier: list[ServiceProbeRequest] | None,
     ) -> KubernetesReadResult:
         """Read the cluster. ``earlier`` are the baseline's questions, if this read has one."""
         report = self._probe.run(
@@ -80,13 +80,13 @@ class KubernetesReader:
 
 
 def describe_node(
-    report: Json, state: HostState, earlier: list[ServiceRequest] | None
+    report: Json, state: HostState, earlier: list[ServiceProbeRequest] | None
 ) -> KubernetesReadResult:
     """Build the reading from the probe's report."""
     cluster = KubernetesState(**report["cluster"])
     network = KubernetesNetwork(**report["network"])
     entries = find_entry_points(cluster, network)
-    unsent: dict[str, RequestAndReply] = {}
+    unsent: dict[str, ServiceProbeExchange] = {}
     if earlier is None:
         requests = [
             _first_request(entry, state)
@@ -97,8 +97,8 @@ def describe_node(
         requests = []
         for question in (question for question in earlier if question.is_entry_point):
             followed = _follow(question, entries.get(question.endpoint), cluster)
-            if isinstance(followed, ServiceReply):
-                unsent[question.id] = RequestAndReply(question=question, answer=followed)
+            if isinstance(followed, ServiceProbeReply):
+                unsent[question.id] = ServiceProbeExchange(question=question, answer=followed)
             else:
                 update = {"exposed_on": _lan_of(followed.address, state)}
                 requests.append(_repeat(followed.model_copy(update=update)))
@@ -112,7 +112,7 @@ def describe_node(
     return KubernetesReadResult(parts, request, unsent)
 
 
-def _first_request(entry: EntryPoint, state: HostState) -> Json:
+def _first_request(entry: PodNetworkEndpoint, state: HostState) -> Json:
     shared = {
         "is_entry_point": True,
         "is_published": entry.is_published,
@@ -131,31 +131,33 @@ def _first_request(entry: EntryPoint, state: HostState) -> Json:
     }
 
 
-def _repeat(question: ServiceRequest) -> Json:
+def _repeat(question: ServiceProbeRequest) -> Json:
     place = question.model_dump(include={"endpoint", "owner", "address", "port"})
     return {**place, "target": "", "shared": {}, "questions": [question.model_dump()]}
 
 
 def _follow(
-    question: ServiceRequest, entry: EntryPoint | None, cluster: KubernetesState
-) -> ServiceRequest | ServiceReply:
+    question: ServiceProbeRequest, entry: PodNetworkEndpoint | None, cluster: KubernetesState
+) -> ServiceProbeRequest | ServiceProbeReply:
     """Return an earlier question with its present address, or the answer if it has none."""
     if entry is None:
-        no_target = ServiceReply(skipped="that node has no ready pod with a known port")
+        no_target = ServiceProbeReply(skipped="that node has no ready pod with a known port")
         return (
-            no_target if question.endpoint.startswith(POD_NETWORK) else ServiceReply(error=DELETED)
+            no_target
+            if question.endpoint.startswith(POD_NETWORK)
+            else ServiceProbeReply(error=DELETED)
         )
     if question.is_published and entry.port != question.port:
-        return ServiceReply(error=f"its port has changed to {entry.port}")
+        return ServiceProbeReply(error=f"its port has changed to {entry.port}")
     of_nodes = {address for node in cluster.nodes.values() for address in node.addresses}
     if question.address in entry.addresses or (
         question.address in of_nodes and not entry.addresses
     ):
         return question.model_copy(update={"port": entry.port})
     if not entry.addresses:
-        return ServiceReply(error="it has no address")
+        return ServiceProbeReply(error="it has no address")
     if question.is_published and of_nodes.isdisjoint((question.address, entry.addresses[0])):
-        return ServiceReply(error=f"its address has changed to {entry.addresses[0]}")
+        return ServiceProbeReply(error=f"its address has changed to {entry.addresses[0]}")
     return question.model_copy(update={"address": entry.addresses[0], "port": entry.port})
 
 

@@ -9,7 +9,7 @@ from blackstart.model.hosts.races import NETWORK, DependencyKind, ObservedDepend
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
-from blackstart.observe.hoststate.model import AddressInterface, HostState
+from blackstart.observe.hoststate.model import AddressInterfaceInfo, HostState
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
 _INTERFACE_UNITS = {
@@ -97,7 +97,7 @@ def is_lasting_service(owner: str, state: HostState) -> bool:
     return is_service(owner) and not (is_pod or may_be_stopped(state, owner))
 
 
-def _creator_of(interface: AddressInterface, units: list[str]) -> str:
+def _creator_of(interface: AddressInterfaceInfo, units: list[str]) -> str:
     patterns = [rf"(a?wg-quick|tinc|openvpn(-client|-server)?)@{re.escape(interface.name)}"]
     patterns += (
         unit for name, unit in _INTERFACE_UNITS.items() if re.fullmatch(name, interface.name)

@@ -14,30 +14,34 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
 from blackstart.linux.resolvers import RESOLV_CONF, parse_servers
 from blackstart.linux.systemd import quote_units
-from blackstart.model.hosts.races import NAMES, NETWORK, LostRace, StartupRace
+from blackstart.model.hosts.races import NAMES, NETWORK, StartupRace, StartupRaceDiagnosis
 from blackstart.model.hosts.units import mount_unit
 from blackstart.model.results.fixes import (
     RETRY_SETTINGS,
     add_drop_in_command,
     chain,
 )
-from blackstart.observe.hoststate.assessment import RecoveryAssessment, RootCauseProblems
+from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.behaviour.blame import blame
 from blackstart.observe.hoststate.behaviour.errors import RETRY_S, new_errors
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.logs import best_line
 from blackstart.observe.hoststate.startup.dependencies import (
     address_providers,
     is_service,
     name_servers,
 )
-from blackstart.observe.hoststate.startup.ordering import ORDERING, UnitOrdering, parse_ordering
-from blackstart.observe.hoststate.startup.symptoms import SuspectedProvider, suspects_of
+from blackstart.observe.hoststate.startup.ordering import (
+    ORDERING,
+    SystemdUnitOrdering,
+    parse_ordering,
+)
+from blackstart.observe.hoststate.startup.symptoms import SuspectedDependency, suspects_of
 from blackstart.observe.hoststate.startup.timeline import (
     TIMELINE,
     BootTimeline,
-    StartAttempt,
+    ServiceStartAttempt,
     parse_timeline,
 )
 
@@ -53,21 +57,23 @@ _REPORTING_TYPES = ("notify", "notify-reload", "forking", "oneshot", "dbus")
 
 
 @dataclass(frozen=True, slots=True)
-class _RaceSuspect:
+class _StartupRaceSuspect:
     """A suspect for a loss. ``failed_at`` is the time of a running service's last such error."""
 
-    suspect: SuspectedProvider
+    suspect: SuspectedDependency
     failed_at: float | None = None
     least_delay_s: float = 0.0
 
 
-def read_lost_races(runner: CommandRunner, result: RecoveryAssessment) -> dict[str, LostRace]:
+def read_lost_races(
+    runner: CommandRunner, result: RecoveryAssessment
+) -> dict[str, StartupRaceDiagnosis]:
     """Return the race behind each loss that has one, by key. ``result`` must have its logs.
 
     The host is contacted only if a loss of a reboot has the symptom of a race.
     """
     has_leads = any(any(_leads(loss, result)) for loss in result.losses)
-    if not (has_leads and StateChangesBuilder(result.before, result.after).rebooted):
+    if not (has_leads and HostStateChangesBuilder(result.before, result.after).rebooted):
         return {}
     wanted = [TIMELINE, ORDERING, RESOLVERS]
     timeout_s = sections.max_duration_s(wanted) + sections.LOGIN_S
@@ -83,11 +89,11 @@ def read_lost_races(runner: CommandRunner, result: RecoveryAssessment) -> dict[s
 
 
 def with_lost_races(
-    result: RecoveryAssessment, races: Mapping[str, LostRace]
+    result: RecoveryAssessment, races: Mapping[str, StartupRaceDiagnosis]
 ) -> RecoveryAssessment:
     """Return an assessment whose losses name their races, and have the fixes for those."""
 
-    def explained(loss: RootCauseProblems) -> RootCauseProblems:
+    def explained(loss: CauseWithRegressions) -> CauseWithRegressions:
         if (race := races.get(loss.problem.key)) is None:
             return loss
         problem = loss.problem.model_copy(update={"fix": race.fix or loss.problem.fix})
@@ -96,13 +102,13 @@ def with_lost_races(
     return replace(result, losses=tuple(map(explained, result.losses)))
 
 
-def _leads(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterator[_RaceSuspect]:
+def _leads(loss: CauseWithRegressions, result: RecoveryAssessment) -> Iterator[_StartupRaceSuspect]:
     problem, before = loss.problem, result.before
     consumer = owner_of(problem)
     if problem.inner or not is_service(consumer):
         return
     if problem.part in _PROCESSES:
-        yield from map(_RaceSuspect, suspects_of(_fatal_error(loss.log), consumer, before))
+        yield from map(_StartupRaceSuspect, suspects_of(_fatal_error(loss.log), consumer, before))
         return
     old, new = before.behaviour.value, result.after.behaviour.value
     errors = [*new_errors(old, new, consumer).values()] if old and new else []
@@ -114,15 +120,18 @@ def _leads(loss: RootCauseProblems, result: RecoveryAssessment) -> Iterator[_Rac
             continue
         for suspect in suspects_of(error.line, consumer, before):
             if error.line == quoted or (problem.part == "ports" and suspect.provider in binders):
-                yield _RaceSuspect(suspect, error.times[-1])
+                yield _StartupRaceSuspect(suspect, error.times[-1])
     if (problem.part, problem.kind) == ("behaviour", "connections") and not errors:
         peers = filter(is_service, problem.needs[:1])
         yield from (
-            _RaceSuspect(SuspectedProvider(peer), least_delay_s=SILENT_DELAY_S) for peer in peers
+            _StartupRaceSuspect(SuspectedDependency(peer), least_delay_s=SILENT_DELAY_S)
+            for peer in peers
         )
     if (problem.part, problem.kind) == ("behaviour", "mounts") and new:
         points = {file.beneath for file in new.services[consumer].files.values()} - {""}
-        yield from (_RaceSuspect(SuspectedProvider(mount_unit(point))) for point in sorted(points))
+        yield from (
+            _StartupRaceSuspect(SuspectedDependency(mount_unit(point))) for point in sorted(points)
+        )
 
 
 def _fatal_error(log: Sequence[str]) -> str:
@@ -145,15 +154,15 @@ class BootRaceAnalysis:
 
     result: RecoveryAssessment
     timeline: BootTimeline
-    ordering: UnitOrdering
+    ordering: SystemdUnitOrdering
     resolvers: Sequence[str] = ()
 
-    def lost_races(self) -> dict[str, LostRace]:
+    def lost_races(self) -> dict[str, StartupRaceDiagnosis]:
         """Return the race behind each loss that has one, by the loss's key."""
         races = {loss.problem.key: self._explain(loss) for loss in self.result.losses}
         return {key: race for key, race in races.items() if race}
 
-    def _explain(self, loss: RootCauseProblems) -> LostRace | None:
+    def _explain(self, loss: CauseWithRegressions) -> StartupRaceDiagnosis | None:
         consumer = owner_of(loss.problem)
         attempt = self._last_attempt(consumer)
         if attempt is None or (loss.problem.part in _PROCESSES and attempt.end is None):
@@ -176,18 +185,22 @@ class BootRaceAnalysis:
                     f"{lead.suspect.missing}, as in this boot"
                 )
         if len(races) != 1:  # the error does not say which of several it was
-            return LostRace(text=early, fix=self._fix(consumer)) if early and not races else None
+            return (
+                StartupRaceDiagnosis(text=early, fix=self._fix(consumer))
+                if early and not races
+                else None
+            )
         (race,) = races.values()
-        return LostRace(
+        return StartupRaceDiagnosis(
             text=f"{race.describe()}, as in this boot", fix=self._fix(consumer, *self._order(race))
         )
 
-    def _last_attempt(self, consumer: str) -> StartAttempt | None:
+    def _last_attempt(self, consumer: str) -> ServiceStartAttempt | None:
         if attempts := self.timeline.attempts.get(consumer):
             return attempts[-1]
         engine = self.timeline.attempts.get("docker.service")
         if engine and consumer.startswith("container "):  # Docker could not even create it
-            return StartAttempt(engine[-1].start, end=engine[-1].ready)
+            return ServiceStartAttempt(engine[-1].start, end=engine[-1].ready)
         return None
 
     def _resolve(self, provider: str) -> str:
@@ -207,7 +220,7 @@ class BootRaceAnalysis:
             return any(problem.part in ("addresses", "routes") for problem in problems)
         return any(owner_of(problem) == provider for problem in problems)
 
-    def _has_moved(self, suspect: SuspectedProvider) -> bool:
+    def _has_moved(self, suspect: SuspectedDependency) -> bool:
         """Return whether the address that was tried no longer belongs to its container."""
         key = suspect.provider.removeprefix("container ")
         states = self.result.before, self.result.after

@@ -23,7 +23,7 @@ _ENGINES = ("docker.service", "snap.docker.dockerd.service", "podman-restart.ser
 
 
 @dataclass(frozen=True, slots=True)
-class UnitOrdering:
+class SystemdUnitOrdering:
     """The declared start order of a host's units.
 
     Attributes:
@@ -52,14 +52,14 @@ class UnitOrdering:
         return any(self.waits_for(consumer, unit) for unit in units)
 
 
-def read_ordering(runner: CommandRunner, host: str) -> UnitOrdering:
+def read_ordering(runner: CommandRunner, host: str) -> SystemdUnitOrdering:
     """Read a host's ordering; it is empty without systemd. Raises ``DriverError``."""
     timeout_s = sections.max_duration_s([ORDERING]) + sections.LOGIN_S
     answers = sections.run(runner, host, [ORDERING], timeout_s=timeout_s)
     return parse_ordering(answers[ORDERING.name].lines)
 
 
-def parse_ordering(lines: Iterable[str]) -> UnitOrdering:
+def parse_ordering(lines: Iterable[str]) -> SystemdUnitOrdering:
     """Parse the output of ``ORDERING``."""
     units = {unit["Id"]: unit for unit in parse_blocks(lines) if "Id" in unit}
     active = {name for name, unit in units.items() if unit.get("ActiveState") == "active"}
@@ -69,7 +69,7 @@ def parse_ordering(lines: Iterable[str]) -> UnitOrdering:
         if any(key.endswith("Monotonic") and value != "0" for key, value in unit.items())
     }
     blocking = {name for name in active if name.endswith((".socket", ".automount"))}
-    return UnitOrdering(
+    return SystemdUnitOrdering(
         {name: _names(units[name], "After", started) for name in started},
         {name: _names(units[name], "TriggeredBy", blocking) for name in started},
     )

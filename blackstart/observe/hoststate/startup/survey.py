@@ -13,7 +13,7 @@ from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import READ_S
 from blackstart.observe.hoststate.readers import host_readers
 from blackstart.observe.hoststate.startup.dependencies import dependencies_of
-from blackstart.observe.hoststate.startup.ordering import UnitOrdering, read_ordering
+from blackstart.observe.hoststate.startup.ordering import SystemdUnitOrdering, read_ordering
 
 
 def survey_states(site: SiteDrivers) -> tuple[dict[str, HostState], dict[str, str]]:
@@ -44,7 +44,9 @@ def survey_states(site: SiteDrivers) -> tuple[dict[str, HostState], dict[str, st
     return states, errors
 
 
-def survey_orderings(site: SiteDrivers, states: Mapping[str, HostState]) -> dict[str, UnitOrdering]:
+def survey_orderings(
+    site: SiteDrivers, states: Mapping[str, HostState]
+) -> dict[str, SystemdUnitOrdering]:
     """Return the ordering of each host that has dependencies, if it can be read."""
     reads = {
         host: partial(read_ordering, site.runner, host)
@@ -55,7 +57,7 @@ def survey_orderings(site: SiteDrivers, states: Mapping[str, HostState]) -> dict
     return {
         host: result
         for host, result in results.items()
-        if isinstance(result, UnitOrdering) and result.after
+        if isinstance(result, SystemdUnitOrdering) and result.after
     }
 
 

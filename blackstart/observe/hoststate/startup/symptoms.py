@@ -39,7 +39,7 @@ _SOURCE_FILE = re.compile(r"\.(py|js|ts|go|rs|rb|java|php|c|cc|cpp|conf)$")
 
 
 @dataclass(frozen=True, slots=True)
-class SuspectedProvider:
+class SuspectedDependency:
     """A provider that fits a symptom.
 
     ``missing`` is what the error proves it had not set up, and ``address`` is where it was sought.
@@ -50,33 +50,33 @@ class SuspectedProvider:
     address: str = ""
 
 
-def suspects_of(line: str, consumer: str, state: HostState) -> list[SuspectedProvider]:
+def suspects_of(line: str, consumer: str, state: HostState) -> list[SuspectedDependency]:
     """Return the providers whose absence fits an error. ``state`` is from when all was well."""
     if _NO_ADDRESS.search(line):
         return _address_owners(line, consumer, state)
     if _NO_NAME.search(line):
-        return [SuspectedProvider(NAMES)]
+        return [SuspectedDependency(NAMES)]
     if _NO_ROUTE.search(line):
-        return [SuspectedProvider(NETWORK)]
+        return [SuspectedDependency(NETWORK)]
     if _NO_LISTENER.search(line) and category_of(line) != "access":
         return _servers(line, consumer, state)
     if category_of(line) in ("missing", "access"):
         points = dict.fromkeys(mount_holding(path, state) for path in _PATH.findall(line))
-        mounts = [SuspectedProvider(mount_unit(point)) for point in points if point]
+        mounts = [SuspectedDependency(mount_unit(point)) for point in points if point]
         return _socket_owners(line, state) or mounts
     return []
 
 
-def _observed(consumer: str, use: DependencyKind, state: HostState) -> list[SuspectedProvider]:
+def _observed(consumer: str, use: DependencyKind, state: HostState) -> list[SuspectedDependency]:
     own = (it for it in dependencies_of(state) if (it.consumer, it.use) == (consumer, use))
-    return [SuspectedProvider(dependency.provider) for dependency in own]
+    return [SuspectedDependency(dependency.provider) for dependency in own]
 
 
-def _address_owners(line: str, consumer: str, state: HostState) -> list[SuspectedProvider]:
+def _address_owners(line: str, consumer: str, state: HostState) -> list[SuspectedDependency]:
     providers = address_providers(state)
     if named := [*_addresses_in(line)]:
         own = filter(providers.__contains__, named)
-        return [SuspectedProvider(providers[address], f"address {address}") for address in own]
+        return [SuspectedDependency(providers[address], f"address {address}") for address in own]
     return _observed(consumer, DependencyKind.ADDRESS, state)
 
 
@@ -86,17 +86,17 @@ def _addresses_in(line: str) -> Iterator[str]:
             yield str(ip_address(text))
 
 
-def _socket_owners(line: str, state: HostState) -> list[SuspectedProvider]:
+def _socket_owners(line: str, state: HostState) -> list[SuspectedDependency]:
     paths = {generalise(path).removeprefix("/var") for path in _PATH.findall(line)}
     services = state.behaviour.value.services if state.behaviour.value else {}
     return [
-        SuspectedProvider(owner)
+        SuspectedDependency(owner)
         for owner, service in services.items()
         if any(listener.removeprefix("/var") in paths for listener in service.listeners)
     ]
 
 
-def _servers(line: str, consumer: str, state: HostState) -> list[SuspectedProvider]:
+def _servers(line: str, consumer: str, state: HostState) -> list[SuspectedDependency]:
     """Return the servers that an error names or, if it names none, all those of its service."""
     endpoints = [pair for pair in _ENDPOINT.findall(line) if not _SOURCE_FILE.search(pair[0])]
     if endpoints or re.search(r"\.sock\b|/run/|://", line):
@@ -107,17 +107,17 @@ def _servers(line: str, consumer: str, state: HostState) -> list[SuspectedProvid
         return []
     if named := {*_addresses_in(line)}:
         used = (link for link in service.connections.values() if link.address in named)
-        return [SuspectedProvider(link.peer, address=link.address) for link in used if link.peer]
+        return [SuspectedDependency(link.peer, address=link.address) for link in used if link.peer]
     return _observed(consumer, DependencyKind.CONNECTION, state)
 
 
-def _server_at(host: str, port: str, consumer: str, state: HostState) -> SuspectedProvider | None:
+def _server_at(host: str, port: str, consumer: str, state: HostState) -> SuspectedDependency | None:
     service = state.behaviour.value.services.get(consumer) if state.behaviour.value else None
     address = "127.0.0.1" if host == "localhost" else host
     for connection in service.connections.values() if service else ():
         names = (connection.address, re.split("[ /]", connection.peer)[-1])
         if connection.peer and str(connection.port) == port and address in names:
-            return SuspectedProvider(connection.peer, f"port {port}", address)
+            return SuspectedDependency(connection.peer, f"port {port}", address)
     listener = state.ports.value.listeners.get(f"{port}/tcp") if state.ports.value else None
     owner = port_owners(state).get(f"{port}/tcp")
     loopback = () if consumer.startswith("container ") else ("127.0.0.1", "::1")
@@ -125,4 +125,4 @@ def _server_at(host: str, port: str, consumer: str, state: HostState) -> Suspect
         return None
     wildcards = ("::",) if ":" in address else ("::", "0.0.0.0")  # noqa: S104
     listens = not {address, *wildcards}.isdisjoint(listener.addresses)
-    return SuspectedProvider(owner, f"port {port}") if listens else None
+    return SuspectedDependency(owner, f"port {port}") if listens else None

@@ -33,7 +33,7 @@ _TARGETS = {"network-online.target": NETWORK, "nss-lookup.target": NAMES}
 
 
 @dataclass(slots=True)
-class StartAttempt:
+class ServiceStartAttempt:
     """One run of a unit or container. Times are seconds on the host's monotonic clock."""
 
     start: float
@@ -45,7 +45,7 @@ class StartAttempt:
 class BootTimeline:
     """The attempts of each unit, container and provider in one boot, the earliest first."""
 
-    attempts: Mapping[str, list[StartAttempt]] = field(default_factory=dict)
+    attempts: Mapping[str, list[ServiceStartAttempt]] = field(default_factory=dict)
 
     def started_at(self, name: str) -> float | None:
         """Return when something was first started."""
@@ -72,7 +72,7 @@ def parse_timeline(lines: Iterable[str], state: HostState) -> BootTimeline:
     """Parse the output of ``TIMELINE``. A container without a scope has only its present run."""
     containers = (state.containers.value or {}).items()
     owners = {container.id[:12]: f"container {key}" for key, container in containers}
-    attempts: dict[str, list[StartAttempt]] = {}
+    attempts: dict[str, list[ServiceStartAttempt]] = {}
     for line in lines:
         with suppress(ValueError, KeyError, TypeError):
             entry = json.loads(line)
@@ -83,18 +83,18 @@ def parse_timeline(lines: Iterable[str], state: HostState) -> BootTimeline:
     services = state.behaviour.value.services if state.behaviour.value else {}
     for owner, service in services.items() if attempts else ():
         if owner.startswith("container "):
-            attempts.setdefault(owner, [StartAttempt(service.start, service.start)])
+            attempts.setdefault(owner, [ServiceStartAttempt(service.start, service.start)])
     return BootTimeline(attempts)
 
 
-def _add_event(attempts: list[StartAttempt], event: str, at: float) -> None:
+def _add_event(attempts: list[ServiceStartAttempt], event: str, at: float) -> None:
     last = attempts[-1] if attempts else None
     if event == "starting":
-        attempts.append(StartAttempt(at))
+        attempts.append(ServiceStartAttempt(at))
     elif event != "started":
         if last is not None and last.end is None:
             last.end = at
     elif last is not None and last.ready is None:
         last.ready = at
     else:  # a simple service is started at once
-        attempts.append(StartAttempt(at, at))
+        attempts.append(ServiceStartAttempt(at, at))

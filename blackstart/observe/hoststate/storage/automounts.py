@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import shlex
 
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import SystemdUnit
 
 
-def add_failed_automount(comparison: StateChangesBuilder, name: str, unit: SystemdUnit) -> None:
+def add_failed_automount(comparison: HostStateChangesBuilder, name: str, unit: SystemdUnit) -> None:
     """Record a failed automount. Programs now see the empty directory beneath it."""
     mount = f"{name.removesuffix('.automount')}.mount"
     text = f"{name} has failed"
@@ -30,7 +30,9 @@ def add_failed_automount(comparison: StateChangesBuilder, name: str, unit: Syste
     )
 
 
-def is_retried_on_access(comparison: StateChangesBuilder, mount: SystemdUnit, trigger: str) -> bool:
+def is_retried_on_access(
+    comparison: HostStateChangesBuilder, mount: SystemdUnit, trigger: str
+) -> bool:
     """Return whether a mount was last tried during a drill's fault, and its automount still waits.
 
     Such a unit stays failed until the next access, which may be hours away.

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.storage.health import READ_ONLY
 from blackstart.observe.hoststate.storage.repair import repair_command
@@ -17,7 +17,7 @@ DAMAGED = "damaged"
 
 
 def add_failures(
-    comparison: StateChangesBuilder,
+    comparison: HostStateChangesBuilder,
     old: Mapping[str, MountedFilesystemState],
     new: Mapping[str, MountedFilesystemState],
 ) -> set[str]:
@@ -51,7 +51,7 @@ def _had_failed(mount: MountedFilesystemState) -> bool:
 
 
 def _failure(
-    comparison: StateChangesBuilder, was: MountedFilesystemState, now: MountedFilesystemState
+    comparison: HostStateChangesBuilder, was: MountedFilesystemState, now: MountedFilesystemState
 ) -> str:
     """Return why a file system has failed. ext4's counter decides if the kernel log does not."""
     if now.failure and (was.writable or now.failure != READ_ONLY):
@@ -65,7 +65,7 @@ def _failure(
 
 
 def _add_failure(
-    comparison: StateChangesBuilder,
+    comparison: HostStateChangesBuilder,
     points: Sequence[str],
     was: MountedFilesystemState,
     now: MountedFilesystemState,
@@ -96,7 +96,7 @@ def _add_failure(
         )
 
 
-def _add_lost_locks(comparison: StateChangesBuilder, point: str) -> None:
+def _add_lost_locks(comparison: HostStateChangesBuilder, point: str) -> None:
     """Warn about each service with a lock on a share; the kernel does not name the lost one."""
     old, new = comparison.before.behaviour.value, comparison.after.behaviour.value
     for owner in users_of([point], comparison.before) if old and new else ():

@@ -12,7 +12,7 @@ import shlex
 from collections.abc import Sequence
 from typing import Any
 
-from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.linux.mounts import MountInfoEntry
 from blackstart.model.hosts.fstab import DISK
 from blackstart.observe.hoststate.model import Ext4Errors
@@ -43,7 +43,7 @@ _TICKS_PER_S = 100
 SECTION = shell_section(
     "file_systems",
     40,
-    ShellFile(__file__)(
+    ShellScriptFile(__file__)(
         "health", EVENTS=shlex.quote(_EVENTS), JOURNAL_S=paced_seconds(10), STAT_S=paced_seconds(5)
     ),
     source="/sys/fs/ext4, dmesg",

@@ -12,9 +12,9 @@ from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.behaviour.templates import digest
-from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S, FaultWindow
-from blackstart.observe.hoststate.model import HostState, ServiceDirectory
+from blackstart.observe.hoststate.model import HostState, ServiceDirectoryState
 from blackstart.observe.hoststate.storage.users import users_of
 
 
@@ -28,7 +28,7 @@ def readers_of(point: str, state: HostState) -> list[str]:
     return sorted({*users_of([point], state), *(own.owner for own in _views_of(point, state))})
 
 
-def _views_of(point: str, state: HostState) -> Iterator[ServiceDirectory]:
+def _views_of(point: str, state: HostState) -> Iterator[ServiceDirectoryState]:
     """Yield the directories in which services see the share that the host mounts at a path."""
     mount = (state.mounts.value or {}).get(point)
     for directory in (state.directories.value or {}).values():
@@ -38,7 +38,7 @@ def _views_of(point: str, state: HostState) -> Iterator[ServiceDirectory]:
             yield directory
 
 
-def compare_share_readers(comparison: StateChangesBuilder) -> None:
+def compare_share_readers(comparison: HostStateChangesBuilder) -> None:
     """Report each reader of a failed share that has emptied a table; list the others as gaps."""
     fault = comparison.rules.fault
     if fault is None:
@@ -55,7 +55,7 @@ def compare_share_readers(comparison: StateChangesBuilder) -> None:
 
 
 def _services_with_errors(
-    comparison: StateChangesBuilder, point: str, fault: FaultWindow
+    comparison: HostStateChangesBuilder, point: str, fault: FaultWindow
 ) -> Iterator[str]:
     """Yield the services that have logged an error about a share since the fault began."""
     behaviour = comparison.after.behaviour.value
@@ -72,7 +72,7 @@ def _services_with_errors(
 
 
 def _report_emptied_tables(
-    comparison: StateChangesBuilder, owner: str, point: str, *, has_failed: bool
+    comparison: HostStateChangesBuilder, owner: str, point: str, *, has_failed: bool
 ) -> None:
     """Report a loss if a read has failed; otherwise only warn, because a queue empties, too."""
     later = comparison.after.directories.value or {}

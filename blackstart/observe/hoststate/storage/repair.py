@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from blackstart.linux.systemd import quote_units
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.storage.users import users_of
 from blackstart.observe.hoststate.subject import as_user
@@ -17,7 +17,9 @@ _SYSTEM_MOUNTS = frozenset({"/", "/usr", "/var", "/var/lib", "/var/log", "/etc"}
 """The mount points that cannot be unmounted while the system runs."""
 
 
-def remount_command(comparison: StateChangesBuilder, point: str, owners: Iterable[str] = ()) -> str:
+def remount_command(
+    comparison: HostStateChangesBuilder, point: str, owners: Iterable[str] = ()
+) -> str:
     """Return the command that mounts a share anew, and restarts ``owners`` and its other users."""
     points = _with_nested(comparison, [point], with_images=False)
     users = sorted({*owners, *users_of(points, comparison.before)})
@@ -32,7 +34,7 @@ def remount_command(comparison: StateChangesBuilder, point: str, owners: Iterabl
 
 
 def repair_command(
-    comparison: StateChangesBuilder, points: Sequence[str], mount: MountedFilesystemState
+    comparison: HostStateChangesBuilder, points: Sequence[str], mount: MountedFilesystemState
 ) -> str:
     """Return the command that unmounts a failed file system, checks it, and mounts it again.
 
@@ -56,7 +58,7 @@ def repair_command(
 
 
 def _with_nested(
-    comparison: StateChangesBuilder, points: Sequence[str], *, with_images: bool
+    comparison: HostStateChangesBuilder, points: Sequence[str], *, with_images: bool
 ) -> list[str]:
     """Return mount points with the mounts below them, in the order in which they are mounted."""
     mounts = comparison.after.mounts.value or comparison.before.mounts.value or {}
@@ -71,7 +73,7 @@ def _with_nested(
     return [*dict.fromkeys((*points, *nested))]
 
 
-def _mount_command(comparison: StateChangesBuilder, point: str) -> str:
+def _mount_command(comparison: HostStateChangesBuilder, point: str) -> str:
     state, path, name = comparison.before, shlex.quote(point), mount_unit(point)
     units = state.units.value.units if state.units.value else {}
     unit, mount = units.get(name), (state.mounts.value or {}).get(point)
@@ -92,7 +94,7 @@ def _mount_command(comparison: StateChangesBuilder, point: str) -> str:
 
 
 def _service_commands(
-    comparison: StateChangesBuilder, verb: str, owners: Sequence[str]
+    comparison: HostStateChangesBuilder, verb: str, owners: Sequence[str]
 ) -> Iterator[str]:
     containers = [owner for owner in owners if owner.startswith("container ")]
     units = [name for name in owners if name not in containers]

@@ -9,13 +9,13 @@ from functools import partial
 from ipaddress import ip_interface
 from typing import Any
 
-from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.linux.networks import TRANSIENT_INTERFACE as TRANSIENT_INTERFACE  # noqa: PLC0414
 from blackstart.observe.clusters.kinds.bond import INTERFACES
 from blackstart.observe.hoststate.clients.repairs import restore_address, restore_route
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
-from blackstart.observe.hoststate.model import AddressInterface
-from blackstart.observe.hoststate.subject import Lines, StateTopic, StateTopicGroup
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.model import AddressInterfaceInfo
+from blackstart.observe.hoststate.subject import HostStateTopic, HostStateTopicGroup, Lines
 
 IPV6_DEFAULT = "default (IPv6)"
 SECONDARY = "secondary"
@@ -24,13 +24,13 @@ _CONFIGURED = (None, "boot", "static")
 _BAN = re.compile(r"(blackhole|unreachable|prohibit) [0-9a-f.:]+")
 """Matches a route that rejects a single address, as fail2ban's ``route`` action adds."""
 _TAILSCALE_TABLE = "52"
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
-def _parse_addresses(lines: Lines) -> dict[str, AddressInterface]:
+def _parse_addresses(lines: Lines) -> dict[str, AddressInterfaceInfo]:
     """Parse the global addresses, without temporary, tentative and expiring ones."""
     return {
-        f"{entry['local']}/{entry['prefixlen']}": AddressInterface(
+        f"{entry['local']}/{entry['prefixlen']}": AddressInterfaceInfo(
             name=link["ifname"],
             kind=link.get("linkinfo", {}).get("info_kind", ""),
             dynamic=bool(entry.get("dynamic")),
@@ -44,11 +44,11 @@ def _parse_addresses(lines: Lines) -> dict[str, AddressInterface]:
 
 
 def _compare_addresses(
-    comparison: StateChangesBuilder,
-    old: Mapping[str, AddressInterface],
-    new: Mapping[str, AddressInterface],
+    comparison: HostStateChangesBuilder,
+    old: Mapping[str, AddressInterfaceInfo],
+    new: Mapping[str, AddressInterfaceInfo],
 ) -> None:
-    def is_lasting(address: str, interface: AddressInterface) -> bool:
+    def is_lasting(address: str, interface: AddressInterfaceInfo) -> bool:
         floats = address.partition("/")[0] in comparison.rules.floating
         return not (floats or TRANSIENT_INTERFACE.match(interface.name))
 
@@ -106,13 +106,13 @@ def _compare_addresses(
 
 
 def _is_secondary(
-    address: str, interface: AddressInterface, present: Mapping[str, AddressInterface]
+    address: str, interface: AddressInterfaceInfo, present: Mapping[str, AddressInterfaceInfo]
 ) -> bool:
     networks = {ip_interface(other).network for other in present if present[other] == interface}
     return ip_interface(address).network in networks
 
 
-def _ports_bound_to(comparison: StateChangesBuilder, address: str) -> Iterator[str]:
+def _ports_bound_to(comparison: HostStateChangesBuilder, address: str) -> Iterator[str]:
     """Yield the keys of the ports that are still open, but cannot be on a missing address."""
     old, new = comparison.before.ports.value, comparison.after.ports.value
     for key in old.listeners.keys() & new.listeners if old and new else ():
@@ -120,7 +120,7 @@ def _ports_bound_to(comparison: StateChangesBuilder, address: str) -> Iterator[s
             yield f"ports/{key}"
 
 
-def _succeeds(old: str, new: str, was: AddressInterface, now: AddressInterface) -> bool:
+def _succeeds(old: str, new: str, was: AddressInterfaceInfo, now: AddressInterfaceInfo) -> bool:
     first, second = ip_interface(old), ip_interface(new)
     local = [it.version == 6 and it.packed[0] & 0xFE == 0xFC for it in (first, second)]
     return was == now and was.dynamic and first.version == second.version and local[0] == local[1]
@@ -171,7 +171,7 @@ def _routes(routes: list[dict[str, Any]]) -> Iterator[tuple[str, str]]:
 
 
 def _compare_routes(
-    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+    comparison: HostStateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
 ) -> None:
     leased = {it.name for it in (comparison.after.addresses.value or {}).values() if it.dynamic}
     defaults = {name for route, name in new.items() if route.startswith("default via")}
@@ -200,7 +200,7 @@ def _compare_routes(
             )
 
 
-ADDRESSES = StateTopic(
+ADDRESSES = HostStateTopic(
     "addresses",
     "addresses",
     _compare_addresses,
@@ -210,14 +210,14 @@ ADDRESSES = StateTopic(
         "address",
         lambda found: sum(not TRANSIENT_INTERFACE.match(it.name) for it in found.values()),
     ),
-    category=StateTopicGroup.ADDRESSES,
+    category=HostStateTopicGroup.ADDRESSES,
 )
-ROUTES = StateTopic(
+ROUTES = HostStateTopic(
     "routes",
     "routes",
     _compare_routes,
     lambda output: _parse_routes(output.lines("routes")),
     (shell_section("routes", 30, _SH("routes"), source="ip route, ip rule"),),
     counts=("route", len),
-    category=StateTopicGroup.ADDRESSES,
+    category=HostStateTopicGroup.ADDRESSES,
 )

@@ -5,12 +5,16 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
-from blackstart.observe.hoststate.subject import StateTopic, StateTopicFlag, StateTopicGroup
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.subject import (
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
+)
 
 
 def _compare_admins(
-    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+    comparison: HostStateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
 ) -> None:
     for user in sorted(old.keys() - new.keys()):
         text = f"the administrator {user} is no longer in the group {old[user]}"
@@ -21,11 +25,11 @@ def _compare_admins(
             comparison.add_missing("admins", text, fix, user, final=True)
 
 
-ADMINS = StateTopic(
+ADMINS = HostStateTopic(
     "admins",
     "administrators",
     _compare_admins,
     lambda it: dict(it.agent("admins")),
-    category=StateTopicGroup.SERVICES,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.SERVICES,
+    traits=HostStateTopicFlag.SECONDARY,
 )

@@ -11,19 +11,19 @@ from typing import Any
 
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
 from blackstart.observe.hoststate.agent.web import SETUP_PATH
-from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import (
     HostState,
-    RequestAndReply,
     ServerCertificate,
-    ServiceReply,
-    ServiceRequest,
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
 )
 from blackstart.observe.hoststate.subject import (
     HostScriptOutput,
-    StateTopic,
-    StateTopicFlag,
-    StateTopicGroup,
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
 )
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
@@ -40,11 +40,11 @@ _PROTECTING = re.compile(r"(?i)^https:|log-?in|sign-?in|auth")
 _WORKING = ("NOERROR", "accepted")
 
 
-def parse_answer(reply: Mapping[str, Any]) -> ServiceReply:
+def parse_answer(reply: Mapping[str, Any]) -> ServiceProbeReply:
     """Build an answer from the agent's reply, keeping only a summary of its certificate."""
     fields = {key: value for key, value in reply.items() if key != "der"}
     der = base64.b64decode(reply.get("der", ""))
-    return ServiceReply(**fields, certificate=_read_certificate(der) if der else None)
+    return ServiceProbeReply(**fields, certificate=_read_certificate(der) if der else None)
 
 
 def _read_certificate(der: bytes) -> ServerCertificate | None:
@@ -72,23 +72,23 @@ def _read_certificate(der: bytes) -> ServerCertificate | None:
     )
 
 
-def _parse_exchanges(output: HostScriptOutput) -> dict[str, RequestAndReply]:
+def _parse_exchanges(output: HostScriptOutput) -> dict[str, ServiceProbeExchange]:
     return {
-        key: RequestAndReply(
-            question=ServiceRequest(**it["question"]), answer=parse_answer(it["answer"])
+        key: ServiceProbeExchange(
+            question=ServiceProbeRequest(**it["question"]), answer=parse_answer(it["answer"])
         )
         for key, it in output.agent("answers").items()
     }
 
 
-def is_comparable(answer: ServiceReply) -> bool:
+def is_comparable(answer: ServiceProbeReply) -> bool:
     """Return whether a service gave an answer that it should give again."""
     return not (
         answer.error or answer.skipped or answer.final >= 500 or answer.result == "SERVFAIL"
     )
 
 
-def describe_answer(answer: ServiceReply) -> str:
+def describe_answer(answer: ServiceProbeReply) -> str:
     """Return an answer in a few words, such as "302 to /login"."""
     if not answer.status:
         return answer.error or answer.result
@@ -97,7 +97,7 @@ def describe_answer(answer: ServiceReply) -> str:
     return text + f" with {answer.page}" * bool(answer.page)
 
 
-def _describe_question(question: ServiceRequest) -> str:
+def _describe_question(question: ServiceProbeRequest) -> str:
     port = f"port {question.port}"
     port += FROM_OUTSIDE if question.outside else f" of {question.address}" * question.lan
     if question.side_address:
@@ -114,9 +114,9 @@ def _describe_question(question: ServiceRequest) -> str:
 
 
 def _compare_answers(
-    comparison: StateChangesBuilder,
-    old: Mapping[str, RequestAndReply],
-    new: Mapping[str, RequestAndReply],
+    comparison: HostStateChangesBuilder,
+    old: Mapping[str, ServiceProbeExchange],
+    new: Mapping[str, ServiceProbeExchange],
 ) -> None:
     _compare_leased_names(comparison, old, new)
     for key, before in ((key, own) for key, own in old.items() if not own.question.lease_file):
@@ -126,7 +126,9 @@ def _compare_answers(
         if question.side_address and _is_redundant(key, old, new):
             continue
         now = (
-            new[key].answer if key in new else ServiceReply(error="no server of that kind listens")
+            new[key].answer
+            if key in new
+            else ServiceProbeReply(error="no server of that kind listens")
         )
         item = _describe_question(question)
         what = f"{display_name(question.owner)}: {item}"
@@ -170,12 +172,12 @@ def _compare_answers(
 
 
 def _compare_leased_names(
-    comparison: StateChangesBuilder,
-    old: Mapping[str, RequestAndReply],
-    new: Mapping[str, RequestAndReply],
+    comparison: HostStateChangesBuilder,
+    old: Mapping[str, ServiceProbeExchange],
+    new: Mapping[str, ServiceProbeExchange],
 ) -> None:
     """Report a server that has forgotten all its sampled leases. One client may release its own."""
-    by_owner: dict[str, list[RequestAndReply]] = {}
+    by_owner: dict[str, list[ServiceProbeExchange]] = {}
     for key, before in old.items():
         is_valid = before.question.lease_end > comparison.after.taken_at + LEASE_MARGIN_S
         if is_valid and before.answer.result == "NOERROR" and key in new and new[key].answer.result:
@@ -200,7 +202,7 @@ def _compare_leased_names(
 
 
 def _is_redundant(
-    key: str, old: Mapping[str, RequestAndReply], new: Mapping[str, RequestAndReply]
+    key: str, old: Mapping[str, ServiceProbeExchange], new: Mapping[str, ServiceProbeExchange]
 ) -> bool:
     """Return whether a request from a further network adds nothing to the host's own request."""
     was = old[key].answer
@@ -214,7 +216,7 @@ def _is_redundant(
     )
 
 
-def _kind_of_loss(now: ServiceReply, aspect: str) -> str:
+def _kind_of_loss(now: ServiceProbeReply, aspect: str) -> str:
     if aspect:
         return {"#error": SERVER_ERROR, "#status": MISSING_CONTENT}.get(aspect, "")
     if now.final == 502:
@@ -226,10 +228,10 @@ def _kind_of_loss(now: ServiceReply, aspect: str) -> str:
 
 
 def _is_compared_from_lan(
-    comparison: StateChangesBuilder,
-    question: ServiceRequest,
-    old: Mapping[str, RequestAndReply],
-    new: Mapping[str, RequestAndReply],
+    comparison: HostStateChangesBuilder,
+    question: ServiceProbeRequest,
+    old: Mapping[str, ServiceProbeExchange],
+    new: Mapping[str, ServiceProbeExchange],
 ) -> bool:
     """Return whether to compare the answer of a container with its own address on the LAN.
 
@@ -248,14 +250,18 @@ def _is_compared_from_lan(
 
 
 def _has_other_address(
-    comparison: StateChangesBuilder, was: RequestAndReply, now: RequestAndReply
+    comparison: HostStateChangesBuilder, was: ServiceProbeExchange, now: ServiceProbeExchange
 ) -> bool:
     """Return whether an isolated copy was asked at an address that access lists may not admit."""
     return comparison.rules.isolated and was.question.address != now.question.address
 
 
 def _reason_to_omit(
-    question: ServiceRequest, was: ServiceReply, now: ServiceReply, *, is_stopped: bool
+    question: ServiceProbeRequest,
+    was: ServiceProbeReply,
+    now: ServiceProbeReply,
+    *,
+    is_stopped: bool,
 ) -> str:
     """Return why two answers cannot be compared, or nothing if they can."""
     if not is_comparable(was):
@@ -270,7 +276,7 @@ Difference = tuple[bool, str, str, str]
 
 
 def _differences(
-    question: ServiceRequest, was: ServiceReply, now: ServiceReply
+    question: ServiceProbeRequest, was: ServiceProbeReply, now: ServiceProbeReply
 ) -> Iterator[Difference]:
     first, second = describe_answer(was), describe_answer(now)
     if now.error:
@@ -290,7 +296,7 @@ def _differences(
 
 
 def _http_differences(
-    question: ServiceRequest, was: ServiceReply, now: ServiceReply
+    question: ServiceProbeRequest, was: ServiceProbeReply, now: ServiceProbeReply
 ) -> Iterator[Difference]:
     first, second = describe_answer(was), describe_answer(now)
     to_setup = bool(SETUP_PATH.search(now.redirect)) and not SETUP_PATH.search(was.redirect)
@@ -320,8 +326,8 @@ def _http_differences(
 
 
 def _former_source_of_page(
-    was: RequestAndReply, now: ServiceReply, old: Mapping[str, RequestAndReply]
-) -> ServiceRequest | None:
+    was: ServiceProbeExchange, now: ServiceProbeReply, old: Mapping[str, ServiceProbeExchange]
+) -> ServiceProbeRequest | None:
     """Return the other request that used to get this page.
 
     A missing virtual host shows the page of the default one, and a proxy with a wrong upstream
@@ -358,7 +364,7 @@ def _certificate_differences(
         yield is_needed, "#certificate", first, second
 
 
-def _upstreams(state: HostState, question: ServiceRequest) -> tuple[tuple[str, ...], bool]:
+def _upstreams(state: HostState, question: ServiceProbeRequest) -> tuple[tuple[str, ...], bool]:
     """Return the host's own ports to which a request is passed, and whether it leaves the host."""
     own = {it.partition("/")[0] for it in state.addresses.value or ()}
     own |= {at for it in (state.engines.value or {}).values() for at in (*it.addresses, it.name)}
@@ -373,7 +379,7 @@ def _upstreams(state: HostState, question: ServiceRequest) -> tuple[tuple[str, .
 
 
 def _compare_shares(
-    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+    comparison: HostStateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
 ) -> None:
     for name, was in old.items():
         now = new.get(name)
@@ -391,21 +397,21 @@ def _compare_shares(
             )
 
 
-ANSWERS = StateTopic(
+ANSWERS = HostStateTopic(
     "answers",
     "answers",
     _compare_answers,
     _parse_exchanges,
     counts=("answer", lambda found: sum(is_comparable(it.answer) for it in found.values())),
-    category=StateTopicGroup.SERVICES,
-    traits=StateTopicFlag.NEEDS_REQUESTS,
+    category=HostStateTopicGroup.SERVICES,
+    traits=HostStateTopicFlag.NEEDS_REQUESTS,
 )
-SHARES = StateTopic(
+SHARES = HostStateTopic(
     "shares",
     "shares",
     _compare_shares,
     lambda output: dict(output.agent("shares")),
     counts=("share", len),
-    category=StateTopicGroup.SERVICES,
-    traits=StateTopicFlag.NEEDS_REQUESTS,
+    category=HostStateTopicGroup.SERVICES,
+    traits=HostStateTopicFlag.NEEDS_REQUESTS,
 )

@@ -4,19 +4,23 @@ from __future__ import annotations
 
 from blackstart.observe.hoststate.behaviour.blame import blame, databases_behind
 from blackstart.observe.hoststate.behaviour.judge import PART, judge_services
-from blackstart.observe.hoststate.behaviour.model import HostBehaviour
+from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour
 from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
 from blackstart.observe.hoststate.behaviour.signs import ServiceBeforeAfter
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import StateTopic, StateTopicFlag, StateTopicGroup
+from blackstart.observe.hoststate.subject import (
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
+)
 from blackstart.observe.hoststate.subjects.answers import SERVER_ERROR
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 from blackstart.observe.hoststate.subjects.ports import lasting_listeners
 
 
 def _compare_behaviour(
-    comparison: StateChangesBuilder, old: HostBehaviour, new: HostBehaviour
+    comparison: HostStateChangesBuilder, old: HostServiceBehaviour, new: HostServiceBehaviour
 ) -> None:
     # For an answer that fails behind a proxy, suggest the log of the service at fault.
     for index, problem in enumerate(comparison.lost):
@@ -31,7 +35,7 @@ def _compare_behaviour(
 
 
 def service_pairs(
-    comparison: StateChangesBuilder, old: HostBehaviour, new: HostBehaviour
+    comparison: HostStateChangesBuilder, old: HostServiceBehaviour, new: HostServiceBehaviour
 ) -> list[ServiceBeforeAfter]:
     """Return the services that run in both states. Other subjects report those that do not."""
     peers = {end.peer for service in old.services.values() for end in service.connections.values()}
@@ -54,11 +58,11 @@ def _is_lasting(state: HostState, owner: str) -> bool:
     return owner.startswith("container ") and not may_be_stopped(state, owner)
 
 
-BEHAVIOUR = StateTopic(
+BEHAVIOUR = HostStateTopic(
     PART,
     "behaviour of services",
     _compare_behaviour,
     parse_behaviour,
-    category=StateTopicGroup.SERVICES,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.SERVICES,
+    traits=HostStateTopicFlag.SECONDARY,
 )

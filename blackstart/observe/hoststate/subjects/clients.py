@@ -12,22 +12,22 @@ from blackstart.drivers.sections import shell_section
 from blackstart.linux import resolvers
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.clients.internet import attribute_failed_recursion
-from blackstart.observe.hoststate.clients.model import NAMES, PART, NetworkClients
+from blackstart.observe.hoststate.clients.model import NAMES, PART, HostConnectivityState
 from blackstart.observe.hoststate.clients.names import compare_names
-from blackstart.observe.hoststate.clients.pair import ClientBeforeAfter
+from blackstart.observe.hoststate.clients.pair import ConnectivityBeforeAfter
 from blackstart.observe.hoststate.clients.paths import (
     accept_replaced_routes,
     compare_link_mtus,
     compare_paths,
 )
 from blackstart.observe.hoststate.clients.servers import compare_servers, explain_refused_networks
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE
 from blackstart.observe.hoststate.subject import (
     HostScriptOutput,
-    StateTopic,
-    StateTopicFlag,
-    StateTopicGroup,
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
     Unknown,
 )
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
@@ -39,21 +39,21 @@ _FIX = (
 )
 
 
-def _parse_clients(output: HostScriptOutput) -> NetworkClients:
+def _parse_clients(output: HostScriptOutput) -> HostConnectivityState:
     if not (isinstance(output.report, str) or output.report.get(PART)):
         raise Unknown(NOT_READ)
     report = output.agent(PART)
     if "failed" in report:
         raise Unknown(report["failed"])
-    return NetworkClients(**report)
+    return HostConnectivityState(**report)
 
 
 def _compare_clients(
-    comparison: StateChangesBuilder, old: NetworkClients, new: NetworkClients
+    comparison: HostStateChangesBuilder, old: HostConnectivityState, new: HostConnectivityState
 ) -> None:
     if comparison.rules.isolated:  # a copy has substitutes for its NICs, resolvers and peers
         return
-    host = ClientBeforeAfter(comparison, old, new)
+    host = ConnectivityBeforeAfter(comparison, old, new)
     compare_link_mtus(host)
     accept_replaced_routes(host)
     compare_servers(host, lasting_listeners(comparison.before))
@@ -91,7 +91,7 @@ def _parse_name_servers(output: HostScriptOutput) -> tuple[str, ...]:
 
 
 def _compare_name_servers(
-    comparison: StateChangesBuilder, old: tuple[str, ...], new: tuple[str, ...]
+    comparison: HostStateChangesBuilder, old: tuple[str, ...], new: tuple[str, ...]
 ) -> None:
     """Warn of a server that is gone. It is not a loss, because its successor may answer too."""
     if comparison.rules.isolated:  # a copy gets its name servers from a substitute
@@ -107,20 +107,20 @@ def _compare_name_servers(
         comparison.add_warning("name_servers", text, "host", fix=_FIX, before=before, after=after)
 
 
-CLIENTS = StateTopic(
+CLIENTS = HostStateTopic(
     PART,
     "lookups and paths of clients",
     _compare_clients,
     _parse_clients,
-    category=StateTopicGroup.NETWORK_SETTINGS,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.NETWORK_SETTINGS,
+    traits=HostStateTopicFlag.SECONDARY,
 )
-NAME_SERVERS = StateTopic(
+NAME_SERVERS = HostStateTopic(
     "name_servers",
     "name servers",
     _compare_name_servers,
     _parse_name_servers,
     (shell_section("name_servers", 20, resolvers.SCRIPT, source=resolvers.RESOLV_CONF),),
-    category=StateTopicGroup.NETWORK_SETTINGS,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.NETWORK_SETTINGS,
+    traits=HostStateTopicFlag.SECONDARY,
 )

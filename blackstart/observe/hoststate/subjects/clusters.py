@@ -7,20 +7,20 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport, MemberHealth
+from blackstart.model.snapshots.cluster import Cluster, ClusterMemberHealth, MachineClusterReport
 from blackstart.observe.clusters.compare import compare_cluster, describe_redundancy
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.rules import ClusterProblem
 from blackstart.observe.clusters.script import cluster_sections, parse_view
 from blackstart.observe.clusters.software import unjudged_software
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subject import (
     HostScriptOutput,
-    StateTopic,
-    StateTopicFlag,
-    StateTopicGroup,
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
     Unknown,
 )
 
@@ -36,7 +36,7 @@ def _parse(output: HostScriptOutput) -> MachineClusterReport:
 
 
 def _compare_within_host(
-    comparison: StateChangesBuilder, old: MachineClusterReport, new: MachineClusterReport
+    comparison: HostStateChangesBuilder, old: MachineClusterReport, new: MachineClusterReport
 ) -> None:
     """Compare the mirrors and bonds, which need no other machine's view."""
     system = comparison.before.system.value
@@ -58,7 +58,7 @@ def _on_this_host(cluster: Cluster) -> Cluster:
     return cluster.model_copy(update={"members": tuple(members)})
 
 
-def compare_clusters(comparison: StateChangesBuilder) -> None:
+def compare_clusters(comparison: HostStateChangesBuilder) -> None:
     """Judge the clusters that span machines, and drop the host's losses that only moved.
 
     Call this after all other subjects have been compared.
@@ -74,7 +74,7 @@ def compare_clusters(comparison: StateChangesBuilder) -> None:
 
 
 def _compare_shared(
-    comparison: StateChangesBuilder,
+    comparison: HostStateChangesBuilder,
     cluster: Cluster,
     present: Sequence[Cluster],
     machines: Sequence[str],
@@ -90,7 +90,9 @@ def _compare_shared(
     _record(comparison, cluster, own(changes.damage), own(changes.unread), machines[0])
     if reporter in machines:
         comparison.uncompared += changes.gaps
-        was_seen = any(member.health is not MemberHealth.UNKNOWN for member in cluster.members)
+        was_seen = any(
+            member.health is not ClusterMemberHealth.UNKNOWN for member in cluster.members
+        )
         comparison.counts["cluster"] += bool(was_seen or changes.damage)
         if was_seen or changes.damage:
             after = next(filter(cluster.is_same_as, present), None)
@@ -112,7 +114,7 @@ def _rebooted_viewer(before: Cluster, present: Iterable[Cluster]) -> str:
 
 
 def _record(
-    comparison: StateChangesBuilder,
+    comparison: HostStateChangesBuilder,
     cluster: Cluster,
     damage: Sequence[ClusterProblem],
     unread: Iterable[ClusterProblem],
@@ -159,12 +161,12 @@ def known_kinds(baseline: HostState) -> set[str]:
     }
 
 
-CLUSTER_VIEW = StateTopic(
+CLUSTER_VIEW = HostStateTopic(
     "cluster_view",
     "status of its clusters",
     _compare_within_host,
     _parse,
     cluster_sections(),
-    category=StateTopicGroup.CLUSTERS,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.CLUSTERS,
+    traits=HostStateTopicFlag.SECONDARY,
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 
 from blackstart.model.results.fixes import COMMENT
-from blackstart.observe.hoststate.model import ContainerState, EngineContainer, HostState
+from blackstart.observe.hoststate.model import ContainerState, HostState, RunningContainer
 from blackstart.observe.hoststate.subject import as_user
 
 PODMAN_RESTART = "podman-restart.service"
@@ -24,7 +24,7 @@ def restart_policy_fix(
 
 
 def podman_cause_and_fix(
-    container: EngineContainer, service: str, after: HostState
+    container: RunningContainer, service: str, after: HostState
 ) -> tuple[str, str]:
     """Return why a boot does not start a container, and the fix; either may be unknown.
 

@@ -9,23 +9,23 @@ from datetime import datetime
 from typing import Any
 
 from blackstart.drivers.sections import (
-    ShellFile,
+    ShellScriptFile,
     only_if_installed,
     shell_section,
 )
 from blackstart.observe.hoststate.agent.containers import RANDOM_NAME, key_by_image
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     DIGEST_DIGITS,
     LOOP,
     ContainerState,
-    EngineContainer,
+    RunningContainer,
 )
 from blackstart.observe.hoststate.subject import (
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
     Lines,
-    StateTopic,
-    StateTopicFlag,
-    StateTopicGroup,
     seconds_since,
     status_command,
 )
@@ -39,7 +39,7 @@ from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, 
 LONGEST_CHECK_S = 120
 """The longest interval of a health check whose first run is awaited."""
 _KEPT_RUNNING = ("always", "unless-stopped")
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _LABELS = (
     *("com.docker.compose.project", "com.docker.compose.service"),
     *("com.docker.compose.container-number", "com.docker.compose.oneoff"),
@@ -111,7 +111,7 @@ def _parse_podman(lines: Lines) -> dict[str, str]:
 
 
 def _compare_containers(
-    comparison: StateChangesBuilder,
+    comparison: HostStateChangesBuilder,
     old: Mapping[str, ContainerState],
     new: Mapping[str, ContainerState],
 ) -> None:
@@ -140,7 +140,9 @@ def _compare_containers(
     comparison.add_note("new containers", sorted(key for key in started if key not in old))
 
 
-def _add_missing_container(comparison: StateChangesBuilder, key: str, was: ContainerState) -> None:
+def _add_missing_container(
+    comparison: HostStateChangesBuilder, key: str, was: ContainerState
+) -> None:
     units, has_others = comparison.after.units.value, bool(comparison.after.containers.value)
     daemon = units.units.get("docker.service") if units else None
     is_docker_up = has_others or (daemon is not None and daemon.is_up)
@@ -158,7 +160,7 @@ def _add_missing_container(comparison: StateChangesBuilder, key: str, was: Conta
 
 
 def _check_container_health(
-    comparison: StateChangesBuilder, key: str, was: ContainerState, now: ContainerState
+    comparison: HostStateChangesBuilder, key: str, was: ContainerState, now: ContainerState
 ) -> None:
     if now.status not in ("running", "restarting"):
         _add_stopped_container(comparison, key, now)
@@ -184,7 +186,7 @@ def _check_container_health(
 
 
 def _add_unchecked_container(
-    comparison: StateChangesBuilder, key: str, now: ContainerState
+    comparison: HostStateChangesBuilder, key: str, now: ContainerState
 ) -> None:
     """Await a health check, unless its first run, one interval after the start, is far off."""
     if now.first_check_s > LONGEST_CHECK_S:
@@ -194,7 +196,9 @@ def _add_unchecked_container(
         comparison.add_pending("containers", text, key, due_s=now.first_check_s)
 
 
-def _add_stopped_container(comparison: StateChangesBuilder, key: str, now: ContainerState) -> None:
+def _add_stopped_container(
+    comparison: HostStateChangesBuilder, key: str, now: ContainerState
+) -> None:
     """Record a stopped container. One that has not run in this boot may still be started."""
     name = shlex.quote(now.name)
     text = f"container {key} no longer runs: it is {now.status}"
@@ -225,7 +229,7 @@ def _add_stopped_container(comparison: StateChangesBuilder, key: str, now: Conta
 
 
 def _compare_podman(
-    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+    comparison: HostStateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
 ) -> None:
     had, has = (it.engines.value or {} for it in (comparison.before, comparison.after))
     keys = {it.name: key for key, it in had.items() if it.engine == "podman"}
@@ -243,7 +247,7 @@ def _compare_podman(
 
 
 def _add_stopped_podman_container(
-    comparison: StateChangesBuilder, key: str, name: str, unit: str
+    comparison: HostStateChangesBuilder, key: str, name: str, unit: str
 ) -> None:
     service = "" if unit.startswith(("user@", "ssh", "podman")) else unit
     cause, fix = "" if unit else "no systemd unit starts it", ""
@@ -259,7 +263,9 @@ def _add_stopped_podman_container(
     )
 
 
-def _check_podman_health(comparison: StateChangesBuilder, key: str, now: EngineContainer) -> None:
+def _check_podman_health(
+    comparison: HostStateChangesBuilder, key: str, now: RunningContainer
+) -> None:
     """Report a container that was healthy and is not; by default Podman leaves it running."""
     if now.health == "unhealthy":
         fix = comparison.log_command(f"container {key}")
@@ -270,9 +276,9 @@ def _check_podman_health(comparison: StateChangesBuilder, key: str, now: EngineC
 
 
 def _compare_peers(
-    comparison: StateChangesBuilder,
-    old: Mapping[str, EngineContainer],
-    new: Mapping[str, EngineContainer],
+    comparison: HostStateChangesBuilder,
+    old: Mapping[str, RunningContainer],
+    new: Mapping[str, RunningContainer],
 ) -> None:
     """Report each container that names another one by an address which that one has lost."""
     owners = {address: key for key, it in old.items() for address in it.addresses}
@@ -288,20 +294,20 @@ def _compare_peers(
                 )
 
 
-def _add_ended_job(comparison: StateChangesBuilder, part: str, key: str) -> None:
+def _add_ended_job(comparison: HostStateChangesBuilder, part: str, key: str) -> None:
     text = f"container {key} no longer runs; it was a one-off job, or is started on demand"
     comparison.add_change(part, text, key)
 
 
 def _add_image_change(
-    comparison: StateChangesBuilder, part: str, key: str, old: str, new: str
+    comparison: HostStateChangesBuilder, part: str, key: str, old: str, new: str
 ) -> None:
     text = f"container {key} ran the image {old}, and now runs {new}"
     fix = "pin the version that you want in the container's Compose file or unit"
     comparison.add_unless_maintained(part, text, f"{key}/image", fix=fix, before=old, after=new)
 
 
-CONTAINERS = StateTopic(
+CONTAINERS = HostStateTopic(
     "containers",
     "containers",
     _compare_containers,
@@ -312,23 +318,23 @@ CONTAINERS = StateTopic(
         ),
     ),
     counts=("container", lambda found: sum(it.status == "running" for it in found.values())),
-    category=StateTopicGroup.CONTAINERS,
+    category=HostStateTopicGroup.CONTAINERS,
 )
-PODMAN = StateTopic(
+PODMAN = HostStateTopic(
     "podman",
     "Podman containers",
     _compare_podman,
     lambda output: _parse_podman(output.lines("podman")),
     (only_if_installed(shell_section("podman", 60, _SH("podman"), source="/proc"), "podman", ":"),),
     counts=("container", len),
-    category=StateTopicGroup.CONTAINERS,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.CONTAINERS,
+    traits=HostStateTopicFlag.SECONDARY,
 )
-ENGINES = StateTopic(
+ENGINES = HostStateTopic(
     "engines",
     "ports and addresses of containers",
     _compare_peers,
-    lambda output: {key: EngineContainer(**it) for key, it in output.agent("containers").items()},
-    category=StateTopicGroup.CONTAINERS,
+    lambda output: {key: RunningContainer(**it) for key, it in output.agent("containers").items()},
+    category=HostStateTopicGroup.CONTAINERS,
 )
 """Other subjects use this to name the container behind a port or an address."""

@@ -6,15 +6,15 @@ import hashlib
 from collections.abc import Mapping
 
 from blackstart.drivers.sections import shell_section
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
-from blackstart.observe.hoststate.subject import HostScriptOutput, StateTopic
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.subject import HostScriptOutput, HostStateTopic
 from blackstart.runtime.redaction import mask
 
 MOST_ITEMS = 1000
 LONGEST_VALUE = 80
 
 
-def custom_subject(name: str, script: str = "") -> StateTopic:
+def custom_subject(name: str, script: str = "") -> HostStateTopic:
     """Return the subject for a script. An item that disappears or changes its value is a loss."""
     section = "custom_" + hashlib.sha256(name.encode()).hexdigest()[:8]
 
@@ -23,7 +23,7 @@ def custom_subject(name: str, script: str = "") -> StateTopic:
         return {row[0]: _shorten(mask("".join(row[1:]).strip())) for row in rows if row}
 
     def compare(
-        comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+        comparison: HostStateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
     ) -> None:
         for key, was in old.items():
             now = new.get(key)
@@ -35,7 +35,9 @@ def custom_subject(name: str, script: str = "") -> StateTopic:
                 )
 
     sections = (shell_section(section, 30, script, source=f"compare.subjects.{name}"),)
-    return StateTopic("custom", f"subject {name}", compare, parse, sections, ("custom item", len))
+    return HostStateTopic(
+        "custom", f"subject {name}", compare, parse, sections, ("custom item", len)
+    )
 
 
 def _shorten(value: str) -> str:

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import DaemonResource
-from blackstart.observe.hoststate.subject import StateTopic, StateTopicFlag, StateTopicGroup
+from blackstart.observe.hoststate.subject import (
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
+)
 
 
 def _compare_daemons(
-    comparison: StateChangesBuilder,
+    comparison: HostStateChangesBuilder,
     old: Mapping[str, DaemonResource],
     new: Mapping[str, DaemonResource],
 ) -> None:
@@ -26,7 +30,7 @@ def _compare_daemons(
 
 
 def _compare_programs(
-    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+    comparison: HostStateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
 ) -> None:
     """Warn of each program that is gone; it may have been a job that was meant to end."""
     for name, place in old.items():
@@ -36,19 +40,19 @@ def _compare_programs(
             comparison.add_warning("programs", text, name, before="running", fix=fix)
 
 
-DAEMONS = StateTopic(
+DAEMONS = HostStateTopic(
     "daemons",
     "running configurations",
     _compare_daemons,
     lambda output: {name: DaemonResource(**it) for name, it in output.agent("daemons").items()},
-    category=StateTopicGroup.SERVICES,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.SERVICES,
+    traits=HostStateTopicFlag.SECONDARY,
 )
-PROGRAMS = StateTopic(
+PROGRAMS = HostStateTopic(
     "programs",
     "programs without a unit",
     _compare_programs,
     lambda output: dict(output.agent("programs")),
-    category=StateTopicGroup.UNITS,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.UNITS,
+    traits=HostStateTopicFlag.SECONDARY,
 )

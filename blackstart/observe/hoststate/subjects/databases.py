@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import DatabaseContents, DatabaseServer
-from blackstart.observe.hoststate.subject import StateTopic, StateTopicGroup
+from blackstart.observe.hoststate.subject import HostStateTopic, HostStateTopicGroup
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
 LEAST_KEYS = 5
@@ -62,7 +62,7 @@ def _reason_to_omit(server: DatabaseServer) -> str:
 
 
 def _compare_servers(
-    comparison: StateChangesBuilder,
+    comparison: HostStateChangesBuilder,
     old: Mapping[str, DatabaseServer],
     new: Mapping[str, DatabaseServer],
 ) -> None:
@@ -99,7 +99,7 @@ def _compare_servers(
 
 
 def _compare_server(
-    comparison: StateChangesBuilder, key: str, was: DatabaseServer, now: DatabaseServer
+    comparison: HostStateChangesBuilder, key: str, was: DatabaseServer, now: DatabaseServer
 ) -> None:
     older = comparison.rules.older
     moved = f": its data directory was {was.path}, and is now {now.path}" * (was.path != now.path)
@@ -145,11 +145,11 @@ def _count(servers: Mapping[str, DatabaseServer]) -> int:
     return sum(len(it.databases) for it in servers.values() if not it.cache)
 
 
-DATABASES = StateTopic(
+DATABASES = HostStateTopic(
     "databases",
     "databases",
     _compare_servers,
     lambda output: {key: DatabaseServer(**it) for key, it in output.agent("databases").items()},
     counts=("database", _count),
-    category=StateTopicGroup.DATABASES,
+    category=HostStateTopicGroup.DATABASES,
 )

@@ -7,9 +7,13 @@ from collections.abc import Iterator, Mapping
 
 from blackstart.linux.mounts import is_remote
 from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import ScheduledJobFiles
-from blackstart.observe.hoststate.subject import StateTopic, StateTopicFlag, StateTopicGroup
+from blackstart.observe.hoststate.subject import (
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
+)
 
 Jobs = Mapping[str, ScheduledJobFiles]
 
@@ -43,7 +47,7 @@ def _with_earlier_names(old: Jobs, new: Jobs) -> Iterator[tuple[str, str]]:
             yield name, gone.get(job.digest, "")
 
 
-def _compare_obstacles(comparison: StateChangesBuilder, old: Jobs, new: Jobs) -> None:
+def _compare_obstacles(comparison: HostStateChangesBuilder, old: Jobs, new: Jobs) -> None:
     for name, earlier in _with_earlier_names(old, new):
         was = old[earlier] if earlier else ScheduledJobFiles(obstacles={})
         if was.obstacles is None:
@@ -60,7 +64,7 @@ def _compare_obstacles(comparison: StateChangesBuilder, old: Jobs, new: Jobs) ->
             break
 
 
-def _compare_jobs(comparison: StateChangesBuilder, old: Jobs, new: Jobs) -> None:
+def _compare_jobs(comparison: HostStateChangesBuilder, old: Jobs, new: Jobs) -> None:
     mounts = (comparison.before.mounts.value or {}).items()
     remote = [path for path, mount in mounts if is_remote(mount.type)]
     _compare_obstacles(comparison, old, new)
@@ -86,11 +90,11 @@ def _compare_jobs(comparison: StateChangesBuilder, old: Jobs, new: Jobs) -> None
                 )
 
 
-JOBS = StateTopic(
+JOBS = HostStateTopic(
     "jobs",
     "programs of timers and cron",
     _compare_jobs,
     lambda output: {name: ScheduledJobFiles(**it) for name, it in output.agent("jobs").items()},
-    category=StateTopicGroup.UNITS,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.UNITS,
+    traits=HostStateTopicFlag.SECONDARY,
 )

@@ -13,11 +13,15 @@ from blackstart.model.hosts.units import mount_unit
 from blackstart.model.results.fixes import add_drop_in_command, chain
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.agent.walk import MOST_DATABASES
-from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
-from blackstart.observe.hoststate.model import ServiceDirectory
+from blackstart.observe.hoststate.model import ServiceDirectoryState
 from blackstart.observe.hoststate.storage.repair import remount_command
-from blackstart.observe.hoststate.subject import HostScriptOutput, StateTopic, StateTopicGroup
+from blackstart.observe.hoststate.subject import (
+    HostScriptOutput,
+    HostStateTopic,
+    HostStateTopicGroup,
+)
 from blackstart.observe.hoststate.subjects.databases import describe_bytes
 
 LEAST_FILES = 3
@@ -39,23 +43,23 @@ class _DirectoryRegression:
     kind: str = ""
 
 
-def _parse_directories(output: HostScriptOutput) -> dict[str, ServiceDirectory]:
-    found = {key: ServiceDirectory(**it) for key, it in output.agent("directories").items()}
+def _parse_directories(output: HostScriptOutput) -> dict[str, ServiceDirectoryState]:
+    found = {key: ServiceDirectoryState(**it) for key, it in output.agent("directories").items()}
     return {key: it for key, it in found.items() if it.kind != "device"}
 
 
-def _is_compared(directory: ServiceDirectory) -> bool:
+def _is_compared(directory: ServiceDirectoryState) -> bool:
     exists = directory.kind in ("directory", "socket") or (
         directory.kind == "file" and _is_volume(directory)
     )
     return (exists or bool(directory.sqlite)) and not (directory.unused or directory.error)
 
 
-def _is_volume(directory: ServiceDirectory) -> bool:
+def _is_volume(directory: ServiceDirectoryState) -> bool:
     return directory.role.startswith("volume ")
 
 
-def _describe(directory: ServiceDirectory) -> str:
+def _describe(directory: ServiceDirectoryState) -> str:
     if directory.kind != "directory" or directory.uncounted:
         return directory.error or (
             "nothing" if directory.kind == "missing" else f"a {directory.kind}"
@@ -67,9 +71,9 @@ def _describe(directory: ServiceDirectory) -> str:
 
 
 def _compare_directories(
-    comparison: StateChangesBuilder,
-    old: Mapping[str, ServiceDirectory],
-    new: Mapping[str, ServiceDirectory],
+    comparison: HostStateChangesBuilder,
+    old: Mapping[str, ServiceDirectoryState],
+    new: Mapping[str, ServiceDirectoryState],
 ) -> None:
     reported, lost = set(), {it.subject for it in comparison.lost}
     for key, was in old.items():
@@ -84,11 +88,11 @@ def _compare_directories(
 
 
 def _replacement(
-    was: ServiceDirectory,
-    now: ServiceDirectory,
-    old: Mapping[str, ServiceDirectory],
-    new: Mapping[str, ServiceDirectory],
-) -> ServiceDirectory:
+    was: ServiceDirectoryState,
+    now: ServiceDirectoryState,
+    old: Mapping[str, ServiceDirectoryState],
+    new: Mapping[str, ServiceDirectoryState],
+) -> ServiceDirectoryState:
     """Return the directory that an owner uses in place of one that it has left, or else ``now``."""
     is_argument = was.role.startswith("option /")
     known = {it.path for it in old.values() if it.owner == was.owner}
@@ -102,7 +106,7 @@ def _replacement(
 
 
 def _compare_directory(
-    comparison: StateChangesBuilder, was: ServiceDirectory, now: ServiceDirectory
+    comparison: HostStateChangesBuilder, was: ServiceDirectoryState, now: ServiceDirectoryState
 ) -> None:
     subject = f"{was.owner}{was.path}"
     where = (
@@ -144,7 +148,7 @@ def _compare_directory(
 
 
 def _lost_view(
-    comparison: StateChangesBuilder, was: ServiceDirectory, now: ServiceDirectory
+    comparison: HostStateChangesBuilder, was: ServiceDirectoryState, now: ServiceDirectoryState
 ) -> _DirectoryRegression | None:
     """Return a loss if the owner cannot use the path, or sees something else than the host does."""
     on_host, restart = was.source or was.path, _restart_command(comparison, was.owner)
@@ -168,7 +172,7 @@ def _lost_view(
 
 
 def _lost_permission(
-    comparison: StateChangesBuilder, was: ServiceDirectory, now: ServiceDirectory
+    comparison: HostStateChangesBuilder, was: ServiceDirectoryState, now: ServiceDirectoryState
 ) -> _DirectoryRegression | None:
     """Return a loss if the owner may not write to the path any more, or read its files."""
     on_host = shlex.quote(now.source or now.path)
@@ -180,7 +184,7 @@ def _lost_permission(
     return None
 
 
-def _has_become_unreadable(was: ServiceDirectory, now: ServiceDirectory) -> bool:
+def _has_become_unreadable(was: ServiceDirectoryState, now: ServiceDirectoryState) -> bool:
     """Return whether permissions deny an owner most of the files that it could read."""
     if was.unreadable is None or now.unreadable is None or now.unused:
         return False
@@ -190,14 +194,14 @@ def _has_become_unreadable(was: ServiceDirectory, now: ServiceDirectory) -> bool
     )
 
 
-def _is_other_file_system(was: ServiceDirectory, now: ServiceDirectory) -> bool:
+def _is_other_file_system(was: ServiceDirectoryState, now: ServiceDirectoryState) -> bool:
     """Compare the types of two file systems, and their UUIDs or sources if both are known."""
     old, new = (it.file_system.split(" ", 1) for it in (was, now))
     return bool(now.file_system) and any(a != b for a, b in zip(old, new, strict=False))
 
 
 def _lost_socket(
-    was: ServiceDirectory, now: ServiceDirectory, restart: str
+    was: ServiceDirectoryState, now: ServiceDirectoryState, restart: str
 ) -> _DirectoryRegression:
     if now.kind == "socket":
         reason = "the host has replaced the socket; mount its directory instead"
@@ -211,7 +215,7 @@ def _lost_socket(
 
 
 def _lost_access(
-    comparison: StateChangesBuilder, was: ServiceDirectory, now: ServiceDirectory
+    comparison: HostStateChangesBuilder, was: ServiceDirectoryState, now: ServiceDirectoryState
 ) -> _DirectoryRegression:
     """Describe a path that gives an error. A restart helps only if the host can read it."""
     error, restart = now.error or "permission denied", _restart_command(comparison, was.owner)
@@ -231,7 +235,7 @@ def _lost_access(
 
 
 def _explain_other_file_system(
-    comparison: StateChangesBuilder, was: ServiceDirectory, now: ServiceDirectory
+    comparison: HostStateChangesBuilder, was: ServiceDirectoryState, now: ServiceDirectoryState
 ) -> tuple[str, str]:
     """Return the reason why an owner sees another file system at a path, and the fix."""
     point, restart = _mount_point(comparison, was), _restart_command(comparison, was.owner)
@@ -253,7 +257,7 @@ def _explain_other_file_system(
     return reason, mount if old and not new else inspect
 
 
-def _order_after_mount(comparison: StateChangesBuilder, owner: str, point: str) -> str:
+def _order_after_mount(comparison: HostStateChangesBuilder, owner: str, point: str) -> str:
     """Return the command that makes a unit or Docker wait for a mount that systemd manages."""
     units = comparison.after.units.value.units if comparison.after.units.value else {}
     if owner.removeprefix("container ") in (comparison.before.containers.value or {}):
@@ -264,18 +268,18 @@ def _order_after_mount(comparison: StateChangesBuilder, owner: str, point: str) 
     return add_drop_in_command(owner, "mounts", "[Unit]", f"RequiresMountsFor={shlex.quote(point)}")
 
 
-def _restart_command(comparison: StateChangesBuilder, owner: str) -> str:
+def _restart_command(comparison: HostStateChangesBuilder, owner: str) -> str:
     if owner.startswith("container "):
         return comparison.container_command(owner, "restart")
     return f"systemctl restart {quote_units(owner)}"
 
 
-def _mount_command(comparison: StateChangesBuilder, point: str) -> str:
+def _mount_command(comparison: HostStateChangesBuilder, point: str) -> str:
     path = shlex.quote(point)
     return f"systemctl start {path}" if comparison.before.runs_systemd else f"mount {path}"
 
 
-def _mount_point(comparison: StateChangesBuilder, directory: ServiceDirectory) -> str:
+def _mount_point(comparison: HostStateChangesBuilder, directory: ServiceDirectoryState) -> str:
     """Return the host's mount that held a directory; nothing for the root or a Docker volume's."""
     holding = (
         path
@@ -287,7 +291,7 @@ def _mount_point(comparison: StateChangesBuilder, directory: ServiceDirectory) -
 
 
 def _lost_files(
-    comparison: StateChangesBuilder, was: ServiceDirectory, now: ServiceDirectory
+    comparison: HostStateChangesBuilder, was: ServiceDirectoryState, now: ServiceDirectoryState
 ) -> _DirectoryRegression | None:
     """Return a loss if most files or bytes are gone, or many files have become empty."""
     older, reason, fix = comparison.rules.older, "", _RESTORE
@@ -312,13 +316,13 @@ def _lost_files(
     return _DirectoryRegression(*found, reason, fix) if found else None
 
 
-def _is_in_pod_layer(comparison: StateChangesBuilder, directory: ServiceDirectory) -> bool:
+def _is_in_pod_layer(comparison: HostStateChangesBuilder, directory: ServiceDirectoryState) -> bool:
     container = (comparison.before.engines.value or {}).get(directory.owner.partition(" ")[2])
     return container is not None and container.engine == ENGINE and not _is_volume(directory)
 
 
 def _lost_sqlite(
-    was: ServiceDirectory, now: ServiceDirectory, *, older: bool, moved: bool
+    was: ServiceDirectoryState, now: ServiceDirectoryState, *, older: bool, moved: bool
 ) -> tuple[str, str] | None:
     """Describe, before and after, an SQLite database that has lost most of its pages."""
     for name, size in was.sqlite.items():
@@ -345,7 +349,7 @@ def _lost_sqlite(
 
 
 def _lost_contents(
-    was: ServiceDirectory, now: ServiceDirectory, *, older: bool
+    was: ServiceDirectoryState, now: ServiceDirectoryState, *, older: bool
 ) -> tuple[str, str] | None:
     """Describe, before and after, a path whose files are mostly gone or have become empty."""
     if was.kind == "file" and (now.kind != "file" or now.empty > was.empty):
@@ -366,7 +370,9 @@ def _lost_contents(
     return None
 
 
-def _is_database_directory(comparison: StateChangesBuilder, directory: ServiceDirectory) -> bool:
+def _is_database_directory(
+    comparison: HostStateChangesBuilder, directory: ServiceDirectoryState
+) -> bool:
     """Return whether a directory's files belong to a database server that is compared itself."""
     return any(
         server.owner == directory.owner
@@ -377,15 +383,15 @@ def _is_database_directory(comparison: StateChangesBuilder, directory: ServiceDi
     )
 
 
-def _count(directories: Mapping[str, ServiceDirectory]) -> int:
+def _count(directories: Mapping[str, ServiceDirectoryState]) -> int:
     return len({(it.owner, it.path) for it in directories.values() if _is_compared(it)})
 
 
-DIRECTORIES = StateTopic(
+DIRECTORIES = HostStateTopic(
     "directories",
     "directories",
     _compare_directories,
     _parse_directories,
     counts=("directory", _count),
-    category=StateTopicGroup.DIRECTORIES,
+    category=HostStateTopicGroup.DIRECTORIES,
 )

@@ -6,22 +6,22 @@ import re
 from collections.abc import Mapping
 
 from blackstart.drivers.sections import (
-    ShellFile,
+    ShellScriptFile,
     shell_section,
 )
 from blackstart.observe.hoststate.changes import OFFERED, SET_ASIDE
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     DIGEST_DIGITS,
 )
 from blackstart.observe.hoststate.subject import (
+    HostStateTopic,
+    HostStateTopicGroup,
     Lines,
-    StateTopic,
-    StateTopicGroup,
     Unknown,
 )
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _DIGEST = re.compile(r"\\?([0-9a-f]{64})  (/.*)")
 
 
@@ -40,7 +40,7 @@ def _parse_file_digests(lines: Lines) -> dict[str, str]:
 
 
 def _compare_files(
-    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+    comparison: HostStateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
 ) -> None:
     differing = sorted(path for path in {*old, *new} if old.get(path) != new.get(path))
     left_over = {path for path in differing if path.endswith((*OFFERED, *SET_ASIDE))}
@@ -52,7 +52,7 @@ def _compare_files(
     }
 
 
-FILES = StateTopic(
+FILES = HostStateTopic(
     "files",
     "configuration files",
     _compare_files,
@@ -62,5 +62,5 @@ FILES = StateTopic(
             "files", 90, _SH("files"), statuses=(0, 1), source="sha256sum of the files in /etc"
         ),
     ),
-    category=StateTopicGroup.FILES,
+    category=HostStateTopicGroup.FILES,
 )

@@ -8,7 +8,7 @@ from dataclasses import replace
 from ipaddress import ip_interface, ip_network
 from typing import Any
 
-from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.linux.networks import ENGINE_BRIDGE
 from blackstart.model.firewall.connections import (
     ANY_ADDRESS,
@@ -19,11 +19,11 @@ from blackstart.model.firewall.connections import (
     named_addresses,
 )
 from blackstart.model.firewall.listing import SINGLE_BAN, filters_input, read_ruleset
-from blackstart.model.firewall.rules import ACCEPT, DROP, Packet, ruleset_verdicts
+from blackstart.model.firewall.rules import ACCEPT, DROP, FirewallPacket, ruleset_verdicts
 from blackstart.model.results.fixes import until_next_boot
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
-from blackstart.observe.hoststate.model import Firewall, HostState
-from blackstart.observe.hoststate.subject import StateTopic, StateTopicGroup
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.model import FirewallState, HostState
+from blackstart.observe.hoststate.subject import HostStateTopic, HostStateTopicGroup
 from blackstart.observe.hoststate.subjects.addresses import TRANSIENT_INTERFACE
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable
 from blackstart.observe.hoststate.subjects.firewall_engines import (
@@ -64,7 +64,7 @@ Rule = tuple[str, str]
 """A chain and the text of one of its rules."""
 
 
-def _rules(state: HostState, firewall: Firewall) -> list[Rule]:
+def _rules(state: HostState, firewall: FirewallState) -> list[Rule]:
     """List the owner's rules, with names in place of the addresses of containers."""
     names = {at: key for key, it in (state.engines.value or {}).items() for at in it.addresses}
 
@@ -79,7 +79,9 @@ def _rules(state: HostState, firewall: Firewall) -> list[Rule]:
     ]
 
 
-def _compare_nat_of_programs(comparison: StateChangesBuilder, old: Firewall, new: Firewall) -> None:
+def _compare_nat_of_programs(
+    comparison: HostStateChangesBuilder, old: FirewallState, new: FirewallState
+) -> None:
     """Report each program, such as Docker, that needs its NAT rules and has lost them."""
     for program in sorted({*old.nat_of} - {*new.nat_of}):
         if program == "Podman" and not needs_podman_network(comparison.after):
@@ -107,7 +109,7 @@ def _compare_nat_of_programs(comparison: StateChangesBuilder, old: Firewall, new
         )
 
 
-def _has_replaced_docker_nat(comparison: StateChangesBuilder) -> bool:
+def _has_replaced_docker_nat(comparison: HostStateChangesBuilder) -> bool:
     """Return whether Docker is set to leave NAT to the owner, and its containers still get out."""
     old, new = comparison.before.clients.value, comparison.after.clients.value
     if old is None or new is None or not new.docker_nat_disabled_by:
@@ -128,7 +130,9 @@ def _answers_of_published_ports(state: HostState) -> tuple[str, ...]:
     )
 
 
-def _compare_ipsets(comparison: StateChangesBuilder, old: Firewall, new: Firewall) -> None:
+def _compare_ipsets(
+    comparison: HostStateChangesBuilder, old: FirewallState, new: FirewallState
+) -> None:
     """Explain an unreachable port by an emptied allow list. Sets may also vary by themselves."""
     for rule in (rule for rules in new.chains.values() for rule in rules):
         match = _ALLOW_LIST.search(rule)
@@ -144,7 +148,9 @@ def _compare_ipsets(comparison: StateChangesBuilder, old: Firewall, new: Firewal
                 comparison.add_missing("firewall", text, fix, key, port=key, **about)
 
 
-def _compare_firewalls(comparison: StateChangesBuilder, old: Firewall, new: Firewall) -> None:
+def _compare_firewalls(
+    comparison: HostStateChangesBuilder, old: FirewallState, new: FirewallState
+) -> None:
     _compare_nat_of_programs(comparison, old, new)
     _compare_forwards_to_containers(comparison, old, new)
     _compare_ipsets(comparison, old, new)
@@ -205,7 +211,7 @@ def _compare_firewalls(comparison: StateChangesBuilder, old: Firewall, new: Fire
 
 
 def _compare_forwards_to_containers(
-    comparison: StateChangesBuilder, old: Firewall, new: Firewall
+    comparison: HostStateChangesBuilder, old: FirewallState, new: FirewallState
 ) -> None:
     """Report each saved port forward whose container has got another address."""
     had, has = (it.engines.value or {} for it in (comparison.before, comparison.after))
@@ -225,7 +231,7 @@ def _compare_forwards_to_containers(
                 comparison.add_missing("firewall", text, fix, f"{chain}/{rule}", before=rule)
 
 
-def _only_filters_input(firewall: Firewall, chain: str, rule: str) -> bool:
+def _only_filters_input(firewall: FirewallState, chain: str, rule: str) -> bool:
     """Return whether a rule can only matter through its effect on the host's own ports."""
     users = [chain]
     for used in users:  # the chain or set, and each chain that leads to it
@@ -240,9 +246,9 @@ def _only_filters_input(firewall: Firewall, chain: str, rule: str) -> bool:
 
 
 def _compare_effects(
-    comparison: StateChangesBuilder,
-    old: Firewall,
-    new: Firewall,
+    comparison: HostStateChangesBuilder,
+    old: FirewallState,
+    new: FirewallState,
     missing: list[Rule],
     added: list[Rule],
 ) -> set[Rule]:
@@ -285,7 +291,7 @@ def _compare_effects(
     return explained
 
 
-def _opening_rules(rules: list[Rule], packet: Packet) -> list[Rule]:
+def _opening_rules(rules: list[Rule], packet: FirewallPacket) -> list[Rule]:
     """Return the rules that accept a packet's port on the host itself."""
     return [
         (chain, rule)
@@ -294,7 +300,7 @@ def _opening_rules(rules: list[Rule], packet: Packet) -> list[Rule]:
     ]
 
 
-def _unreachable_ports(comparison: StateChangesBuilder) -> set[str]:
+def _unreachable_ports(comparison: HostStateChangesBuilder) -> set[str]:
     """Return the ports that still answer the host itself, but no longer the network."""
     old, new = comparison.before.answers.value or {}, comparison.after.answers.value or {}
     return {
@@ -325,7 +331,7 @@ def _network(state: HostState) -> InterfaceAddresses:
     return InterfaceAddresses(addresses, uplinks, servers)
 
 
-def _stops_blocking_by_default(state: HostState, old: Firewall, new: Firewall) -> bool:
+def _stops_blocking_by_default(state: HostState, old: FirewallState, new: FirewallState) -> bool:
     """Return whether the uplink dropped connections to an unused port, and now accepts them."""
     was, now = (read_ruleset(it.nft, it.iptables) for it in (old, new))
     network = replace(_network(state), servers=[ServerSocket("tcp", _UNUSED_PORT, ANY_ADDRESS)])
@@ -351,7 +357,7 @@ def blocked_ports(state: HostState) -> set[str]:
     return {key for key, found in verdicts.items() if found == {DROP}}
 
 
-def _unforwarded_interfaces(state: HostState, old: Firewall, new: Firewall) -> list[str]:
+def _unforwarded_interfaces(state: HostState, old: FirewallState, new: FirewallState) -> list[str]:
     """Return the inner interfaces whose clients could reach the uplink, and no longer can.
 
     If the owner's rules exempt one network from the policy, another counts only if it had NAT.
@@ -373,7 +379,7 @@ def _unforwarded_interfaces(state: HostState, old: Firewall, new: Firewall) -> l
     return sorted({packet.incoming for packet in dropped})
 
 
-def _may_be_masqueraded(packet: Packet, firewall: Firewall) -> bool:
+def _may_be_masqueraded(packet: FirewallPacket, firewall: FirewallState) -> bool:
     for rule in (rule for rules in firewall.chains.values() for rule in rules):
         if re.search(r"(?i)\b(masquerade|snat)\b", rule):
             source = re.search(r"(?:(?<!! )-s|saddr) ([\d.]+/\d+) ", rule)
@@ -382,12 +388,16 @@ def _may_be_masqueraded(packet: Packet, firewall: Firewall) -> bool:
     return False
 
 
-FIREWALL = StateTopic(
+FIREWALL = HostStateTopic(
     "firewall",
     "firewall rules",
     _compare_firewalls,
     lambda output: parse_firewall(output.lines("firewall")),
-    (shell_section("firewall", 60, ShellFile(__file__)("firewall"), source="nft, iptables-save"),),
+    (
+        shell_section(
+            "firewall", 60, ShellScriptFile(__file__)("firewall"), source="nft, iptables-save"
+        ),
+    ),
     counts=("firewall rule", lambda firewall: sum(map(len, firewall.chains.values()))),
-    category=StateTopicGroup.NETWORK_SETTINGS,
+    category=HostStateTopicGroup.NETWORK_SETTINGS,
 )

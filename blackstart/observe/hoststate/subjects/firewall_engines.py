@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from blackstart.observe.hoststate.model import Firewall, HostState
+from blackstart.observe.hoststate.model import FirewallState, HostState
 from blackstart.observe.hoststate.subjects.firewall_rules import NAT
 
 _DIRECT_ACCESS = re.compile(
@@ -15,7 +15,7 @@ _DIRECT_ACCESS = re.compile(
 
 def is_docker_rule(state: HostState, chain: str, rule: str) -> bool:
     """Return whether Docker has a container or a network in this state that needs a rule."""
-    bridges = _docker_bridges(state.firewall.value or Firewall())
+    bridges = _docker_bridges(state.firewall.value or FirewallState())
     match = _DIRECT_ACCESS.fullmatch(rule) if chain.endswith(" raw PREROUTING") else None
     if match is None:
         is_used = chain.endswith((" nat POSTROUTING", " filter FORWARD"))
@@ -34,7 +34,7 @@ def is_docker_rule(state: HostState, chain: str, rule: str) -> bool:
     )
 
 
-def _docker_bridges(firewall: Firewall) -> set[str]:
+def _docker_bridges(firewall: FirewallState) -> set[str]:
     rules = "\n".join(firewall.iptables.get(4, ()))
     return {*re.findall(r"(?m)-o (\S+) -j DOCKER$", rules)}
 
@@ -56,7 +56,7 @@ def needs_podman_network(state: HostState) -> bool:
 
 def forwarded_only_for_podman(before: HostState, after: HostState) -> bool:
     """Return whether only Podman's former containers explain that the host forwarded packets."""
-    firewall = before.firewall.value or Firewall()
+    firewall = before.firewall.value or FirewallState()
     has_own_nat = any(NAT.search(rule) for rules in firewall.chains.values() for rule in rules)
     interfaces = {interface.name for interface in (before.addresses.value or {}).values()}
     may_route = has_own_nat or before.wireguard.value or len(interfaces - {"lo"}) > 1

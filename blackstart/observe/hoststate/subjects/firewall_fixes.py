@@ -13,7 +13,7 @@ from blackstart.model.results.fixes import (
     append_lines_command,
     until_next_boot,
 )
-from blackstart.observe.hoststate.model import Firewall, HostState
+from blackstart.observe.hoststate.model import FirewallState, HostState
 
 SAVE = "add it again, and to the file that the firewall loads at boot"
 RESTART_DOCKER = "systemctl restart docker.service"
@@ -48,9 +48,9 @@ def opens_port(rule: str, port: int, protocol: str) -> bool:
     return any(int(low) <= port <= int(high or low) for low, high in ranges)
 
 
-def restore_command(old: Firewall, after: HostState, chain: str, rule: str) -> str:
+def restore_command(old: FirewallState, after: HostState, chain: str, rule: str) -> str:
     """Return the fix for a rule that a firewall has lost. It admits no more than the rule did."""
-    plain, chains = _PLAIN_RULE.fullmatch(rule), (after.firewall.value or Firewall()).chains
+    plain, chains = _PLAIN_RULE.fullmatch(rule), (after.firewall.value or FirewallState()).chains
     if (zone := _MASQUERADING_ZONE.fullmatch(chain)) and rule.endswith('!= "lo" masquerade'):
         return _firewalld_command(zone[1], "--add-masquerade")
     zone = _ZONE_CHAIN.fullmatch(chain)
@@ -73,9 +73,9 @@ def restore_command(old: Firewall, after: HostState, chain: str, rule: str) -> s
     return _restore_without_manager(old, after, chain, rule)
 
 
-def _restore_without_manager(old: Firewall, after: HostState, chain: str, rule: str) -> str:
+def _restore_without_manager(old: FirewallState, after: HostState, chain: str, rule: str) -> str:
     family, table, name = chain.split()[:3]
-    chains = (after.firewall.value or Firewall()).chains
+    chains = (after.firewall.value or FirewallState()).chains
     verb = _insert_or_add(rule, old.chains.get(chain, ()), chains.get(chain, ()))
     if not verb or _REFERENCE.search(rule):
         return SAVE
@@ -109,10 +109,10 @@ def _is_enabled(unit: str, state: HostState) -> bool:
     return unit in units and units[unit].file == "enabled"
 
 
-def _nft_command(old: Firewall, after: HostState, chain: str, line: str) -> str:
+def _nft_command(old: FirewallState, after: HostState, chain: str, line: str) -> str:
     """Apply a line and append it to the ruleset's file. A reload would flush Docker's rules."""
     lines = [line]
-    if chain not in (after.firewall.value or Firewall()).chains:
+    if chain not in (after.firewall.value or FirewallState()).chains:
         lines = [*_nft_chain_definition(old, chain), line]
         if len(lines) == 1:
             return SAVE
@@ -123,7 +123,7 @@ def _nft_command(old: Firewall, after: HostState, chain: str, line: str) -> str:
     return run_now_and_at_boot(command, after)
 
 
-def _nft_chain_definition(firewall: Firewall, chain: str) -> Iterator[str]:
+def _nft_chain_definition(firewall: FirewallState, chain: str) -> Iterator[str]:
     """Yield the lines that create a base chain, unless its policy could lock the owner out."""
     for item in json.loads(firewall.nft.removeprefix(TERSE) or "{}").get("nftables", ()):
         body = item.get("chain", {})

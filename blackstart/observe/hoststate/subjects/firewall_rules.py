@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from blackstart.model.firewall.nft import TERSE
-from blackstart.observe.hoststate.model import Firewall
+from blackstart.observe.hoststate.model import FirewallState
 from blackstart.observe.hoststate.subject import Lines, lines_with_tag
 
 NAT = re.compile(r"(?i)\b(masquerade|snat|dnat|redirect)\b")
@@ -36,7 +36,7 @@ _COMMENT = re.compile(
 )
 
 
-def parse_firewall(lines: Lines) -> Firewall:
+def parse_firewall(lines: Lines) -> FirewallState:
     """Parse the output of ``firewall.sh``. Raises ``ValueError``."""
     listings: dict[str, list[str]] = defaultdict(list)
     current = ""
@@ -68,7 +68,7 @@ def parse_firewall(lines: Lines) -> Firewall:
             nat_of.add(manager)
         elif not (manager or _BANS.search(f"{chain} {rule}") or "DOCKER-USER" in about):
             chains[chain].append(rule)
-    return Firewall(
+    return FirewallState(
         chains={name: tuple(it) for name, it in chains.items()},
         ipsets=_ipsets(lines),
         nat_of=tuple(sorted(nat_of)),

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 
-from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.observe.hoststate.guests.model import VIRTUAL_MACHINE
-from blackstart.observe.hoststate.subject import Lines, StateTopic, StateTopicGroup
+from blackstart.observe.hoststate.subject import HostStateTopic, HostStateTopicGroup, Lines
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 def _parse_guests(lines: Lines) -> tuple[str, ...]:
@@ -23,11 +23,11 @@ def _parse_guests(lines: Lines) -> tuple[str, ...]:
     return tuple(sorted(found))
 
 
-GUESTS = StateTopic(
+GUESTS = HostStateTopic(
     "guests",
     "guests",
     lambda *_: None,  # ``observe.hoststate.guests`` compares them
     lambda output: _parse_guests(output.lines("guests")),
     (shell_section("guests", 30, _SH("guests"), source="/proc"),),
-    category=StateTopicGroup.GUESTS,
+    category=HostStateTopicGroup.GUESTS,
 )

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from blackstart.drivers.sections import only_if_installed, program_section
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
-from blackstart.observe.hoststate.subject import HostScriptOutput, StateTopic, StateTopicGroup
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.subject import (
+    HostScriptOutput,
+    HostStateTopic,
+    HostStateTopicGroup,
+)
 
 _NOT_RUNNING = 255
 _STATUS = program_section(
@@ -18,7 +22,7 @@ def _parse_jails(output: HostScriptOutput) -> tuple[str, ...]:
 
 
 def _compare_jails(
-    comparison: StateChangesBuilder, old: tuple[str, ...], new: tuple[str, ...]
+    comparison: HostStateChangesBuilder, old: tuple[str, ...], new: tuple[str, ...]
 ) -> None:
     for jail in (it for it in old if it not in new):
         text, unit = f"the fail2ban jail {jail} no longer runs", "fail2ban.service"
@@ -27,12 +31,12 @@ def _compare_jails(
         )
 
 
-JAILS = StateTopic(
+JAILS = HostStateTopic(
     "jails",
     "jails of fail2ban",
     _compare_jails,
     _parse_jails,
     (only_if_installed(_STATUS, "fail2ban-client", ":"),),
     counts=("jail", len),
-    category=StateTopicGroup.NETWORK_SETTINGS,
+    category=HostStateTopicGroup.NETWORK_SETTINGS,
 )

@@ -5,10 +5,15 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 
-from blackstart.drivers.sections import ShellFile, only_if_installed, shell_section
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.drivers.sections import ShellScriptFile, only_if_installed, shell_section
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import RANDOM_PORTS
-from blackstart.observe.hoststate.subject import Lines, StateTopic, StateTopicFlag, StateTopicGroup
+from blackstart.observe.hoststate.subject import (
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
+    Lines,
+)
 from blackstart.observe.hoststate.subjects.addresses import TRANSIENT_INTERFACE
 from blackstart.observe.hoststate.subjects.firewall_engines import forwarded_only_for_podman
 
@@ -41,7 +46,7 @@ _MASTER_SWITCHES = {"net/ipv4": "net/ipv4/ip_forward", "net/ipv6": "net/ipv6/con
 """The settings that set the forwarding of every interface."""
 _USUAL_WIREGUARD_PORTS = range(51820, 51840)
 _PRESHARED = "/preshared"
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 def _parse_sysctls(lines: Lines) -> dict[str, str]:
@@ -60,7 +65,7 @@ def set_sysctl_command(path: str, value: str) -> str:
 
 
 def _compare_sysctls(
-    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+    comparison: HostStateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
 ) -> None:
     for path, was in old.items():
         name, now = path.replace("/", "."), new.get(path, was)
@@ -109,7 +114,7 @@ def _parse_wireguard(lines: Lines) -> dict[str, str]:
 
 
 def _compare_wireguard(
-    comparison: StateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
+    comparison: HostStateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
 ) -> None:
     for key, was in old.items():
         interface, _, peer = key.partition("/")
@@ -137,7 +142,7 @@ def _compare_wireguard(
         )
 
 
-SYSCTLS = StateTopic(
+SYSCTLS = HostStateTopic(
     "sysctls",
     "sysctls",
     _compare_sysctls,
@@ -151,10 +156,10 @@ SYSCTLS = StateTopic(
             source="/proc/sys",
         ),
     ),
-    category=StateTopicGroup.NETWORK_SETTINGS,
-    traits=StateTopicFlag.PREVENTIVE_FIXES,
+    category=HostStateTopicGroup.NETWORK_SETTINGS,
+    traits=HostStateTopicFlag.PREVENTIVE_FIXES,
 )
-WIREGUARD = StateTopic(
+WIREGUARD = HostStateTopic(
     "wireguard",
     "WireGuard peers",
     _compare_wireguard,
@@ -168,6 +173,6 @@ WIREGUARD = StateTopic(
         "WireGuard peer",
         lambda found: sum(not it.endswith(("/port", "/key", _PRESHARED)) for it in found),
     ),
-    category=StateTopicGroup.NETWORK_SETTINGS,
-    traits=StateTopicFlag.PREVENTIVE_FIXES,
+    category=HostStateTopicGroup.NETWORK_SETTINGS,
+    traits=HostStateTopicFlag.PREVENTIVE_FIXES,
 )

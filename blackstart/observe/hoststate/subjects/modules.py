@@ -6,12 +6,12 @@ import re
 import shlex
 
 from blackstart.drivers.sections import (
-    ShellFile,
+    ShellScriptFile,
     shell_section,
 )
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.values.versions import version_series
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     HostState,
     KernelModule,
@@ -19,13 +19,13 @@ from blackstart.observe.hoststate.model import (
     module_name,
 )
 from blackstart.observe.hoststate.subject import (
+    HostStateTopic,
+    HostStateTopicGroup,
     Lines,
-    StateTopic,
-    StateTopicGroup,
     lines_with_tag,
 )
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _HELPERS = ("kernel/arch/", "kernel/crypto/", "kernel/lib/")
 _DEVICES = re.compile(r"usb:.*|virtio:.*|pci:.*bc(01|02|03|04|12)sc.*")
 """Matches USB and virtio devices, and PCI storage, network, display, media and accelerators."""
@@ -67,7 +67,7 @@ def _kernel_series(state: HostState) -> tuple[int, ...]:
 
 
 def _compare_modules(
-    comparison: StateChangesBuilder, old: KernelModules, new: KernelModules
+    comparison: HostStateChangesBuilder, old: KernelModules, new: KernelModules
 ) -> None:
     same_series = _kernel_series(comparison.before) == _kernel_series(comparison.after)
     dropped = []
@@ -101,7 +101,7 @@ def _compare_modules(
             comparison.add_missing("modules", text, "journalctl -k -b -p warning")
 
 
-MODULES = StateTopic(
+MODULES = HostStateTopic(
     "modules",
     "kernel modules",
     _compare_modules,
@@ -114,5 +114,5 @@ MODULES = StateTopic(
             source="/proc/modules, /sys/bus, modules.dep",
         ),
     ),
-    category=StateTopicGroup.MODULES,
+    category=HostStateTopicGroup.MODULES,
 )

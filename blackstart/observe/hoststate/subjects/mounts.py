@@ -6,16 +6,20 @@ import re
 import shlex
 from collections.abc import Mapping
 
-from blackstart.drivers.sections import SectionOutput, ShellFile, shell_section
+from blackstart.drivers.sections import ScriptSectionOutput, ShellScriptFile, shell_section
 from blackstart.linux.mounts import is_remote, parse_mountinfo
 from blackstart.model.hosts.fstab import DISK
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.storage import health
 from blackstart.observe.hoststate.storage.failures import add_failures
-from blackstart.observe.hoststate.subject import HostScriptOutput, StateTopic, StateTopicGroup
+from blackstart.observe.hoststate.subject import (
+    HostScriptOutput,
+    HostStateTopic,
+    HostStateTopicGroup,
+)
 
 _OTHER_TYPES = re.compile(
     r"zfs|iso9660|udf|tmpfs|autofs|fuse(\.(?!lxcfs|gvfs|portal|snapfuse|fuse-overlayfs).*)?"
@@ -41,7 +45,7 @@ def is_lasting_mount(path: str, kind: str) -> bool:
 def _parse_mounts(output: HostScriptOutput) -> dict[str, MountedFilesystemState]:
     lines = output.lines("mounts")
     table = parse_mountinfo(line for line in lines if " - " in line)
-    kernel = output.sections.get(health.SECTION.name, SectionOutput())
+    kernel = output.sections.get(health.SECTION.name, ScriptSectionOutput())
     kernel_health = health.KernelStorageHealth(kernel.lines, table)
     links = (re.search(r"(\S+) -> \.\./\.\./(\S+)$", line) for line in lines)
     uuids = {f"/dev/{link[2]}": f"UUID={link[1]}" for link in links if link}
@@ -68,7 +72,7 @@ def _parse_mounts(output: HostScriptOutput) -> dict[str, MountedFilesystemState]
 
 
 def _compare_mounts(
-    comparison: StateChangesBuilder,
+    comparison: HostStateChangesBuilder,
     old: Mapping[str, MountedFilesystemState],
     new: Mapping[str, MountedFilesystemState],
 ) -> None:
@@ -107,7 +111,7 @@ def _compare_mounts(
 
 
 def _follow_boot_environment(
-    comparison: StateChangesBuilder,
+    comparison: HostStateChangesBuilder,
     old: Mapping[str, MountedFilesystemState],
     new: Mapping[str, MountedFilesystemState],
 ) -> Mapping[str, MountedFilesystemState]:
@@ -133,7 +137,7 @@ def _follow_boot_environment(
 
 
 def _is_another(
-    was: MountedFilesystemState, now: MountedFilesystemState, comparison: StateChangesBuilder
+    was: MountedFilesystemState, now: MountedFilesystemState, comparison: HostStateChangesBuilder
 ) -> bool:
     """Return whether two mounts differ in type, device or directory.
 
@@ -153,15 +157,17 @@ def _describe(mount: MountedFilesystemState) -> str:
     return f"{mount.type} of {mount.identity or mount.source}"
 
 
-MOUNTS = StateTopic(
+MOUNTS = HostStateTopic(
     "mounts",
     "mounts",
     _compare_mounts,
     _parse_mounts,
     (
-        shell_section("mounts", 30, ShellFile(__file__)("mounts"), source="/proc/1/mountinfo"),
+        shell_section(
+            "mounts", 30, ShellScriptFile(__file__)("mounts"), source="/proc/1/mountinfo"
+        ),
         health.SECTION,
     ),
     counts=("mount", len),
-    category=StateTopicGroup.MOUNTS,
+    category=HostStateTopicGroup.MOUNTS,
 )

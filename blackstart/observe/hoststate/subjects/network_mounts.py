@@ -8,26 +8,26 @@ from collections.abc import Mapping
 
 from blackstart.model.results.coverage import count_items
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
-from blackstart.observe.hoststate.model import NetworkMount
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
+from blackstart.observe.hoststate.model import NetworkMountState
 from blackstart.observe.hoststate.storage.repair import remount_command
 from blackstart.observe.hoststate.storage.users import users_of
 from blackstart.observe.hoststate.subject import (
     HostScriptOutput,
-    StateTopic,
-    StateTopicFlag,
-    StateTopicGroup,
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
 )
 
 
-def _parse_network_mounts(output: HostScriptOutput) -> dict[str, NetworkMount]:
-    return {point: NetworkMount(**fields) for point, fields in output.agent(_NAME).items()}
+def _parse_network_mounts(output: HostScriptOutput) -> dict[str, NetworkMountState]:
+    return {point: NetworkMountState(**fields) for point, fields in output.agent(_NAME).items()}
 
 
 def _compare_network_mounts(
-    comparison: StateChangesBuilder,
-    old: Mapping[str, NetworkMount],
-    new: Mapping[str, NetworkMount],
+    comparison: HostStateChangesBuilder,
+    old: Mapping[str, NetworkMountState],
+    new: Mapping[str, NetworkMountState],
 ) -> None:
     if comparison.rules.isolated or "mounts" in comparison.rules.omit:
         return
@@ -53,7 +53,7 @@ def _compare_network_mounts(
             _add_hidden_files(comparison, point, text + used_by)
 
 
-def _add_hidden_files(comparison: StateChangesBuilder, point: str, text: str) -> None:
+def _add_hidden_files(comparison: HostStateChangesBuilder, point: str, text: str) -> None:
     subject = f"{point}#hidden"
     parent, name = map(shlex.quote, posixpath.split(point))
     listing = f"mount --bind {parent} /tmp && cd /tmp && find ./{name} -type f -ls"
@@ -65,11 +65,11 @@ def _add_hidden_files(comparison: StateChangesBuilder, point: str, text: str) ->
 
 
 _NAME = "network_mounts"
-NETWORK_MOUNTS = StateTopic(
+NETWORK_MOUNTS = HostStateTopic(
     _NAME,
     "network mounts",
     _compare_network_mounts,
     _parse_network_mounts,
-    category=StateTopicGroup.MOUNTS,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.MOUNTS,
+    traits=HostStateTopicFlag.SECONDARY,
 )

@@ -3,30 +3,30 @@
 from __future__ import annotations
 
 from blackstart.drivers.sections import (
-    ShellFile,
+    ShellScriptFile,
     shell_section,
 )
 from blackstart.model.values.versions import version_sort_key
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
-    Packages,
+    InstalledPackageState,
 )
 from blackstart.observe.hoststate.subject import (
+    HostStateTopic,
+    HostStateTopicGroup,
     Lines,
-    StateTopic,
-    StateTopicGroup,
     Unknown,
 )
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _ABSENT = ("not-installed", "config-files")
 _WORKING = ("installed", "triggers-pending", "triggers-awaited")
 _PRODUCTS = ("proxmox-ve", "pve-manager", "proxmox-backup-server", "proxmox-mailgateway")
 """Packages that apt may remove to resolve a conflict, while their services keep running for now."""
 
 
-def _parse_packages(lines: Lines) -> Packages:
+def _parse_packages(lines: Lines) -> InstalledPackageState:
     versions: dict[str, set[str]] = {}
     unfinished = set()
     for line in lines:
@@ -38,7 +38,7 @@ def _parse_packages(lines: Lines) -> Packages:
             unfinished.add(name)
     if not versions:
         raise Unknown("the package manager lists no packages")
-    return Packages(
+    return InstalledPackageState(
         versions={
             name: ", ".join(sorted(each, key=version_sort_key)) for name, each in versions.items()
         },
@@ -46,7 +46,9 @@ def _parse_packages(lines: Lines) -> Packages:
     )
 
 
-def _compare_packages(comparison: StateChangesBuilder, old: Packages, new: Packages) -> None:
+def _compare_packages(
+    comparison: HostStateChangesBuilder, old: InstalledPackageState, new: InstalledPackageState
+) -> None:
     had, has = old.versions, new.versions
     comparison.fields["added"] = {name: has[name] for name in sorted(has.keys() - had)}
     comparison.fields["removed"] = {name: had[name] for name in sorted(had.keys() - has)}
@@ -61,11 +63,11 @@ def _compare_packages(comparison: StateChangesBuilder, old: Packages, new: Packa
             comparison.add_loss("packages", f"{name} has been removed", f"apt install {name}")
 
 
-PACKAGES = StateTopic(
+PACKAGES = HostStateTopic(
     "packages",
     "packages",
     _compare_packages,
     lambda output: _parse_packages(output.lines("packages")),
     (shell_section("packages", 60, _SH("packages"), source="dpkg-query -W, rpm -qa"),),
-    category=StateTopicGroup.PACKAGES,
+    category=HostStateTopicGroup.PACKAGES,
 )

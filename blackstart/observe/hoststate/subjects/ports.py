@@ -8,30 +8,30 @@ from typing import Any
 
 from blackstart.drivers.sections import (
     NotUnderstood,
-    ShellFile,
+    ShellScriptFile,
     shell_section,
 )
 from blackstart.model.values.ip_addresses import parse_proc_net_address
 from blackstart.model.values.versions import version_sort_key
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     RANDOM_PORTS,
     HostState,
-    Listener,
+    ListeningPort,
     ListeningPorts,
     SystemdState,
 )
 from blackstart.observe.hoststate.subject import (
+    HostStateTopic,
+    HostStateTopicGroup,
     Lines,
-    StateTopic,
-    StateTopicGroup,
     lines_with_tag,
     status_command,
 )
 from blackstart.observe.hoststate.subjects.units import should_stay_active, starts_only_masked_units
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _SOCKET = re.compile(r"(tcp|udp)6?: *\d+: ([0-9A-F]+):([0-9A-F]{4}) \S+ (0A|07) ")
 _UDP_SERVICES = frozenset(
     {53, 67, 69, 123, 137, 161, 162, 500, 514, 547, 1194, 1812, 3478, 4500, 4789, 5405, 8472}
@@ -66,7 +66,7 @@ def _parse_ports(lines: Lines) -> ListeningPorts:
     listeners = {}
     for key, own in addresses.items():
         program, unit = owners.get(key, ("", ""))
-        listeners[key] = Listener(
+        listeners[key] = ListeningPort(
             loopback=all(ip_address(it).is_loopback for it in own),
             program=program,
             unit=unit,
@@ -95,7 +95,7 @@ def _is_stable_port(key: str, ports: ListeningPorts) -> bool:
     return chosen and port < ports.random_from and port not in _DHCP_CLIENTS
 
 
-def _is_transient_listener(listener: Listener, units: SystemdState | None) -> bool:
+def _is_transient_listener(listener: ListeningPort, units: SystemdState | None) -> bool:
     """Return whether a port is open only while a unit runs on demand, as those of CUPS."""
     if units is None or listener.unit not in units.units:
         return False
@@ -105,24 +105,24 @@ def _is_transient_listener(listener: Listener, units: SystemdState | None) -> bo
     return on_demand and (listener.loopback or units.units[listener.unit].type == "dbus")
 
 
-def sockets_at(state: HostState, key: str, listener: Listener) -> list[str]:
+def sockets_at(state: HostState, key: str, listener: ListeningPort) -> list[str]:
     """Return the socket units for which systemd holds a port."""
     units = state.units.value.units if state.units.value and listener.unit == "init.scope" else {}
     port = key.partition("/")[0]
     return [name for name, it in units.items() if it.is_up and it.listens.endswith(f":{port}")]
 
 
-def _is_of_masked_service(state: HostState, key: str, listener: Listener) -> bool:
+def _is_of_masked_service(state: HostState, key: str, listener: ListeningPort) -> bool:
     units = state.units.value.units if state.units.value else {}
     sockets = (units[name] for name in sockets_at(state, key, listener))
     return any(starts_only_masked_units(socket, units) for socket in sockets)
 
 
-def _format_port(key: str, listener: Listener) -> str:
+def _format_port(key: str, listener: ListeningPort) -> str:
     return f"{key} ({listener.program})" if listener.program else key
 
 
-def lasting_listeners(state: HostState) -> dict[str, Listener]:
+def lasting_listeners(state: HostState) -> dict[str, ListeningPort]:
     """Return the listeners that are expected to listen again after a boot."""
     ports, units = state.ports.value, state.units.value
     return {
@@ -133,12 +133,12 @@ def lasting_listeners(state: HostState) -> dict[str, Listener]:
     }
 
 
-def is_forwarded(listener: Listener) -> bool:
+def is_forwarded(listener: ListeningPort) -> bool:
     """Return whether a listener is a container's published port."""
     return _FORWARDERS.fullmatch(listener.program) is not None
 
 
-def owner_of_port(state: HostState, key: str, listener: Listener) -> str:
+def owner_of_port(state: HostState, key: str, listener: ListeningPort) -> str:
     """Return the unit or the container that a port belongs to."""
     if not is_forwarded(listener):
         # A container in the host's network listens from its own scope.
@@ -152,7 +152,7 @@ def owner_of_port(state: HostState, key: str, listener: Listener) -> str:
     return ANY_CONTAINER
 
 
-def _is_of_idle_container(state: HostState, key: str, listener: Listener) -> bool:
+def _is_of_idle_container(state: HostState, key: str, listener: ListeningPort) -> bool:
     """Return whether a port belongs to a container that is stopped whenever it is idle."""
     name = owner_of_port(state, key, listener).removeprefix("container ")
     container = (state.engines.value or {}).get(name)
@@ -160,7 +160,7 @@ def _is_of_idle_container(state: HostState, key: str, listener: Listener) -> boo
 
 
 def _compare_ports(
-    comparison: StateChangesBuilder, old: ListeningPorts, new: ListeningPorts
+    comparison: HostStateChangesBuilder, old: ListeningPorts, new: ListeningPorts
 ) -> None:
     closed, lasting = [], lasting_listeners(comparison.before)
     triggers = comparison.after.units.value.triggers if comparison.after.units.value else {}
@@ -186,7 +186,7 @@ def _compare_ports(
 
 
 def _compare_listener(
-    comparison: StateChangesBuilder, key: str, was: Listener, now: Listener | None
+    comparison: HostStateChangesBuilder, key: str, was: ListeningPort, now: ListeningPort | None
 ) -> None:
     port = f"port {_format_port(key, was)}"
     fix = status_command(was.unit) if was.unit.endswith(".service") else "ss -lntup"
@@ -223,7 +223,7 @@ def _compare_listener(
         comparison.add_missing("ports", text, fix, key, before=before, after=after, **about)
 
 
-def _dropped_addresses(state: HostState, was: Listener, now: Listener) -> list[str]:
+def _dropped_addresses(state: HostState, was: ListeningPort, now: ListeningPort) -> list[str]:
     """Return the IPv4 addresses of the uplink on which a port has stopped listening."""
     if not now.addresses or EVERY_ADDRESS & {*now.addresses}:
         return []
@@ -239,12 +239,12 @@ def _dropped_addresses(state: HostState, was: Listener, now: Listener) -> list[s
     )
 
 
-PORTS = StateTopic(
+PORTS = HostStateTopic(
     "ports",
     "listening ports",
     _compare_ports,
     lambda output: _parse_ports(output.lines("ports")),
     (shell_section("ports", 30, _SH("ports"), source="/proc/net, ss"),),
     counts=("port", lambda ports: sum(_is_stable_port(key, ports) for key in ports.listeners)),
-    category=StateTopicGroup.PORTS,
+    category=HostStateTopicGroup.PORTS,
 )

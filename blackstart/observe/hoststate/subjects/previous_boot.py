@@ -6,22 +6,27 @@ import re
 import shlex
 from collections.abc import Collection
 
-from blackstart.drivers.sections import ScriptSection, ShellFile, builtin_section, shell_section
+from blackstart.drivers.sections import (
+    ScriptSection,
+    ShellScriptFile,
+    builtin_section,
+    shell_section,
+)
 from blackstart.linux.systemd import quote_units
 from blackstart.model.values.durations import format_duration
-from blackstart.observe.hoststate.comparison import StateChangesBuilder, display_name
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.subject import (
     HostScriptOutput,
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
     Lines,
-    StateTopic,
-    StateTopicFlag,
-    StateTopicGroup,
 )
 
 _KILLED = re.compile(
     r"(?m)^(\S+\.service): State '(?:stop|final)(?:-sigterm)?' timed out.*(?:\nwaited (\d+))?"
 )
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 def killed_section(since: int) -> ScriptSection:
@@ -39,7 +44,7 @@ def _parse_edits(output: HostScriptOutput) -> dict[str, float]:
 
 
 def _compare_killed(
-    comparison: StateChangesBuilder, _old: Collection[str], new: Collection[str]
+    comparison: HostStateChangesBuilder, _old: Collection[str], new: Collection[str]
 ) -> None:
     """Report a killed service as a loss if it was writing its files, and otherwise as a warning."""
     had, has = (it.directories.value or {} for it in (comparison.before, comparison.after))
@@ -66,29 +71,29 @@ def _compare_killed(
             comparison.add_warning("killed", text, unit, fix=fix, **about)
 
 
-KILLED = StateTopic(
+KILLED = HostStateTopic(
     "killed",
     "log of the previous shutdown",
     _compare_killed,
     lambda output: _parse_killed(output.lines("killed")),
     (builtin_section("killed", ":", source="journalctl -b -1"),),
-    category=StateTopicGroup.DIRECTORIES,
-    traits=StateTopicFlag.SECONDARY | StateTopicFlag.PREVENTIVE_FIXES,
+    category=HostStateTopicGroup.DIRECTORIES,
+    traits=HostStateTopicFlag.SECONDARY | HostStateTopicFlag.PREVENTIVE_FIXES,
 )
-EDITED = StateTopic(
+EDITED = HostStateTopic(
     "edited",
     "names of edited files",
     lambda *_: None,
     lambda output: tuple(sorted(_parse_edits(output))),
     (shell_section("edited", 30, _SH("edited"), source="find /etc"),),
-    traits=StateTopicFlag.SECONDARY,
+    traits=HostStateTopicFlag.SECONDARY,
 )
 """Not compared itself: a file that changed during a boot may explain a loss at the next one."""
-EDIT_TIMES = StateTopic(
+EDIT_TIMES = HostStateTopic(
     "edit_times",
     "times of edits",
     lambda *_: None,
     _parse_edits,
     EDITED.sections,
-    traits=StateTopicFlag.SECONDARY,
+    traits=HostStateTopicFlag.SECONDARY,
 )

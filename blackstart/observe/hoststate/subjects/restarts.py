@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import LOOP, YOUNG_S, HostState
 from blackstart.observe.hoststate.recovery import LONGEST_DUE_S
 
@@ -55,7 +55,7 @@ def uptime_s(state: HostState) -> int:
     return state.units.value.age_s if state.units.value else 0
 
 
-def observed_s(comparison: StateChangesBuilder) -> float:
+def observed_s(comparison: HostStateChangesBuilder) -> float:
     """Return the time in which the restarts of a comparison happened."""
     if comparison.rebooted:
         return uptime_s(comparison.after)

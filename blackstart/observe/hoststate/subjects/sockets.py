@@ -6,13 +6,19 @@ import shlex
 from collections.abc import Mapping
 
 from blackstart.observe.hoststate.agent.sockets import EVERYONE
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import UnixSocket
-from blackstart.observe.hoststate.subject import StateTopic, StateTopicFlag, StateTopicGroup
+from blackstart.observe.hoststate.subject import (
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
+)
 
 
 def _compare_sockets(
-    comparison: StateChangesBuilder, old: Mapping[str, UnixSocket], new: Mapping[str, UnixSocket]
+    comparison: HostStateChangesBuilder,
+    old: Mapping[str, UnixSocket],
+    new: Mapping[str, UnixSocket],
 ) -> None:
     packages = comparison.before.packages.value, comparison.after.packages.value
     # A new version of a program may restrict its socket on purpose.
@@ -33,11 +39,11 @@ def _compare_sockets(
             comparison.add_missing("sockets", text, fix, path, after=after, **about)
 
 
-SOCKETS = StateTopic(
+SOCKETS = HostStateTopic(
     "sockets",
     "permissions of Unix sockets",
     _compare_sockets,
     lambda output: {path: UnixSocket(**it) for path, it in output.agent("sockets").items()},
-    category=StateTopicGroup.SERVICES,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.SERVICES,
+    traits=HostStateTopicFlag.SECONDARY,
 )

@@ -3,24 +3,24 @@
 from __future__ import annotations
 
 from blackstart.drivers.sections import (
-    ShellFile,
+    ShellScriptFile,
     builtin_section,
 )
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.values.versions import kernel_key
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     OsVersion,
 )
 from blackstart.observe.hoststate.subject import (
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
     Lines,
-    StateTopic,
-    StateTopicFlag,
-    StateTopicGroup,
     lines_with_tag,
 )
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 
 
 def _parse_system(lines: Lines) -> OsVersion:
@@ -35,7 +35,7 @@ def _parse_system(lines: Lines) -> OsVersion:
     )
 
 
-def _compare_systems(comparison: StateChangesBuilder, old: OsVersion, new: OsVersion) -> None:
+def _compare_systems(comparison: HostStateChangesBuilder, old: OsVersion, new: OsVersion) -> None:
     if old.release != new.release:
         comparison.notes.append(f"release: {old.release} → {new.release}")
     # A copy is renamed, or lacks the DHCP server that names the original.
@@ -56,7 +56,7 @@ def _compare_systems(comparison: StateChangesBuilder, old: OsVersion, new: OsVer
     comparison.fields["wants_reboot"] = new.wants_reboot
 
 
-SYSTEM = StateTopic(
+SYSTEM = HostStateTopic(
     "system",
     "kernel",
     _compare_systems,
@@ -68,6 +68,6 @@ SYSTEM = StateTopic(
             source="/proc/sys/kernel, /etc/os-release, /boot",
         ),
     ),
-    category=StateTopicGroup.SYSTEM,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.SYSTEM,
+    traits=HostStateTopicFlag.SECONDARY,
 )

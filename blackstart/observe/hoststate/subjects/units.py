@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from blackstart.drivers.sections import (
     ScriptSection,
-    ShellFile,
+    ShellScriptFile,
     only_if_path_exists,
     shell_section,
 )
@@ -20,7 +20,7 @@ from blackstart.model.results.fixes import (
     chain,
 )
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     LONGEST_BOOT_S,
     LOOP,
@@ -33,10 +33,10 @@ from blackstart.observe.hoststate.storage.automounts import (
     is_retried_on_access,
 )
 from blackstart.observe.hoststate.subject import (
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
     Lines,
-    StateTopic,
-    StateTopicFlag,
-    StateTopicGroup,
     Unknown,
     as_user,
     seconds_since,
@@ -45,7 +45,7 @@ from blackstart.observe.hoststate.subject import (
 from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, observed_s, uptime_s
 from blackstart.observe.hoststate.timer_jobs import add_failed_job
 
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _PROPERTIES = (
     "Id,Names,LoadState,ActiveState,SubState,UnitFileState,Type,Transient,Triggers,WantedBy,"
     "RequiredBy,NRestarts,ActiveEnterTimestamp,ConditionResult,ConditionTimestampMonotonic,"
@@ -184,7 +184,9 @@ def _parse_user_units(lines: Lines) -> dict[str, SystemdState]:
     }
 
 
-def _compare_boots(comparison: StateChangesBuilder, old: SystemdState, new: SystemdState) -> None:
+def _compare_boots(
+    comparison: HostStateChangesBuilder, old: SystemdState, new: SystemdState
+) -> None:
     if old.booting and old.age_s < LONGEST_BOOT_S:
         text = "the earlier state was read while the system was still booting"
         comparison.unread.append(StateRegression(part="units", text=text))
@@ -210,7 +212,7 @@ def _is_looping(unit: SystemdUnit, earlier: int = 0, span_s: float = 0.0) -> boo
     return ServiceRestartCount(restarts, unit.age_s, span_s).is_loop
 
 
-def _restarts_by_habit(comparison: StateChangesBuilder, was: SystemdUnit) -> bool:
+def _restarts_by_habit(comparison: HostStateChangesBuilder, was: SystemdUnit) -> bool:
     return ServiceRestartCount(was.restarts, was.age_s, uptime_s(comparison.before)).is_habit
 
 
@@ -263,14 +265,14 @@ def _find_renamed_unit(
     )
 
 
-def _has_lost_packages(comparison: StateChangesBuilder) -> bool:
+def _has_lost_packages(comparison: HostStateChangesBuilder) -> bool:
     """Return whether a package was removed, which may have taken its units with it."""
     old, new = comparison.before.packages.value, comparison.after.packages.value
     return bool(old and new and old.versions.keys() - new.versions.keys())
 
 
 def _compare_units(
-    comparison: StateChangesBuilder, old: Mapping[str, SystemdUnit], after: SystemdState
+    comparison: HostStateChangesBuilder, old: Mapping[str, SystemdUnit], after: SystemdState
 ) -> None:
     new, triggers = after.units, after.triggers
     for name, unit in sorted(new.items()):
@@ -331,7 +333,7 @@ def _disabled_starter(
 
 
 def _add_inactive_unit(
-    comparison: StateChangesBuilder,
+    comparison: HostStateChangesBuilder,
     name: str,
     was: SystemdUnit,
     now: SystemdUnit | None,
@@ -370,7 +372,7 @@ def _add_inactive_unit(
 
 
 def _add_ages(
-    comparison: StateChangesBuilder, old: Mapping[str, SystemdUnit], after: SystemdState
+    comparison: HostStateChangesBuilder, old: Mapping[str, SystemdUnit], after: SystemdState
 ) -> None:
     """Record the age of each service that ran before, and is meant to keep running."""
     scheduled = {name for name, by in after.triggers.items() if not by.endswith(".socket")}
@@ -394,7 +396,7 @@ def _is_users_transient_timer(name: str, unit: SystemdUnit) -> bool:
 
 
 def _check_unit_health(
-    comparison: StateChangesBuilder,
+    comparison: HostStateChangesBuilder,
     name: str,
     was: SystemdUnit | None,
     unit: SystemdUnit,
@@ -448,14 +450,14 @@ def _check_unit_health(
 
 
 def _compare_system_units(
-    comparison: StateChangesBuilder, old: SystemdState, new: SystemdState
+    comparison: HostStateChangesBuilder, old: SystemdState, new: SystemdState
 ) -> None:
     _compare_boots(comparison, old, new)
     _compare_units(comparison, old.units, new)
 
 
 def _compare_user_units(
-    comparison: StateChangesBuilder,
+    comparison: HostStateChangesBuilder,
     old: Mapping[str, SystemdState],
     new: Mapping[str, SystemdState],
 ) -> None:
@@ -466,7 +468,7 @@ def _compare_user_units(
             fix = f"loginctl enable-linger {name}"
             comparison.add_missing("user_units", text, fix, user, fix_is_preventive=True)
             continue
-        own = StateChangesBuilder(comparison.before, comparison.after, comparison.rules)
+        own = HostStateChangesBuilder(comparison.before, comparison.after, comparison.rules)
         _compare_units(own, was.units, new[user])
         for key, age_s in own.ages.items():
             comparison.ages[f"user_units/{user}/{key.removeprefix('units/')}"] = age_s
@@ -516,16 +518,16 @@ def section_without_idle_units(earlier: SystemdState | None) -> ScriptSection:
     return _units_section(_SH("omit_idle", WANTED=shlex.quote(f" {' '.join(sorted(wanted))} ")))
 
 
-UNITS = StateTopic(
+UNITS = HostStateTopic(
     "units",
     "units",
     _compare_system_units,
     lambda output: _parse_units(output.lines("units")),
     (_units_section(),),
     counts=("unit", _count_lasting),
-    category=StateTopicGroup.UNITS,
+    category=HostStateTopicGroup.UNITS,
 )
-USER_UNITS = StateTopic(
+USER_UNITS = HostStateTopic(
     "user_units",
     "units of users",
     _compare_user_units,
@@ -542,6 +544,6 @@ USER_UNITS = StateTopic(
         ),
     ),
     counts=("unit", lambda users: sum(map(_count_lasting, users.values()))),
-    category=StateTopicGroup.UNITS,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.UNITS,
+    traits=HostStateTopicFlag.SECONDARY,
 )

@@ -7,22 +7,22 @@ from dataclasses import dataclass
 from typing import Any
 
 from blackstart.drivers.kubectl import find_kubectl
-from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.model.values.printable import printable
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.kubernetes.model import (
     KubernetesNodeState,
     KubernetesState,
+    KubernetesWorkload,
     Pod,
-    Workload,
 )
 from blackstart.observe.hoststate.subject import (
     HostScriptOutput,
+    HostStateTopic,
+    HostStateTopicFlag,
+    HostStateTopicGroup,
     Lines,
-    StateTopic,
-    StateTopicFlag,
-    StateTopicGroup,
     status_command,
 )
 from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, observed_s, uptime_s
@@ -37,7 +37,7 @@ _COLUMNS = (
     "custom-columns=KIND:.kind,NS:.metadata.namespace,NAME:.metadata.name,A:.status.readyReplicas,"
     "B:.status.numberReady,C:.spec.replicas,D:.status.desiredNumberScheduled"
 )
-_SH = ShellFile(__file__)
+_SH = ShellScriptFile(__file__)
 _SCRIPT = "\n".join(
     (_SH("detection", NODE=_IS_NODE), find_kubectl() + _SH("workloads", COLUMNS=_COLUMNS))
 )
@@ -59,13 +59,13 @@ def _parse_workloads(lines: Lines) -> dict[str, tuple[int, int]]:
     return found
 
 
-def may_be_deliberate(comparison: StateChangesBuilder) -> bool:
+def may_be_deliberate(comparison: HostStateChangesBuilder) -> bool:
     """Return whether the owner may have deleted what is gone: the cluster has kept its data."""
     old, new = comparison.before.kubernetes.value, comparison.after.kubernetes.value
     return bool(comparison.rules.allows_stops and old and new and old.id == new.id)
 
 
-def is_retired(comparison: StateChangesBuilder, key: str) -> bool:
+def is_retired(comparison: HostStateChangesBuilder, key: str) -> bool:
     """Return whether a workload was deleted or scaled to zero, by its owner or an autoscaler."""
     old, new = comparison.before.kubernetes.value, comparison.after.kubernetes.value
     if old is None or new is None or not new.is_server:
@@ -79,7 +79,7 @@ def is_retired(comparison: StateChangesBuilder, key: str) -> bool:
     return may_be_deliberate(comparison) and not (was.is_packaged or is_evicted)
 
 
-def _compare_workloads(comparison: StateChangesBuilder, old: Counts, new: Counts) -> None:
+def _compare_workloads(comparison: HostStateChangesBuilder, old: Counts, new: Counts) -> None:
     before, after = comparison.before.kubernetes.value, comparison.after.kubernetes.value
     if before is not None and (after is None or before.is_server > after.is_server):
         text = f"the Kubernetes workloads could not be read {comparison.rules.labels[1]}"
@@ -103,7 +103,7 @@ def _compare_workloads(comparison: StateChangesBuilder, old: Counts, new: Counts
 class _KubernetesDetails:
     """The details behind the counts. A state that has none is ``_NO_DETAILS``."""
 
-    comparison: StateChangesBuilder
+    comparison: HostStateChangesBuilder
     old: KubernetesState
     new: KubernetesState
 
@@ -140,7 +140,7 @@ class _KubernetesDetails:
     def compare_workload(self, key: str, was: int, counts: tuple[int, int] | None) -> None:
         """Compare a workload that had ``was`` ready pods; ``counts`` are its ready and wanted."""
         comparison, (ready, wanted) = self.comparison, counts or (0, was)
-        now = self.new.workloads.get(key, Workload())
+        now = self.new.workloads.get(key, KubernetesWorkload())
         text = f"{_title(key)} had {was} ready pod{'s' if was > 1 else ''}, and now has {ready}"
         states = {"before": f"{was} ready", "after": f"{ready} ready" if counts else "absent"}
         # A DaemonSet cannot be scaled: it wants fewer pods when a node is not ready.
@@ -169,7 +169,7 @@ class _KubernetesDetails:
 
     def _nodes_of(self, key: str) -> tuple[str, ...]:
         """Return the keys of the problems of the nodes on which a workload ran."""
-        pods = self.old.workloads.get(key, Workload()).pods
+        pods = self.old.workloads.get(key, KubernetesWorkload()).pods
         return tuple(dict.fromkeys(f"{PART}/node/{pod.node}" for pod in pods))
 
     def _add_loss(
@@ -213,17 +213,17 @@ class _KubernetesDetails:
         directories = (self.comparison.before.directories.value or {}).values()
         return [f"path {own.source}" for own in directories if own.owner in owners and own.source]
 
-    def _explain_absence(self, was: Workload) -> str:
+    def _explain_absence(self, was: KubernetesWorkload) -> str:
         if self.old.id != self.new.id:
             return ": the cluster has started with a new, empty datastore"
         return (
             ": it was removed, perhaps by the distribution" if was.is_packaged else ": it is gone"
         )
 
-    def _check_restarts(self, key: str, now: Workload) -> None:
+    def _check_restarts(self, key: str, now: KubernetesWorkload) -> None:
         """Hold a workload's ready pods to the rules for a container's restarts."""
         comparison = self.comparison
-        earlier = {pod.uid: pod for pod in self.old.workloads.get(key, Workload()).pods}
+        earlier = {pod.uid: pod for pod in self.old.workloads.get(key, KubernetesWorkload()).pods}
         uptime = uptime_s(comparison.before)
         if any(
             ServiceRestartCount(pod.restarts, pod.age_s, uptime).is_habit
@@ -251,8 +251,8 @@ class _KubernetesDetails:
                     PART, text, key, fix=fix, due_s=restarts.doubtful_s, **fields
                 )
 
-    def _note_move(self, key: str, now: Workload) -> None:
-        was = self.old.workloads.get(key, Workload())
+    def _note_move(self, key: str, now: KubernetesWorkload) -> None:
+        was = self.old.workloads.get(key, KubernetesWorkload())
         old, new = ({pod.node for pod in own.ready_pods} for own in (was, now))
         if self.old.node in old - new and new:
             self.comparison.moves.append(f"{_title(key)} moved to {', '.join(sorted(new))}")
@@ -283,13 +283,13 @@ def _quote(text: str) -> str:
     return f": {line}" if line else ""
 
 
-WORKLOADS = StateTopic(
+WORKLOADS = HostStateTopic(
     PART,
     "Kubernetes workloads",
     _compare_workloads,
     lambda output: _parse_workloads(output.lines(PART)),
     (shell_section(PART, 60, _SCRIPT, source="kubectl get"),),
     counts=("workload", lambda found: sum(ready > 0 for ready, _ in found.values())),
-    category=StateTopicGroup.CONTAINERS,
-    traits=StateTopicFlag.SECONDARY,
+    category=HostStateTopicGroup.CONTAINERS,
+    traits=HostStateTopicFlag.SECONDARY,
 )

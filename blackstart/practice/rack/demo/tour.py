@@ -13,7 +13,7 @@ from blackstart.practice.rack.demo.drills import DRILLS, INVENTORY, LatentMiscon
 from blackstart.practice.rack.demo.prefetch import prefetching
 from blackstart.practice.rack.directories import cache
 from blackstart.practice.rack.errors import HostError, MachineError
-from blackstart.practice.rack.location import RackLocation
+from blackstart.practice.rack.location import RackAccessLocation
 from blackstart.practice.rack.topology import DEMO
 from blackstart.reports.drill.summary import stored_summary
 from blackstart.runtime.invocation import DEFAULTS, module_command, program_command
@@ -39,7 +39,7 @@ def run(defect: LatentMisconfiguration | None, *, keep: bool) -> int:
     for label, text in INTRODUCTION.items():
         _print(label, text)
     host.make_directory_for_caller(cache())
-    location = RackLocation(DEMO.name)
+    location = RackAccessLocation(DEMO.name)
     with prefetching(), location.running(keep=keep):
         code = _drill_defect(defect) if defect else _drill(DRILLS)
     if defect and location.is_up:

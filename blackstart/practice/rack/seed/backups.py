@@ -15,7 +15,7 @@ from pathlib import Path
 
 from blackstart.practice.rack.seed import corosync, datacenter, files, guests
 from blackstart.practice.rack.standins.pve import shipping
-from blackstart.practice.rack.standins.pve.replication.tree import ReplicaDirectory
+from blackstart.practice.rack.standins.pve.replication.tree import EtcPveReplicaDirectory
 from blackstart.practice.rack.topology import RackGuest, RackTopology
 
 TOOL_LIMIT_S = 120.0
@@ -39,7 +39,7 @@ def write_initial_backups(
             files.write_shipped_file(shipped, config)
         nodes = tuple(node.name for node in corosync.nodes(topology))
         for node in nodes:
-            ReplicaDirectory(config, node, nodes).prepare()
+            EtcPveReplicaDirectory(config, node, nodes).prepare()
             _archive_etc_pve(config, store / "etc-pve" / node / f"{now:%Y-%m-%d}")
     for path in (store / "dump", store / "etc-pve"):
         for made in (path, *path.rglob("*")):

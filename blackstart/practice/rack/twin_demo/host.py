@@ -21,7 +21,7 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError
 from blackstart.pace import paced
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.twin_demo.image import DemoImage
+from blackstart.practice.rack.twin_demo.image import DemoDiskImage
 
 NAME = "demo"
 MEMORY_MIB = 512
@@ -76,7 +76,7 @@ class DemoHost:
 
 
 @contextmanager
-def running_demo_host(image: DemoImage, emulator: QemuBuild) -> Iterator[DemoHost]:
+def running_demo_host(image: DemoDiskImage, emulator: QemuBuild) -> Iterator[DemoHost]:
     """Start the host without waiting for it. Its writes are discarded when it ends."""
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]

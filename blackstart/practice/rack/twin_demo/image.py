@@ -37,7 +37,7 @@ _OPTIONS = (
 
 
 @dataclass(frozen=True, slots=True)
-class DemoImage:
+class DemoDiskImage:
     """A raw disk, a private key that root accepts, and the host's public key."""
 
     directory: Path
@@ -58,16 +58,16 @@ class DemoImage:
         return self.directory / "host_key.pub"
 
 
-def image_location_in_cache(cache: Path) -> DemoImage:
+def image_location_in_cache(cache: Path) -> DemoDiskImage:
     """Return where the image of the current recipe is, or will be."""
     digest = hashlib.sha256(Path(__file__).read_bytes() + CUSTOMIZE.read_bytes()).hexdigest()
-    return DemoImage(cache / "twin-demo" / digest[:16])
+    return DemoDiskImage(cache / "twin-demo" / digest[:16])
 
 
-def build(image: DemoImage, say: Say) -> None:
+def build(image: DemoDiskImage, say: Say) -> None:
     """Build the image. This needs root. Raises ``RackError``."""
     with rack_image.exclusive(image.directory.parent):
-        partial = DemoImage(image.directory.with_suffix(".partial"))
+        partial = DemoDiskImage(image.directory.with_suffix(".partial"))
         if partial.directory.exists():
             rack_image.discard(partial.directory)
         partial.directory.mkdir()

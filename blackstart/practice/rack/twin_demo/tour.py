@@ -16,7 +16,7 @@ from blackstart.copies.twin import debian, emulator
 from blackstart.practice.rack import host as computer
 from blackstart.practice.rack.directories import cache
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.phases import PhaseProgress
+from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.twin_demo import image
 from blackstart.practice.rack.twin_demo.host import DemoHost, running_demo_host
 from blackstart.runtime.invocation import module_command, program_command
@@ -27,7 +27,7 @@ SERVICE = "photos.service"
 CAUSE = "directory: parameter not set"
 
 
-def prepare(phases: PhaseProgress) -> tuple[image.DemoImage, emulator.QemuBuild]:
+def prepare(phases: PhaseProgressDisplay) -> tuple[image.DemoDiskImage, emulator.QemuBuild]:
     """Return the demo's disk and a QEMU. Building the disk runs this command again through sudo."""
     computer.adopt_caller_environment()  # under sudo, the cache is still the caller's
     disk = image.image_location_in_cache(cache())
@@ -48,7 +48,7 @@ def prepare(phases: PhaseProgress) -> tuple[image.DemoImage, emulator.QemuBuild]
     return disk, emulator.find(phases.print_message)
 
 
-def run(phases: PhaseProgress) -> None:
+def run(phases: PhaseProgressDisplay) -> None:
     """Run the demo. Raises ``MachineError`` unless the twin reports the broken service."""
     with running_demo_host(*prepare(phases)) as host:
         with phases.phase("boot", "booting the demo host, a Debian server with a photo service"):
@@ -84,7 +84,7 @@ def require_detection(findings: Iterable[Mapping[str, Any]]) -> None:
         )
 
 
-def _verify_with_twin(host: DemoHost, phases: PhaseProgress) -> dict[str, Any]:
+def _verify_with_twin(host: DemoHost, phases: PhaseProgressDisplay) -> dict[str, Any]:
     """Show and run ``blackstart verify --twin``, and return its JSON document."""
     shown = shlex.join(["blackstart", "verify", host.verify_arguments[0], "--twin"])
     phases.print_message(f"$ {shown}")

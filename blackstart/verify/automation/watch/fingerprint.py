@@ -21,7 +21,7 @@ from blackstart.drivers.timeouts import gather
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.values.observed import Record
 
-_SCRIPTS = sections.ShellFile(__file__)
+_SCRIPTS = sections.ShellScriptFile(__file__)
 _TIMEOUTS_S = {"kernel": 10, "packages": 30, "files": 60}
 _RUNNING = "running"
 _CHECKSUM_LINE = re.compile(r"\\?([0-9a-f]{64})  (/.*)")

@@ -34,7 +34,7 @@ from blackstart.verify.automation.watch.report import (
 )
 from blackstart.verify.automation.watch.schedules import track_schedules
 from blackstart.verify.automation.watch.state import (
-    QueuedMessage,
+    QueuedNotification,
     TwinResult,
     WatchState,
     find_site_of_inventory,
@@ -278,7 +278,7 @@ def _save_and_deliver(state: WatchState, notification: Notification | None) -> W
     if notification is not None and destinations:
         title, body = mask(notification.title), mask(notification.body)
         now = datetime.now(UTC)
-        fresh = QueuedMessage(at=now, verdict=notification.verdict, title=title, body=body)
+        fresh = QueuedNotification(at=now, verdict=notification.verdict, title=title, body=body)
         state = state.model_copy(update={"outbox": (*state.outbox, fresh)})
     try:
         write_state(state)
@@ -291,8 +291,10 @@ def _save_and_deliver(state: WatchState, notification: Notification | None) -> W
 
 
 def _deliver_queue(
-    outbox: Sequence[QueuedMessage], destinations: Sequence[str], fresh: QueuedMessage | None
-) -> tuple[QueuedMessage, ...]:
+    outbox: Sequence[QueuedNotification],
+    destinations: Sequence[str],
+    fresh: QueuedNotification | None,
+) -> tuple[QueuedNotification, ...]:
     """Send queued messages in order, and return those that a destination still lacks."""
     failed: set[str] = set()
     remaining = []

@@ -39,7 +39,7 @@ class StatusServer(ThreadingHTTPServer):
         self._inventory_file = inventory_file
         self._host_names = {"localhost", *map(str.lower, host_names)}
         self._rendering = threading.Lock()
-        super().__init__(address, _Handler)
+        super().__init__(address, _StatusRequestHandler)
 
     def server_bind(self) -> None:
         """Bind the socket without the reverse DNS lookup that ``HTTPServer`` makes."""
@@ -87,7 +87,7 @@ def _report_health(site: str) -> Response:
     return HTTPStatus.OK, _TEXT, "The watch is running on schedule.\n"
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _StatusRequestHandler(BaseHTTPRequestHandler):
     server: StatusServer
     timeout = 30
 

@@ -48,7 +48,7 @@ class TwinResult(Record):
         return tuple(finding for finding in findings if finding.verdict is not Verdict.FAIL)
 
 
-class QueuedMessage(Record):
+class QueuedNotification(Record):
     """A notification that has not yet reached every destination.
 
     ``delivered`` has the references of the destinations that it has reached.
@@ -96,7 +96,7 @@ class WatchState(Record):
     twins: dict[str, TwinResult] = Field(default_factory=dict)
     latest: dict[str, HostFingerprint] = Field(default_factory=dict)
     good: dict[str, HostFingerprint] = Field(default_factory=dict)
-    outbox: tuple[QueuedMessage, ...] = ()
+    outbox: tuple[QueuedNotification, ...] = ()
 
     @property
     def stale_after(self) -> datetime | None:

@@ -11,12 +11,12 @@ from dataclasses import replace
 
 from blackstart.cli.twins import worker
 from blackstart.copies.twin import emulator, judge, trial
-from blackstart.copies.twin.blame.live import LiveHost
-from blackstart.copies.twin.blocks import BlockCache
+from blackstart.copies.twin.blame.live import LiveHostFacts
+from blackstart.copies.twin.blocks import DiskBlockCache
 from blackstart.copies.twin.loss import UNITS, TwinRegression
 from blackstart.copies.twin.machine import TwinVm
 from blackstart.copies.twin.reader import RemoteDiskReader
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.read import HostStateReader
 from tests.support.copies import twin_host
 from tests.support.copies.twin_states import snapshot
 
@@ -39,7 +39,7 @@ def boot(job, report):
     image = twin_host.boot_sector(directory / f"{job.name}.raw", "grub rescue> ")
 
     def open_disks(_trial, host):
-        return BlockCache(
+        return DiskBlockCache(
             RemoteDiskReader(twin_host.LocalStreams(), [str(image)]), host.disks, 1 << 30
         )
 
@@ -55,8 +55,8 @@ def boot(job, report):
     qemu = emulator.QemuBuild((shutil.which("qemu-system-x86_64"),), emulator.OLDEST)
     emulator.find = lambda *_: qemu
     judge.DEAD_END_S = 0.5
-    StateReader.read_baseline = StateReader.read = lambda *_, **__: snapshot()
-    LiveHost.read = lambda *_: LiveHost()
+    HostStateReader.read_baseline = HostStateReader.read = lambda *_, **__: snapshot()
+    LiveHostFacts.read = lambda *_: LiveHostFacts()
     trial.describe = describe
     trial.TwinVm = lambda plan, cache: TwinVm(replace(plan, memory_mib=64), cache)
     trial.TwinTrial._sync = lambda _: None

@@ -10,12 +10,16 @@ import pytest
 from blackstart.cli import verify, verify_twin
 from blackstart.cli.twins import local, progress, trials
 from blackstart.cli.twins.options import TwinOptions, take_twin_options
-from blackstart.copies.twin.change.model import ChangeCommand
+from blackstart.copies.twin.change.model import TwinChangeCommand
 from blackstart.copies.twin.loss import SLOW, UNITS, TwinRegression
 from blackstart.copies.twin.trial import READING, TwinTrial
 from blackstart.errors import Rejected, TimedOut, UsageError
 from blackstart.model.results.verdict import Verdict
-from blackstart.model.site.census import ActiveUndeclaredGuest, UndeclaredByHost, UndeclaredOnHost
+from blackstart.model.site.census import (
+    ActiveUndeclaredGuest,
+    UndeclaredHostWorkloads,
+    UndeclaredSiteWorkloads,
+)
 from blackstart.verify.verification import run
 from tests.support.copies.twin_host import wait_until
 from tests.support.verify.scripted_host import finding, scripted_home
@@ -148,7 +152,9 @@ def test_exception_in_the_verify_checks_propagates_without_waiting_for_the_twin_
 
 def test_guest_twins_are_booted_for_the_guests_that_the_checks_discovered(home, monkeypatch):
     guest = ActiveUndeclaredGuest(id=101, name="web", kind="qemu", address="192.0.2.5")
-    census = UndeclaredByHost(hosts={"nas": UndeclaredOnHost(api="proxmox", guests=(guest,))})
+    census = UndeclaredSiteWorkloads(
+        hosts={"nas": UndeclaredHostWorkloads(api="proxmox", guests=(guest,))}
+    )
     is_waiting, seen = threading.Event(), []
 
     def checks(results):
@@ -182,7 +188,7 @@ def test_exception_in_a_twin_run_propagates_after_the_verify_checks_have_run(hom
     [
         ({"shell": True}, "--shell"),
         ({"cache": Path("blocks")}, "--twin-cache"),
-        ({"change": ChangeCommand(command="true")}, "a change"),
+        ({"change": TwinChangeCommand(command="true")}, "a change"),
         ({"suites": (Path("test_nas.py"),)}, "--testinfra"),
     ],
 )

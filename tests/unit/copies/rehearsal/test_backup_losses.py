@@ -15,7 +15,7 @@ from blackstart import (
 from blackstart.copies.rehearsal.report import coverage_document
 from blackstart.drills.engine import DrillFailed
 from blackstart.errors import Rejected
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill import terminal
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summary_of
@@ -74,7 +74,7 @@ def test_failed_restore_test_reports_how_many_systemd_units_and_routes_of_the_gu
     compared, tmp_path
 ) -> None:
     comparison = compared(app(), app("failed"))
-    harness = Harness(tmp_path, World(shared_site(), LiesOfCopies()))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site(), LiesOfCopies()))
     drill, turn = harness.drill(budget_s=900.0), RestoreBatch(host="a1", copies=copies("box"))
     rehearsal = restore_and_start_guests(turn)
     with suppress(DrillFailed), drill.fault(rehearsal):

@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.copies.rehearsal.model import ArchivedGuest, RehearsalPlan
+from blackstart.copies.rehearsal.model import BackedUpGuest, RehearsalPlan
 from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
@@ -24,7 +24,7 @@ from blackstart.predict.forecast.model import (
     MeasuredOutages,
     PastDrill,
 )
-from blackstart.predict.upgrades.model import GuestUpgrade, Package
+from blackstart.predict.upgrades.model import DebianPackage, PendingGuestUpgrade
 from blackstart.runtime.shipped import resolve_test_argument
 from tests.support.checks.proxmox_cases import saved
 from tests.support.common import inline_pytest
@@ -41,7 +41,7 @@ from tests.support.sites.proxmox_site import (
 )
 
 CONFIG = {"memory": "2048", "scsi0": "local:1/x.raw,size=8G", "hostpci0": "mapping=gpu"}
-HELD = ArchivedGuest(config=CONFIG, drives=("scsi0",))
+HELD = BackedUpGuest(config=CONFIG, drives=("scsi0",))
 
 
 class Connected:
@@ -326,7 +326,7 @@ class TestArmed:
     def test_raw_lxc_mount_entries_are_removed_from_a_test_restored_container(
         self, typed: Any, drilled: list[dict[str, Any]]
     ) -> None:
-        held = ArchivedGuest(
+        held = BackedUpGuest(
             config={"rootfs": "local:1/x.raw,size=8G", "lxc.mount.entry": "/srv srv none bind"}
         )
         _, told = typed("box", plan=("--arm", "home"), archives={"box": seen(held)})
@@ -398,7 +398,7 @@ class TestUpgrade:
 
     @pytest.fixture(autouse=True)
     def _due(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        package = Package(
+        package = DebianPackage(
             name="app",
             version="2",
             architecture="all",
@@ -409,11 +409,11 @@ class TestUpgrade:
             replaces="1",
         )
 
-        def upgrade_of(_: object, guest: str) -> GuestUpgrade:
+        def upgrade_of(_: object, guest: str) -> PendingGuestUpgrade:
             if guest not in ("box", "far"):
                 raise Unproven(f"{guest} has no package lists", fix="run `apt-get update` there")
             due = {"packages": (package,), "removed": ("old",)} if guest == "box" else {}
-            return GuestUpgrade(guest=guest, notes=("its lists are 2h old",), **due)
+            return PendingGuestUpgrade(guest=guest, notes=("its lists are 2h old",), **due)
 
         monkeypatch.setattr("blackstart.cli.rehearse.read_guest_upgrade", upgrade_of)
 
@@ -446,7 +446,7 @@ class TestUpgrade:
     def test_upgrade_trial_with_nothing_pending_is_unproven_when_package_lists_are_over_a_week_old(
         self, typed: Any, monkeypatch: Any, days: int, exit_code: int
     ) -> None:
-        upgrade = GuestUpgrade(guest="far", lists_age_s=days * DAY_S)
+        upgrade = PendingGuestUpgrade(guest="far", lists_age_s=days * DAY_S)
         monkeypatch.setattr("blackstart.cli.rehearse.read_guest_upgrade", lambda *_: upgrade)
         code, told = typed("far", "--upgrade", plan=("--arm", "home"))
         assert (code, "apt-get update" in told) == (exit_code, bool(exit_code)), told

@@ -7,14 +7,14 @@ from pathlib import Path
 import pytest
 
 from blackstart.copies.rehearsal.copy_facts import BROKEN, NEVER_RAN, explain_restore_failure
-from blackstart.copies.rehearsal.model import ArchivedGuest
+from blackstart.copies.rehearsal.model import BackedUpGuest
 from blackstart.copies.rehearsal.steps import (
     NOT_RESTORED,
     NOT_STARTED,
-    RestoreCopy,
+    RestoreGuestStep,
     failure_log_command,
 )
-from blackstart.copies.rehearsal.undo import DestroyCopy, claim_file_path
+from blackstart.copies.rehearsal.undo import DestroyRestoredGuestStep, claim_file_path
 from blackstart.model.faults.steps import PATIENCE_S
 from tests.support.copies.fake_node import BRIDGE, MARK, START, Node
 
@@ -25,7 +25,7 @@ onboot: 0
 scsi0: local:9000/vm-9000-disk-0.raw,size=8G
 ide2: local:iso/debian.iso,media=cdrom
 """
-RESTORE = RestoreCopy(
+RESTORE = RestoreGuestStep(
     vmid=9000,
     mark=MARK,
     archive="pbs:backup/vm/101/2027-01-14T21:00:00Z",
@@ -33,7 +33,7 @@ RESTORE = RestoreCopy(
     bridge=BRIDGE,
     cards={"net0": "virtio=BC:24:11:00:00:01"},
 )
-DESTROY = DestroyCopy(vmid=9000, mark=MARK)
+DESTROY = DestroyRestoredGuestStep(vmid=9000, mark=MARK)
 
 
 @pytest.fixture
@@ -174,7 +174,7 @@ def test_restore_failure_quotes_the_disk_full_error_over_the_generic_one() -> No
 
 def test_restored_container_keeps_its_mac_but_loses_its_production_bridge_and_vlan() -> None:
     net = "name=eth0,bridge=vmbr0,firewall=1,hwaddr=BC:24:11:00:00:02,ip=dhcp,tag=7,type=veth"
-    kept = ArchivedGuest(config={"net0": net, "rootfs": "local:1/x,size=1G"}).cards
+    kept = BackedUpGuest(config={"net0": net, "rootfs": "local:1/x,size=1G"}).cards
     assert kept == {"net0": "name=eth0,hwaddr=BC:24:11:00:00:02,ip=dhcp,type=veth"}
 
 

@@ -10,9 +10,9 @@ from blackstart.copies.rehearsal.copy_facts import (
     BROKEN,
     NEVER_RAN,
     NO_AGENT,
-    CopyFacts,
-    CopyListener,
-    CopyRuntimeState,
+    RestoredGuestFacts,
+    RestoredGuestSocket,
+    RestoredGuestState,
     declared_ports,
     find_copy_problems,
 )
@@ -33,9 +33,9 @@ from tests.support.invariants.drill_evidence import good, put, seen
 TURN = RestoreBatch(host="a1", copies=copies("box"))
 
 
-def lost(error: str) -> CopyFacts:
+def lost(error: str) -> RestoredGuestFacts:
     nothing = Observed(source="qm guest cmd", error=error)
-    return CopyFacts(
+    return RestoredGuestFacts(
         interfaces=nothing, running=nothing, never_ran=error.startswith((BROKEN, NEVER_RAN))
     )
 
@@ -74,10 +74,11 @@ def test_restored_guest_with_listening_services_passes_only_if_seen_to_stay_up(
     evidence = good()
     box = evidence.inventory.guests["box"]
     ports = declared_ports(evidence.inventory, "box").values()
-    facts = CopyFacts(
+    facts = RestoredGuestFacts(
         interfaces=Observed(source="qm", value={box.mac: (str(box.address),)}),
         running=Observed(
-            source="qm", value=CopyRuntimeState(sockets=[CopyListener(port=it) for it in ports])
+            source="qm",
+            value=RestoredGuestState(sockets=[RestoredGuestSocket(port=it) for it in ports]),
         ),
         well_at=evidence.began_at + 5.0,
         stayed=stayed,
@@ -93,10 +94,10 @@ def test_restored_dhcp_server_fails_unless_it_listens_on_port_67(ports, verdict)
     lan = DhcpServer(address=str(box.address), interface="br0", guest="box")
     alone = {"services": {}, "dns": None, "dhcp": {"lan": lan}}
     evidence = replace(evidence, inventory=evidence.inventory.model_copy(update=alone))
-    sockets = [CopyListener(port=port, tcp=False) for port in ports]
-    facts = CopyFacts(
+    sockets = [RestoredGuestSocket(port=port, tcp=False) for port in ports]
+    facts = RestoredGuestFacts(
         interfaces=Observed(source="qm", value={box.mac: (str(box.address),)}),
-        running=Observed(source="qm", value=CopyRuntimeState(sockets=sockets)),
+        running=Observed(source="qm", value=RestoredGuestState(sockets=sockets)),
         well_at=evidence.began_at + 5.0,
         stayed=True,
     )
@@ -122,10 +123,10 @@ def test_restored_guest_without_an_ip_is_unproven_if_its_dhcp_server_was_not_res
     lan = DhcpServer(address="192.0.2.62", interface="br0", guest=giving)
     alone = {"services": {}, "dns": None, "dhcp": {"lan": lan}}
     evidence = replace(evidence, inventory=evidence.inventory.model_copy(update=alone))
-    sockets = [CopyListener(port=67, tcp=False)]
-    facts = CopyFacts(
+    sockets = [RestoredGuestSocket(port=67, tcp=False)]
+    facts = RestoredGuestFacts(
         interfaces=Observed(source="qm", value={box.mac: addresses}),
-        running=Observed(source="qm", value=CopyRuntimeState(sockets=sockets)),
+        running=Observed(source="qm", value=RestoredGuestState(sockets=sockets)),
     )
     (judgement,) = restored_guests_healthy(TURN, {"box": facts}).judge(evidence)
     assert (judgement.verdict, told in judgement.reason) == (verdict, True), judgement
@@ -254,7 +255,7 @@ FSTAB = "# <file system>\nUUID=1-2 / {} {} 0 1\nUUID=3-4 /srv ext4 ro 0 2\n"
 )
 def test_read_only_root_file_system_of_a_restored_guest_is_detected(inside, read_only) -> None:
     seen = parse_sockets_and_root({"out-data": SOCKETS + inside, "exitcode": 0})
-    assert (seen.sockets, seen.read_only) == ((CopyListener(port=80),), read_only)
+    assert (seen.sockets, seen.read_only) == ((RestoredGuestSocket(port=80),), read_only)
 
 
 @pytest.mark.parametrize(
@@ -287,7 +288,7 @@ def test_service_in_a_restored_guest_counts_as_up_only_if_bound_to_a_reachable_a
     said = parse_sockets_and_root(
         {"out-data": f"  sl  local_address\n   0: {socket} 0:0\n", "exitcode": 0}
     )
-    facts = CopyFacts(
+    facts = RestoredGuestFacts(
         interfaces=Observed(source="qm", value={box.mac: (str(box.address),)}),
         running=Observed(source="qm", value=said),
     )
@@ -378,9 +379,9 @@ def test_restored_guest_that_lacks_its_passthrough_device_is_unproven_rather_tha
     point = copy.point.model_copy(update={"left_out": (left_out,)})
     turn = RestoreBatch(host="a1", copies=(copy.model_copy(update={"point": point}),))
     guest = good().inventory.guests["box"]
-    facts = CopyFacts(
+    facts = RestoredGuestFacts(
         interfaces=seen({guest.mac: (str(guest.address),)}),
-        running=seen(CopyRuntimeState(sockets=())),
+        running=seen(RestoredGuestState(sockets=())),
     )
     (judgement,) = restored_guests_healthy(turn, {"box": facts}).judge(good())
     assert judgement.verdict == verdict

@@ -12,8 +12,8 @@ import pytest
 from blackstart.copies.rehearsal import copy_inspection as copy_look
 from blackstart.copies.rehearsal.copy_facts import NO_AGENT
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor, console_command
-from blackstart.copies.rehearsal.faults import RestoreRehearsal
-from blackstart.copies.rehearsal.model import ArchivedGuest, RestoreBatch
+from blackstart.copies.rehearsal.faults import RestoreRehearsalFault
+from blackstart.copies.rehearsal.model import BackedUpGuest, RestoreBatch
 from blackstart.drivers.base import CommandResult
 from blackstart.model.hosts.stopped_boot import waits_for_login
 from tests.support.drills.fault_families import copies
@@ -79,7 +79,7 @@ def test_restored_guest_without_an_agent_is_polled_on_its_console_until_a_login_
         }
     )
     turn = RestoreBatch(host="a1", copies=copies("box"))
-    copy = RestoredGuestMonitor(site, RestoreRehearsal("a1", turn, "x1"))
+    copy = RestoredGuestMonitor(site, RestoreRehearsalFault("a1", turn, "x1"))
     assert [copy.settled() for _ in range(3)] == [False, False, True]
     assert copy.facts["box"].console == "box login: "
     assert shell.asked.count(("a1", line)) == 3
@@ -98,9 +98,9 @@ def test_restored_guest_is_checked_by_console_when_its_config_disables_the_guest
     )
     (copy,) = copies("box")
     point = copy.point.model_copy(
-        update={"agent": ArchivedGuest(config={"agent": agent}).can_run_commands}
+        update={"agent": BackedUpGuest(config={"agent": agent}).can_run_commands}
     )
     turn = RestoreBatch(host="a1", copies=(copy.model_copy(update={"point": point}),))
-    asked = RestoredGuestMonitor(site, RestoreRehearsal("a1", turn, "x1"))
+    asked = RestoredGuestMonitor(site, RestoreRehearsalFault("a1", turn, "x1"))
     assert asked.settled() is by_console
     assert bool(asked.facts["box"].console) is by_console

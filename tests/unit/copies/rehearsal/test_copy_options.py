@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.copies.rehearsal.faults import RestoreRehearsal
+from blackstart.copies.rehearsal.faults import RestoreRehearsalFault
 from blackstart.copies.rehearsal.model import RestoreBatch
-from blackstart.copies.rehearsal.steps import StartCopy
+from blackstart.copies.rehearsal.steps import StartRestoredGuestStep
 from blackstart.copies.rehearsal.undo import CopyTool
 from tests.support.copies.archives import archived_guest
 from tests.support.copies.fake_node import BRIDGE, MARK, START, Node
@@ -22,17 +22,19 @@ DISK = {
 }
 
 
-def restored(root: Path, tool: CopyTool, entries: str) -> tuple[Node, StartCopy]:
+def restored(root: Path, tool: CopyTool, entries: str) -> tuple[Node, StartRestoredGuestStep]:
     """A node with such a copy, and the start that is planned for it."""
     node = Node(root)
     (node.pve / "lxc").symlink_to("qemu-server")
     (root / "bin/pct").symlink_to("qm")
     node.guest.write_text(f"#{MARK}\n{DISK[tool]}{entries}\n")
     left_out = archived_guest(node.guest.read_text()).options_to_remove
-    return node, StartCopy(tool=tool, vmid=9000, mark=MARK, bridge=BRIDGE, left_out=left_out)
+    return node, StartRestoredGuestStep(
+        tool=tool, vmid=9000, mark=MARK, bridge=BRIDGE, left_out=left_out
+    )
 
 
-def started_with(node: Node, start: StartCopy) -> str:
+def started_with(node: Node, start: StartRestoredGuestStep) -> str:
     result = node.run(start.command())
     assert node.holds(start.active()), result.stderr
     return node.guest.read_text().partition(DISK[start.tool])[2].strip()
@@ -151,7 +153,7 @@ def test_isolated_test_bridge_gets_the_largest_mtu_of_the_restored_guests(
     (copy,) = copies("box")
     point = copy.point.model_copy(update={"cards": archived_guest(DISK["pct"] + text).cards})
     turn = RestoreBatch(host="a1", copies=(copy.model_copy(update={"point": point}),))
-    network = RestoreRehearsal("a1", turn, "x1").changes(scripted({})[0])[0]
+    network = RestoreRehearsalFault("a1", turn, "x1").changes(scripted({})[0])[0]
     shown = isolated(
         f"nft() {{ cat >/dev/null; }}; {network.command()} && "
         f"ip link add name port mtu {min(sizes)} type veth && ip link set port master {BRIDGE} && "

@@ -8,7 +8,7 @@ import pytest
 from pydantic import ValidationError
 
 from blackstart.copies.rehearsal.file_invariants import files_restored
-from blackstart.copies.rehearsal.file_steps import RestoredFiles
+from blackstart.copies.rehearsal.file_steps import FileRestoreResult
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.custom_restores import OwnRestore
 from tests.support.invariants.drill_evidence import good, lost, seen
@@ -21,7 +21,7 @@ DECLARED = OwnRestore(
     proof="true",
     max_age="1h",
 )
-WELL = RestoredFiles(
+WELL = FileRestoreResult(
     ended=seen("0"),
     took_s=90.0,
     sentinel=seen("1234"),
@@ -31,7 +31,7 @@ WELL = RestoredFiles(
 )
 
 
-def judged(found: RestoredFiles | None) -> Judgement:
+def judged(found: FileRestoreResult | None) -> Judgement:
     inventory = good().inventory.model_copy(update={"restores": {"photos": DECLARED}})
     invariant = files_restored("photos", {"photos": found} if found is not None else {})
     (judgement,) = invariant.judge(replace(good(), inventory=inventory))

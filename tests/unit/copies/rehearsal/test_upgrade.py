@@ -17,19 +17,19 @@ from blackstart.copies.rehearsal.copy_shell import NotOurs, RestoredGuestShell
 from blackstart.copies.rehearsal.faults import restore_and_start_guests
 from blackstart.copies.rehearsal.model import RestoreBatch
 from blackstart.copies.rehearsal.report import GuestUpgradeOutcome, show_outcomes
-from blackstart.copies.rehearsal.upgrade_model import CopyUpgradeResult
-from blackstart.drivers.local import LocalRunner
+from blackstart.copies.rehearsal.upgrade_model import RestoredGuestUpgradeResult
+from blackstart.drivers.local import LocalCommandRunner
 from blackstart.model.results.verdict import Verdict
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.predict.upgrades.file_transfer import FileBundle
 from blackstart.predict.upgrades.installed import InstalledPackages, removed_manual_packages
-from blackstart.predict.upgrades.job_log import JobLogSummary, join_last_lines
+from blackstart.predict.upgrades.job_log import UpgradeLogSummary, join_last_lines
 from blackstart.predict.upgrades.jobs import SHELL
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.sites.simulated import site_of
 
 MARK = "blackstart-copy-test-9000"
-HERE = LocalRunner({"a1"}, None)
+HERE = LocalCommandRunner({"a1"}, None)
 (VM,) = copies("box")
 CONTAINER = VM.model_copy(update={"point": VM.point.model_copy(update={"kind": "lxc"})})
 
@@ -60,7 +60,7 @@ def test_upgrade_trial_runs_no_command_in_a_guest_that_is_not_marked_as_a_test_c
     ):
         with pytest.raises(NotOurs):
             act()
-    site = replace(site_of(World(shared_site())), runner=HERE)
+    site = replace(site_of(SimulatedSiteState(shared_site())), runner=HERE)
     asked = RestoredGuestMonitor(
         site, restore_and_start_guests(RestoreBatch(host="a1", copies=(CONTAINER,))), guarded=True
     )
@@ -90,10 +90,10 @@ def test_file_transfer_into_a_guest_survives_a_repeated_chunk_and_detects_corrup
     assert not (host / "a.deb").exists()
 
 
-def reported(directory: Path, log: str) -> JobLogSummary:
+def reported(directory: Path, log: str) -> UpgradeLogSummary:
     (directory / "log").write_text(log)
     words = ["sh", "-c", f"jobs={directory}\n{SHELL('report')}", "sh", "."]
-    return JobLogSummary.read(
+    return UpgradeLogSummary.read(
         subprocess.run(words, capture_output=True, text=True, check=True).stdout
     )
 
@@ -109,7 +109,7 @@ def test_dpkg_log_parser_names_the_failed_package_and_not_the_last_one(tmp_path:
         "\x1b[31mno such user\x1b[0m\ndpkg: error processing package app:amd64 (--configure):\n"
         " its script returned error exit status 1\nSetting up other (1) ...\n",
     )
-    assert log == JobLogSummary(
+    assert log == UpgradeLogSummary(
         "app",
         "no such user | its script returned error exit status 1",
         ("replace /etc/ssh/sshd_config? Your version was kept",),
@@ -133,7 +133,7 @@ def test_identical_last_log_lines_are_quoted_once_in_a_failure_message() -> None
 
 def test_failed_upgrade_trial_prints_each_failure_reason_once() -> None:
     console = Console(file=io.StringIO())
-    trial = CopyUpgradeResult(failed=("a has failed", "b has failed"), took={"boot": 3.0})
+    trial = RestoredGuestUpgradeResult(failed=("a has failed", "b has failed"), took={"boot": 3.0})
     show_outcomes(
         console, {"box": GuestUpgradeOutcome(Verdict.FAIL, "a has failed; and 1 more", trial)}
     )

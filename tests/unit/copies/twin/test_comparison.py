@@ -9,11 +9,11 @@ from blackstart.copies.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PO
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.logs import best_line
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
+    AddressInterfaceInfo,
     ContainerState,
     KernelModule,
     KernelModules,
-    Listener,
+    ListeningPort,
     MountedFilesystemState,
 )
 from tests.support.copies import twin_host
@@ -45,7 +45,7 @@ def test_comparison_marks_all_regressions_as_pending_while_the_twin_is_still_boo
 
 
 def test_comparison_reports_the_missing_port_of_a_server_started_from_a_login_session():
-    game = Listener(program="python3", unit="session-4.scope")
+    game = ListeningPort(program="python3", unit="session-4.scope")
     assert keys(losses(snapshot(listeners={**host.LISTENERS, "8130/tcp": game}))) == [
         (PORTS, "8130/tcp")
     ]
@@ -53,7 +53,7 @@ def test_comparison_reports_the_missing_port_of_a_server_started_from_a_login_se
 
 def test_comparison_reports_a_missing_container_and_its_published_port_as_one_regression():
     wiki = ContainerState(name="wiki", image="web", image_id="1", status="running")
-    proxy = Listener(program="docker-proxy", unit="docker.service")
+    proxy = ListeningPort(program="docker-proxy", unit="docker.service")
     before = snapshot(containers={"wiki": wiki}, listeners={**host.LISTENERS, "8111/tcp": proxy})
     assert keys(losses(before)) == [(CONTAINERS, "wiki")]
     assert keys(losses(snapshot(podman={"wiki": ""}))) == [(CONTAINERS, "wiki")]
@@ -63,8 +63,8 @@ def test_comparison_reports_missing_addresses_routes_and_mounts_on_a_host_withou
     before = snapshot(
         units=None,
         addresses={
-            "192.0.2.10/24": AddressInterface(name="eth0"),
-            "192.0.2.53/24": AddressInterface(name="lo"),
+            "192.0.2.10/24": AddressInterfaceInfo(name="eth0"),
+            "192.0.2.53/24": AddressInterfaceInfo(name="lo"),
         },
         mounts={**host.MOUNTS, "/srv": MountedFilesystemState(source="/dev/vdb", type="xfs")},
     )
@@ -87,8 +87,8 @@ def test_comparison_reports_missing_addresses_routes_and_mounts_on_a_host_withou
     "before",
     [
         snapshot(mounts=NFS),
-        snapshot(addresses={"100.64.0.7/32": AddressInterface(name="tailscale0", kind="tun")}),
-        snapshot(addresses={"192.0.2.11/24": AddressInterface(name="wlan0")}),
+        snapshot(addresses={"100.64.0.7/32": AddressInterfaceInfo(name="tailscale0", kind="tun")}),
+        snapshot(addresses={"192.0.2.11/24": AddressInterfaceInfo(name="wlan0")}),
         snapshot(mounts=None),
         snapshot(state="starting"),
     ],
@@ -120,7 +120,7 @@ def explain(tmp_path, journals, *, kvm=True, changed=(), kernel_image=None, **mo
     machine = SimpleNamespace(plan=plan, cache=cache, network=twin_host.link())
     before = snapshot(units=dict.fromkeys(journals, RUNNING), listeners={}, mounts=NFS)
     found = losses(before, units=dict.fromkeys(journals, FAILED), mounts=NFS)
-    return causes.FailureDiagnoser(machine, before).explain(
+    return causes.TwinFailureDiagnoser(machine, before).explain(
         found, Twin(tmp_path, journals, **more), "nas"
     )
 
@@ -180,7 +180,7 @@ def test_device_timeout_is_blamed_on_emulation_only_without_kvm_and_if_the_real_
         kernel=None, emulator=SimpleNamespace(kvm=kvm), memory_mib=64, host=described
     )
     console = f"[ TIME ] Timed out waiting for device dev-{device}.device - /dev/{device}.\n"
-    examiner = causes.FailureDiagnoser(SimpleNamespace(plan=plan), snapshot())
+    examiner = causes.TwinFailureDiagnoser(SimpleNamespace(plan=plan), snapshot())
     assert examiner.lack_of_machine(console) == lack
 
 
@@ -199,7 +199,9 @@ def test_console_error_is_a_twin_limitation_only_for_a_renamed_disk_or_an_unsupp
 ):
     described = twin_host.host(block_devices=frozenset({"/dev/disk/by-id/ata-1"}))
     plan = SimpleNamespace(emulator=SimpleNamespace(kvm=True), memory_mib=64, host=described)
-    lack = causes.FailureDiagnoser(SimpleNamespace(plan=plan), snapshot()).lack_of_machine(console)
+    lack = causes.TwinFailureDiagnoser(SimpleNamespace(plan=plan), snapshot()).lack_of_machine(
+        console
+    )
     assert reason in lack.reason if reason else lack is None
 
 

@@ -25,7 +25,7 @@ from blackstart.observe.hoststate.model import (
     ContainerState,
     KernelModule,
     KernelModules,
-    Listener,
+    ListeningPort,
     MountedFilesystemState,
     SystemdState,
     SystemdUnit,
@@ -138,7 +138,7 @@ def test_failing_vhost_with_a_backend_outside_the_twin_is_reported_apart_from_ot
 
 
 def test_failed_login_session_and_its_closed_port_are_reported_as_one_failure():
-    session = Listener(program="a", unit="session-1.scope")
+    session = ListeningPort(program="a", unit="session-1.scope")
     before = snapshot({"session-1.scope": RUNNING}, {"80/tcp": session})
     assert len(baseline(before).compare(snapshot({"session-1.scope": FAILED}, {}))[0]) == 1
 

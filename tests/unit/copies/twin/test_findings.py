@@ -23,7 +23,7 @@ from blackstart.copies.twin.loss import (
 )
 from blackstart.model.results.finding import FindingImpact, Severity
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.model import AddressInterface, MountedFilesystemState
+from blackstart.observe.hoststate.model import AddressInterfaceInfo, MountedFilesystemState
 from tests.support.common.matchers import Ending
 from tests.support.copies import twin_states
 from tests.support.copies.twin_findings import BASELINE, CHECKS, COMMAND, EQUAL, results, trial
@@ -104,7 +104,7 @@ def test_twin_of_the_nfs_server_is_suggested_for_a_missing_mount_only_if_in_the_
 
 
 def test_twin_warnings_are_merged_into_one_finding_and_skipped_comparisons_are_listed_once():
-    addresses = {f"192.0.2.{it}/24": AddressInterface(name="eth0") for it in (10, 11, 12, 13)}
+    addresses = {f"192.0.2.{it}/24": AddressInterfaceInfo(name="eth0") for it in (10, 11, 12, 13)}
     _, assessment = BASELINE.compare(twin_states.snapshot(addresses=addresses, mounts=None))
     found = results(assessment=assessment)
     (warning,) = (it for it in found if it.check == UNCHANGED)

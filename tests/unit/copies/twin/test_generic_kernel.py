@@ -21,7 +21,7 @@ PI = twin_host.host(
 
 @pytest.fixture
 def archive(tmp_path):
-    kernel = generic_kernel.GenericKernel(tmp_path)
+    kernel = generic_kernel.GenericArm64Kernel(tmp_path)
     files = {
         "boot/vmlinuz-6": b"",
         "usr/bin/busybox": b"busybox",

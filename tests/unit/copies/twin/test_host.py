@@ -10,7 +10,7 @@ import pytest
 from blackstart.copies.twin import hardware, host, nvram
 from blackstart.copies.twin.segments import NicVlan, segments_of
 from blackstart.drivers import sections
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import Unproven
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.subject import HostScriptOutput
@@ -78,7 +78,10 @@ def parse(machine=MACHINE):
         "routes": '[{"dst": "default", "gateway": "192.0.2.1", "dev": "enp3s0"}]',
     }
     return host.parse(
-        {it.name: SectionOutput(tuple(texts.get(it.name, "").splitlines())) for it in host.SECTIONS}
+        {
+            it.name: ScriptSectionOutput(tuple(texts.get(it.name, "").splitlines()))
+            for it in host.SECTIONS
+        }
     )
 
 
@@ -161,7 +164,7 @@ def test_mount_parser_omits_docker_and_runtime_mounts():
         "2 1 0:9 / /var/lib/docker/btrfs rw - btrfs /dev/sda2 rw",
         "3 1 0:9 / /run/user/0 rw - tmpfs tmpfs rw",
     )
-    parsed = MOUNTS.parse(HostScriptOutput({"mounts": sections.SectionOutput(rows)}))
+    parsed = MOUNTS.parse(HostScriptOutput({"mounts": sections.ScriptSectionOutput(rows)}))
     expected = MountedFilesystemState(
         source="/dev/sda1",
         type="ext4",

@@ -16,7 +16,7 @@ from blackstart.copies.twin.judge import (
     STALLED_S,
     STILL_STARTING,
     ApplianceObservation,
-    OmittedDevices,
+    OmittedVmDevices,
     PreLoginObservation,
 )
 from blackstart.copies.twin.loss import (
@@ -31,7 +31,7 @@ from blackstart.copies.twin.loss import (
     TwinRegression,
 )
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.recovery import PendingReason
+from blackstart.observe.hoststate.recovery import RecoveryPendingReason
 
 PANIC = StuckBootState("", "panic")
 NO_KERNEL = {"has_kernel": False}
@@ -45,7 +45,7 @@ def host(**seen):
 
 def guest(omitted=(), **seen):
     return judge.classify_appliance(
-        ApplianceObservation(**seen), OmittedDevices(**dict.fromkeys(omitted, True))
+        ApplianceObservation(**seen), OmittedVmDevices(**dict.fromkeys(omitted, True))
     )
 
 
@@ -190,12 +190,12 @@ STARTING = replace(FAILED, pending=True)
 @pytest.mark.parametrize(
     ("loss", "status"),
     [
-        (STARTING, PendingReason.STARTING),
-        (WARMING, PendingReason.MISSING),
-        (replace(FAILED, final=False), PendingReason.MISSING),
-        (replace(FAILED, final=True), PendingReason.FINAL),
-        (replace(FAILED, final=True, looping=True), PendingReason.MISSING),
-        (replace(FAILED, final=False, lack=SLOW), PendingReason.FINAL),
+        (STARTING, RecoveryPendingReason.STARTING),
+        (WARMING, RecoveryPendingReason.MISSING),
+        (replace(FAILED, final=False), RecoveryPendingReason.MISSING),
+        (replace(FAILED, final=True), RecoveryPendingReason.FINAL),
+        (replace(FAILED, final=True, looping=True), RecoveryPendingReason.MISSING),
+        (replace(FAILED, final=False, lack=SLOW), RecoveryPendingReason.FINAL),
     ],
 )
 def test_twin_regression_is_classified_as_final_only_if_waiting_cannot_resolve_it(loss, status):

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.copies.twin import probes
-from blackstart.copies.twin.blame.examiner import FailureDiagnoser
+from blackstart.copies.twin.blame.examiner import TwinFailureDiagnoser
 from blackstart.copies.twin.blame.missing_resources import UNSAVED_KEYS, inherit_lacks
 from blackstart.copies.twin.comparison import CHECKS
 from blackstart.copies.twin.loss import (
@@ -26,14 +26,14 @@ from blackstart.copies.twin.loss import (
 )
 from blackstart.observe.hoststate.categories import category_of
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
+    AddressInterfaceInfo,
     ContainerState,
-    Firewall,
-    Listener,
-    RequestAndReply,
-    ServiceDirectory,
-    ServiceReply,
-    ServiceRequest,
+    FirewallState,
+    ListeningPort,
+    ServiceDirectoryState,
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
 )
 from blackstart.observe.hoststate.read import RUNNING as RUNNING_PARTS
 from tests.support.copies import twin_host, twin_states
@@ -42,7 +42,7 @@ from tests.support.copies.twin_losses import NFS, Twin, losses
 from tests.support.copies.twin_states import FAILED, RUNNING, snapshot
 
 LOCAL, REMOTE = ("127.0.0.1:8101",), ("192.0.2.50:8123",)
-MEDIA = ServiceDirectory(
+MEDIA = ServiceDirectoryState(
     owner="nginx.service",
     role="web root",
     path="/mnt/media",
@@ -57,7 +57,7 @@ def explain(directory, before, journals, *, unanswered=(), **twin):
         kernel=None, emulator=SimpleNamespace(kvm=False), memory_mib=64, host=twin_host.host()
     )
     machine = SimpleNamespace(plan=plan, network=twin_host.link(*unanswered))
-    return FailureDiagnoser(machine, before).explain(
+    return TwinFailureDiagnoser(machine, before).explain(
         losses(before, **twin), Twin(directory, journals), "nas"
     )
 
@@ -91,7 +91,7 @@ def test_http_200_error_page_is_unproven_with_a_remote_upstream_and_fails_with_a
     upstreams, lack
 ):
     ((key, exchange),) = site(200, upstreams).items()
-    answer = ServiceReply(status=200, final=200, shows_error=True)
+    answer = ServiceProbeReply(status=200, final=200, shows_error=True)
     after = {key: exchange.model_copy(update={"answer": answer})}
     (loss,) = losses(snapshot(answers={key: exchange}), answers=after)
     assert loss.lack == lack
@@ -179,8 +179,10 @@ def test_proxy_error_is_unproven_when_its_upstream_container_lacks_hardware_in_t
 def test_servfail_for_the_root_zone_from_a_resolver_in_the_twin_is_not_a_regression():
     def root(result):
         about = {"protocol": "dns", "endpoint": "53/udp", "owner": "unbound.service", "port": 53}
-        question = ServiceRequest(id="root", name=".", path="NS", **about)
-        return {"root": RequestAndReply(question=question, answer=ServiceReply(result=result))}
+        question = ServiceProbeRequest(id="root", name=".", path="NS", **about)
+        return {
+            "root": ServiceProbeExchange(question=question, answer=ServiceProbeReply(result=result))
+        }
 
     assert losses(snapshot(answers=root("NOERROR")), answers=root("SERVFAIL")) == []
 
@@ -218,7 +220,7 @@ def test_container_guest_that_never_starts_in_the_twin_fails_with_its_log_line_a
 
 
 def test_missing_vnc_port_of_a_virtual_machine_is_a_minor_twin_limitation():
-    vnc = Listener(program="qemu-system-x86", unit="machine-web.scope")
+    vnc = ListeningPort(program="qemu-system-x86", unit="machine-web.scope")
     (loss,) = losses(snapshot(listeners={"5900/tcp": vnc}))
     assert loss.lack.minor
 
@@ -230,7 +232,7 @@ def test_wireguard_peer_missing_in_the_twin_is_a_failure_whose_fix_names_the_int
 
 @pytest.mark.parametrize("has_vpn", [True, False])
 def test_missing_routing_policy_rule_is_unproven_only_when_a_vpn_is_down_in_the_twin(has_vpn):
-    vpn = {"100.64.0.7/32": AddressInterface(name="tailscale0", kind="tun")} if has_vpn else {}
+    vpn = {"100.64.0.7/32": AddressInterfaceInfo(name="tailscale0", kind="tun")} if has_vpn else {}
     found = losses(snapshot(addresses=vpn, routes={"rule (IPv4) src all table 7": ""}))
     assert {it.lack for it in found} == {NO_PEERS if has_vpn else None}
 
@@ -241,9 +243,9 @@ def test_missing_routing_policy_rule_is_unproven_only_when_a_vpn_is_down_in_the_
 def test_missing_nat_rule_is_blamed_on_an_unproven_wireguard_unit_but_not_on_an_app_unit(
     unit, lack
 ):
-    nat = Firewall(chains={"ip nat postrouting": ("ip saddr 10.8.0.0/24 masquerade",)})
+    nat = FirewallState(chains={"ip nat postrouting": ("ip saddr 10.8.0.0/24 masquerade",)})
     before = snapshot({unit: RUNNING}, firewall=nat)
-    failed, rule = losses(before, units={unit: FAILED}, firewall=Firewall())
+    failed, rule = losses(before, units={unit: FAILED}, firewall=FirewallState())
     found = inherit_lacks([replace(failed, lack=NO_NETWORK), rule], defaultdict(set), before)
     assert [(it.check, it.lack) for it in found] == [(UNITS, NO_NETWORK), (RULES, lack)]
 

@@ -4,13 +4,13 @@ import socket
 import sys
 
 from blackstart.copies.twin import shell
-from blackstart.ui.streams import FilteredStream
+from blackstart.ui.streams import SanitizedTextStream
 
 
 def test_twin_shell_output_reaches_the_terminal_with_escape_sequences_intact(
     capfdbinary, monkeypatch
 ):
-    monkeypatch.setattr(sys, "stdout", FilteredStream(sys.stdout))  # as in every command
+    monkeypatch.setattr(sys, "stdout", SanitizedTextStream(sys.stdout))  # as in every command
     channel, twin = socket.socketpair()
     with channel, twin:
         twin.sendall(b"\x1b[1mroot@twin-of-nas\x1b[0m# ")

@@ -7,7 +7,7 @@ from datetime import date
 import pytest
 
 from blackstart.copies.twin import hardware
-from blackstart.copies.twin.blame.examiner import OTHER_PROCESSOR, FailureDiagnoser
+from blackstart.copies.twin.blame.examiner import OTHER_PROCESSOR, TwinFailureDiagnoser
 from blackstart.copies.twin.findings import summary
 from blackstart.copies.twin.guests import survey
 from blackstart.copies.twin.loss import (
@@ -180,7 +180,7 @@ def test_emulated_twin_gets_a_cpu_model_with_more_features_after_an_illegal_inst
     def explain(_self, losses, *_):
         return [replace(it, lack=OTHER_PROCESSOR) for it in losses]
 
-    monkeypatch.setattr(FailureDiagnoser, "explain", explain)
+    monkeypatch.setattr(TwinFailureDiagnoser, "explain", explain)
     twin = ScriptedTwin(lambda _: HEALTHY if twin.plan.full_cpu else BROKEN)
     _, found = run(twin, kvm=kvm)
     assert decision(found) == verdict

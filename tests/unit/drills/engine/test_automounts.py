@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from blackstart.drills.engine.automounts import AutomountProbes, wait_until_idle
+from blackstart.drills.engine.automounts import AutomountProbeSuspender, wait_until_idle
 from blackstart.drills.faults.nas import block_ports_on_nas
 from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.drivers.time import SystemClock
 from blackstart.model.hosts.client_mounts import READ_TABLE
 from blackstart.observe.probes.mount import MountProbe
 from blackstart.observe.probes.runner import ProbeRunner
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.common.timing import until
 from tests.support.drills.fault_families import shared_site
 from tests.support.sites.simulated import site_of
@@ -43,7 +43,7 @@ class Client:
 
 
 def site_with_automount(idle_timeout_s: int) -> tuple[SiteDrivers, Client]:
-    site = site_of(World(shared_site()))
+    site = site_of(SimulatedSiteState(shared_site()))
     client = Client(site, idle_timeout_s)
     return replace(site, runner=client), client
 
@@ -103,7 +103,7 @@ async def test_probes_read_the_automount_only_after_the_outage() -> None:
     plan = block_ports_on_nas("nas1").plan(site)
     probe = MountProbe("mount media", "mount/media", client, "a2", "/mnt/media", 1, None)
     session = ProbeRunner([probe], SystemClock(), 20)
-    automounts, client.reads = AutomountProbes(session, plan), []
+    automounts, client.reads = AutomountProbeSuspender(session, plan), []
     automounts.suspend()
     session.start()
     try:

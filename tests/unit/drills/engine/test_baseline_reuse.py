@@ -13,7 +13,7 @@ from blackstart.drills.engine.last_reads import (
     FRESH_S,
     RECENT_S,
     CachedFactsSource,
-    PreviousDrillReads,
+    PreviousDrillFactsCache,
 )
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
@@ -21,7 +21,7 @@ from blackstart.loader.inventory import parse
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.dhcp_offers import DhcpOfferListener
 from blackstart.observe.hoststate.compare import without_variation
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.harness import Harness
 from tests.support.drills.state_reader import Host
 from tests.support.invariants.drill_evidence import good
@@ -77,7 +77,7 @@ def test_baseline_needs_fewer_reads_after_a_recent_drill(  # noqa: PLR0917
     host.status, host.reads = before_next, 0
 
     facts = good().after if has_passed else None
-    second.read_baselines(PreviousDrillReads(is_exclusive, first.recovered, facts))
+    second.read_baselines(PreviousDrillFactsCache(is_exclusive, first.recovered, facts))
 
     assert host.reads == reads
     assert second.records["box"].before.answers == host.read().answers
@@ -94,8 +94,8 @@ def test_baseline_needs_fewer_reads_after_a_recent_drill(  # noqa: PLR0917
 )
 def test_only_a_passed_drill_leaves_its_facts_to_the_next_one(tmp_path, lies, verdict):
     harness, last_reads = (
-        Harness(tmp_path, World(small_site(), lies)),
-        PreviousDrillReads(is_exclusive=True),
+        Harness(tmp_path, SimulatedSiteState(small_site(), lies)),
+        PreviousDrillFactsCache(is_exclusive=True),
     )
     drill = replace(harness.drill(), _last_reads=last_reads)
 
@@ -107,7 +107,7 @@ def test_only_a_passed_drill_leaves_its_facts_to_the_next_one(tmp_path, lies, ve
 
 
 def test_last_reads_serve_only_the_next_drill():
-    last_reads = PreviousDrillReads(is_exclusive=True, facts=good().after)
+    last_reads = PreviousDrillFactsCache(is_exclusive=True, facts=good().after)
     assert last_reads.take().is_current
     assert not last_reads.take().is_current
 

@@ -11,13 +11,13 @@ import pytest
 
 from blackstart.drills.engine import DrillFailed
 from blackstart.drills.engine.consoles import ConsoleRecorder
-from blackstart.drills.engine.rollback import Rollback
+from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.faults.reboot import power_cut, reboot
 from blackstart.drills.safety.journal import read
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.model.hosts.stopped_boot import find_boot_stop_line
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.terminal import BriefProgressPrinter
 from tests.support.sites.power_outage_site import Bench
 
@@ -28,7 +28,7 @@ SHELL = (
 PANIC = "[    2.0] Kernel panic - not syncing: VFS: Unable to mount root fs on unknown-block(0,0)"
 
 
-class Stops(World):
+class Stops(SimulatedSiteState):
     """The first ``stops`` boots of a1 end in the emergency shell."""
 
     stops = 1
@@ -50,7 +50,7 @@ class StopsTwice(Stops):
 class Screen:
     """The console of a1, of each boot since the fault."""
 
-    world: World
+    world: SimulatedSiteState
     ends: str = SHELL
 
     def shown(self) -> str:
@@ -69,7 +69,7 @@ class Screen:
         return self.shown()
 
 
-def bench(root: Path, make: type[World], ends: str = SHELL) -> Bench:
+def bench(root: Path, make: type[SimulatedSiteState], ends: str = SHELL) -> Bench:
     made = Bench(root, make=make)
     screens = {"a1": Screen(made.world, ends)}
     made.site = replace(made.site, record_console=screens.get)
@@ -96,14 +96,14 @@ def test_stuck_boot_ends_the_drill_early_and_power_cycles_the_host(tmp_path: Pat
 def test_host_stuck_in_boot_is_power_cycled_only_after_the_undo_command_was_sent(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    made, send, boots = bench(tmp_path, Stops), Rollback.send, []
+    made, send, boots = bench(tmp_path, Stops), FaultRollbackRunner.send, []
 
-    def slow(rollback: Rollback, *undo) -> str:
+    def slow(rollback: FaultRollbackRunner, *undo) -> str:
         rollback.site.clock.sleep(120)
         boots.append(made.world.nodes["a1"].boot)
         return send(rollback, *undo)
 
-    monkeypatch.setattr(Rollback, "send", slow)
+    monkeypatch.setattr(FaultRollbackRunner, "send", slow)
     with pytest.raises(DrillFailed):
         made.run(reboot("a1"))
     assert boots[0] == 2
@@ -138,7 +138,7 @@ class Kept:
 def test_stuck_boot_is_detected_on_the_console_even_if_an_old_ssh_session_still_works(
     tmp_path: Path,
 ) -> None:
-    made = bench(tmp_path, World)
+    made = bench(tmp_path, SimulatedSiteState)
     shown = ["", *[SHELL] * 20]
     screen = SimpleNamespace(shown=lambda: shown.pop(0))
     site = replace(made.site, runner=Kept(), record_console=lambda host: screen)
@@ -152,7 +152,7 @@ def test_stuck_boot_is_detected_on_the_console_even_if_an_old_ssh_session_still_
 
 
 def test_host_that_accepts_a_login_is_not_power_cycled_for_console_errors(tmp_path: Path) -> None:
-    made = bench(tmp_path, World)
+    made = bench(tmp_path, SimulatedSiteState)
     shown = ["", *[SHELL] * 20]
     screen = SimpleNamespace(shown=lambda: shown.pop(0))
     site = replace(made.site, record_console=lambda host: screen)
@@ -181,7 +181,7 @@ def test_last_console_message_is_printed_once_during_a_long_wait_for_boot(
 ) -> None:
     shown, said = iter([""]), []
     screen = SimpleNamespace(shown=lambda: next(shown, console))
-    site = replace(bench(tmp_path, World).site, record_console=lambda host: screen)
+    site = replace(bench(tmp_path, SimulatedSiteState).site, record_console=lambda host: screen)
     consoles = ConsoleRecorder(
         site, BriefProgressPrinter(site.clock.monotonic, said.append), site.clock
     )
@@ -205,7 +205,7 @@ class Old:
 
 
 def test_console_errors_from_an_earlier_boot_do_not_abort_the_drill(tmp_path: Path) -> None:
-    made = bench(tmp_path, World)
+    made = bench(tmp_path, SimulatedSiteState)
     made.site = replace(made.site, record_console=lambda host: Old())
     made.run(reboot("a1"))
 

@@ -9,24 +9,24 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.engine import DrillFailed, DrillUnproven
-from blackstart.drills.faults.base import Confirmation, FaultPlan
-from blackstart.drills.faults.reboot import Reboot, power_cut, reboot
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
+from blackstart.drills.faults.reboot import RebootFault, power_cut, reboot
 from blackstart.drills.invariants import (
     containers_run,
 )
 from blackstart.drills.safety.guard import GUARDS
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.errors import Refusal
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.bench import Bench
 from tests.support.sites.inventories import small_site
 
 
 @pytest.mark.parametrize("fault", [reboot("a1"), power_cut("a1"), power_cut("a2")])
 def test_drill_passes_and_saves_evidence_when_the_site_recovers(
-    tmp_path: Path, fault: Reboot
+    tmp_path: Path, fault: RebootFault
 ) -> None:
-    bench = Bench(tmp_path, World(small_site()))
+    bench = Bench(tmp_path, SimulatedSiteState(small_site()))
     bench.run(fault)
     assert bench.verdict == "pass"
     assert bench.open == 0
@@ -46,9 +46,9 @@ def test_drill_passes_and_saves_evidence_when_the_site_recovers(
     ],
 )
 def test_drill_is_unproven_when_the_fault_had_no_effect(
-    tmp_path: Path, lies: SimulatedFailures, fault: Reboot
+    tmp_path: Path, lies: SimulatedFailures, fault: RebootFault
 ) -> None:
-    bench = Bench(tmp_path, World(small_site(), lies))
+    bench = Bench(tmp_path, SimulatedSiteState(small_site(), lies))
     with pytest.raises(DrillUnproven):
         bench.run(fault)
     assert bench.verdict == "unproven"
@@ -68,7 +68,7 @@ def test_drill_is_unproven_when_the_fault_had_no_effect(
 def test_drill_fails_and_names_the_check_and_target_that_did_not_recover(
     tmp_path: Path, lies: SimulatedFailures, named: str
 ) -> None:
-    bench = Bench(tmp_path, World(small_site(), lies))
+    bench = Bench(tmp_path, SimulatedSiteState(small_site(), lies))
     with pytest.raises(DrillFailed) as caught:
         bench.run(reboot("a1"))
     assert f"FAIL {named}" in str(caught.value)
@@ -76,7 +76,7 @@ def test_drill_fails_and_names_the_check_and_target_that_did_not_recover(
 
 
 def test_drill_fails_when_a_container_volume_loses_its_data(tmp_path: Path) -> None:
-    bench = Bench(tmp_path, World(small_site()))
+    bench = Bench(tmp_path, SimulatedSiteState(small_site()))
     drill = bench.drill()
 
     def broken() -> None:
@@ -90,7 +90,8 @@ def test_drill_fails_when_a_container_volume_loses_its_data(tmp_path: Path) -> N
 
 def test_drill_does_not_wait_for_a_guest_that_its_node_did_not_start(tmp_path: Path) -> None:
     bench = Bench(
-        tmp_path, World(small_site(), SimulatedFailures(never_returns=frozenset({"box"})))
+        tmp_path,
+        SimulatedSiteState(small_site(), SimulatedFailures(never_returns=frozenset({"box"}))),
     )
     began = bench.world.clock.monotonic()
     with pytest.raises(DrillFailed):
@@ -105,7 +106,7 @@ def test_drill_stops_waiting_and_fails_once_a_guest_exceeds_its_recovery_time_li
     tmp_path: Path,
 ) -> None:
     lies = SimulatedFailures(never_answers=frozenset({"guest/box", "service/web"}))
-    bench = Bench(tmp_path, World(small_site(services={}), lies))
+    bench = Bench(tmp_path, SimulatedSiteState(small_site(services={}), lies))
     began = bench.world.clock.monotonic()
     with pytest.raises(DrillFailed, match=r"guests-boot \[box\]"):
         bench.run(reboot("a1"))
@@ -113,11 +114,11 @@ def test_drill_stops_waiting_and_fails_once_a_guest_exceeds_its_recovery_time_li
 
 
 def test_boot_that_never_finishes_fails_the_drill_and_blocks_the_next_drill(tmp_path: Path) -> None:
-    bench = Bench(tmp_path, World(small_site(), SimulatedFailures(never_settles=True)))
+    bench = Bench(tmp_path, SimulatedSiteState(small_site(), SimulatedFailures(never_settles=True)))
     with pytest.raises(DrillFailed, match="revert could not be confirmed"):
         bench.run(reboot("a1"))
     assert bench.open == 1
-    again = Bench(tmp_path, World(small_site()))
+    again = Bench(tmp_path, SimulatedSiteState(small_site()))
     drill = again.drill()
     drill.options = DrillOptions(
         **{**again_terms(drill.options), "directory": tmp_path / "drills" / "two"}
@@ -131,7 +132,7 @@ def again_terms(terms: DrillOptions) -> dict[str, object]:
 
 
 def test_drill_without_the_arm_option_is_refused_and_injects_no_fault(tmp_path: Path) -> None:
-    bench = Bench(tmp_path, World(small_site()), armed=None)
+    bench = Bench(tmp_path, SimulatedSiteState(small_site()), armed=None)
     with pytest.raises(Refusal, match="--arm lab"):
         bench.run(reboot("a1"))
     assert not bench.journal.of("fault.planned")
@@ -139,7 +140,7 @@ def test_drill_without_the_arm_option_is_refused_and_injects_no_fault(tmp_path: 
 
 
 def test_dry_run_drill_runs_all_safety_checks_and_injects_no_fault(tmp_path: Path) -> None:
-    bench = Bench(tmp_path, World(small_site()), plan_only=True)
+    bench = Bench(tmp_path, SimulatedSiteState(small_site()), plan_only=True)
     bench.run(power_cut("a1"))
     asked = [entry.data["guard"] for entry in bench.journal.of("guard.answer")]
     assert asked == [guard.name for guard in GUARDS]
@@ -151,7 +152,9 @@ def test_dry_run_drill_runs_all_safety_checks_and_injects_no_fault(tmp_path: Pat
 
 
 def test_drill_is_refused_when_a_guest_is_already_down_before_the_fault(tmp_path: Path) -> None:
-    world = World(small_site(services={"web": {"http": "http://10.0.0.102/", "guest": "box"}}))
+    world = SimulatedSiteState(
+        small_site(services={"web": {"http": "http://10.0.0.102/", "guest": "box"}})
+    )
     world.guests["box"].up_at = world.clock.now + 5000
     bench = Bench(tmp_path, world)
     with pytest.raises(Refusal, match="box"):
@@ -160,7 +163,7 @@ def test_drill_is_refused_when_a_guest_is_already_down_before_the_fault(tmp_path
 
 
 def test_drill_is_unproven_when_a_guest_was_not_probed(tmp_path: Path) -> None:
-    bench = Bench(tmp_path, World(small_site()), blind=frozenset({"guest/box"}))
+    bench = Bench(tmp_path, SimulatedSiteState(small_site()), blind=frozenset({"guest/box"}))
     with pytest.raises(DrillUnproven, match=r"guests-boot \[box\]"):
         bench.run(reboot("a1"))
 
@@ -180,7 +183,7 @@ class Boom(Exception):
 def test_fault_is_reverted_whatever_exception_the_scenario_raises(
     tmp_path: Path, error: BaseException, raised: type[BaseException], verdict: str
 ) -> None:
-    bench = Bench(tmp_path, World(small_site()))
+    bench = Bench(tmp_path, SimulatedSiteState(small_site()))
     drill = bench.drill()
 
     def scenario() -> None:
@@ -194,22 +197,22 @@ def test_fault_is_reverted_whatever_exception_the_scenario_raises(
 
 
 @dataclass(frozen=True, slots=True)
-class Stubborn(Reboot):
+class Stubborn(RebootFault):
     """A fault whose revert fails ``failures`` times before it holds."""
 
     attempts: list[int] = field(default_factory=list)
     failures: int = 2
 
-    def prove_reverted(self, site: object, plan: FaultPlan) -> Confirmation:
+    def prove_reverted(self, site: object, plan: FaultPlan) -> FaultConfirmation:
         self.attempts.append(1)
-        return Confirmation(len(self.attempts) > self.failures, "stubborn")
+        return FaultConfirmation(len(self.attempts) > self.failures, "stubborn")
 
 
 @pytest.mark.parametrize(("failures", "left_open"), [(2, 0), (3, 1)])
 def test_failing_revert_is_attempted_at_most_three_times(
     tmp_path: Path, failures: int, left_open: int
 ) -> None:
-    bench = Bench(tmp_path, World(small_site()))
+    bench = Bench(tmp_path, SimulatedSiteState(small_site()))
     fault = Stubborn("a1", failures=failures)
     if left_open:
         with pytest.raises(DrillFailed, match="stubborn"):

@@ -7,7 +7,7 @@ import pytest
 from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.steady_state import RecoveryWaiter
 from blackstart.loader.inventory import parse
-from blackstart.observe.hoststate.model import Listener, ListeningPorts
+from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from tests.support.drills.state_reader import Host
 from tests.support.states.behaviour_states import APP, host
 from tests.support.states.comparison_context import SITE
@@ -28,7 +28,7 @@ def wait_for_recovery(app, *, next_job_s=3600, others=(), silent=("service/app",
         parts = units({APP: own, **dict(others)}) | {"ports": ListeningPorts(listeners=listeners)}
         return host({}, boot_id, more={"upcoming": {"next_job_s": next_job_s}}, **parts)
 
-    listener = Listener(program="app", unit=APP, addresses=("0.0.0.0",))
+    listener = ListeningPort(program="app", unit=APP, addresses=("0.0.0.0",))
     before, after = state("first", unit(), {"8100/tcp": listener}), state("second", app, {})
     box, notes, progress = Host([200]), [], []
     box.read = lambda baseline=None, **_: after if baseline else before

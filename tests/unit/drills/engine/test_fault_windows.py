@@ -6,11 +6,11 @@ import pytest
 
 from blackstart.drills.engine.fault_windows import clock_offset
 from blackstart.drills.engine.host_states import DrillHostStates
-from blackstart.drills.faults.base import FaultPlan, Reversibility
+from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.drills.invariants.came_back import judge_host
 from blackstart.loader.inventory import parse
 from blackstart.observe.hoststate.model import ContainerState, HostState
-from blackstart.observe.hoststate.waiting import TimedState
+from blackstart.observe.hoststate.waiting import TimestampedHostState
 from tests.support.drills.state_reader import Host
 from tests.support.states.comparison_context import SITE, TODAY
 from tests.support.states.host_states import state
@@ -54,22 +54,22 @@ def failures(reversibility, clock_step_s=0, **fields):
 
 @pytest.mark.parametrize("clock_step_s", [0, 3600, -3600])
 def test_failure_states_how_far_into_the_outage_the_loss_began(clock_step_s):
-    text = failures(Reversibility.REVERSIBLE, clock_step_s)
+    text = failures(FaultReversibility.REVERSIBLE, clock_step_s)
     assert "; ledger gave up after 30 s of the outage; inspect: on box: " in text
     assert "; container player gave up after 30 s of the outage; inspect: on box: " in text
 
 
-@pytest.mark.parametrize("kind", [Reversibility.SELF_HEALING, Reversibility.IRREVERSIBLE])
+@pytest.mark.parametrize("kind", [FaultReversibility.SELF_HEALING, FaultReversibility.IRREVERSIBLE])
 def test_fault_that_the_drill_did_not_hold_has_no_onset(kind):
     assert "gave up" not in failures(kind)
 
 
 def test_slow_login_does_not_move_the_clock_offset():
-    slow_read = TimedState(100, HostState(taken_at=1108), 112)
+    slow_read = TimestampedHostState(100, HostState(taken_at=1108), 112)
     assert clock_offset(slow_read, earlier=1000.5) == 1000.5
 
 
 def test_context_of_the_fault_follows_each_onset_once():
     context = "nas takes 95s to reboot"
-    text = failures(Reversibility.REVERSIBLE, parameters={"strength": {"context": context}})
+    text = failures(FaultReversibility.REVERSIBLE, parameters={"strength": {"context": context}})
     assert text.count(context) == text.count(f" of the outage; {context}; inspect: on box: ") == 2

@@ -4,11 +4,11 @@ import pytest
 
 from blackstart.drills.engine import floating_addresses
 from blackstart.observe.hoststate.model import (
-    Listener,
+    ListeningPort,
     ListeningPorts,
-    RequestAndReply,
-    ServiceReply,
-    ServiceRequest,
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
     SystemdState,
     SystemdUnit,
 )
@@ -24,11 +24,11 @@ def nginx(file):
 
 
 def holder(listens_on="0.0.0.0", file="enabled", **answer):
-    question = ServiceRequest(
+    question = ServiceProbeRequest(
         id="q", protocol="http", endpoint="80/tcp", owner=UNIT, port=80, listens_on=(listens_on,)
     )
-    exchange = RequestAndReply(
-        question=question, answer=ServiceReply(**{"status": 200, "final": 200} | answer)
+    exchange = ServiceProbeExchange(
+        question=question, answer=ServiceProbeReply(**{"status": 200, "final": 200} | answer)
     )
     return state(answers={"q": exchange}, **nginx(file))
 
@@ -54,7 +54,7 @@ def server(monkeypatch):
         (holder(), state(), False),
         (holder(), state(**nginx("disabled")), False),
         (holder(), state(**nginx("enabled")), True),
-        (holder(), state(ports=ListeningPorts(listeners={"80/tcp": Listener()})), True),
+        (holder(), state(ports=ListeningPorts(listeners={"80/tcp": ListeningPort()})), True),
         (holder(file="disabled"), state(**nginx("disabled")), True),
         (holder(FLOATING), state(), True),
     ],

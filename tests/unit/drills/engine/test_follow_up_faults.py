@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.engine import Drill
-from blackstart.drills.faults.guest_reboot import GuestReboot, reboot_guest
+from blackstart.drills.faults.guest_reboot import GuestRebootFault, reboot_guest
 from blackstart.drills.faults.lease_renewal import renew_lease
 from blackstart.drills.faults.nas import block_ports_on_nas
 from blackstart.drills.faults.reboot import reboot
@@ -16,7 +16,7 @@ from blackstart.drills.faults.service_stop import stop_service
 from blackstart.errors import Refusal, UsageError
 from blackstart.loader.inventory import load
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import CASES, fault_of, shared_site
 from tests.support.drills.harness import Harness
 
@@ -24,7 +24,7 @@ FIRST = restart_service("dns2", "isc-dhcp-server.service")
 
 
 def harness(tmp_path: Path, lies: SimulatedFailures | None = None) -> Harness:
-    return Harness(tmp_path, World(load(CASES / "with-dhcp.yaml"), lies))
+    return Harness(tmp_path, SimulatedSiteState(load(CASES / "with-dhcp.yaml"), lies))
 
 
 def test_chained_faults_are_injected_in_order_and_reverted_in_reverse_order(tmp_path: Path) -> None:
@@ -55,7 +55,7 @@ def test_chained_guest_reboot_is_refused_when_the_guest_has_not_opted_in_to_rebo
     declared = load(CASES / "with-dhcp.yaml")
     unwilling = declared.guests["k1"].model_copy(update={"may_break": {}})
     guests = {**declared.guests, "k1": unwilling}
-    one = Harness(tmp_path, World(declared.model_copy(update={"guests": guests})))
+    one = Harness(tmp_path, SimulatedSiteState(declared.model_copy(update={"guests": guests})))
     with pytest.raises(Refusal, match="k1 has not opted in to guest-reboot"):
         one.run(FIRST, then=[reboot_guest("k1")])
     assert not one.world.bitten
@@ -92,7 +92,7 @@ def test_exception_while_confirming_one_revert_leaves_only_that_fault_marked_as_
     def broken(self: object, site: object, plan: object) -> object:
         raise RuntimeError("a defect")
 
-    monkeypatch.setattr(GuestReboot, "prove_reverted", broken)
+    monkeypatch.setattr(GuestRebootFault, "prove_reverted", broken)
     one = harness(tmp_path)
     assert one.run(FIRST, then=[reboot_guest("k1")]) == "fail"
     assert [it.data["target"] for it in one.journal().of("fault.closed")] == ["dns2"]
@@ -117,7 +117,7 @@ def test_follow_up_lease_renewal_fault_is_skipped_when_the_dhcp_server_cannot_be
     )
 
 
-def ended_by_others(world: World) -> None:
+def ended_by_others(world: SimulatedSiteState) -> None:
     """What a reload of nftables, an ``exportfs -ra``, a person or HA may do meanwhile."""
     nas = world.hosts["nas1"]
     nas.pending.clear()
@@ -131,7 +131,7 @@ def ended_by_others(world: World) -> None:
 def test_drill_is_unproven_when_someone_else_reverts_the_fault_early(
     tmp_path: Path, family: str
 ) -> None:
-    one = Harness(tmp_path, World(shared_site()))
+    one = Harness(tmp_path, SimulatedSiteState(shared_site()))
 
     def body(drill: Drill) -> None:
         drill.hold(2.0)
@@ -149,7 +149,7 @@ def test_drill_is_unproven_when_someone_else_reverts_the_fault_early(
 def test_fault_is_confirmed_to_be_still_active_at_the_end_of_its_planned_duration(
     tmp_path: Path, family: str
 ) -> None:
-    one = Harness(tmp_path, World(shared_site()))
+    one = Harness(tmp_path, SimulatedSiteState(shared_site()))
     assert one.run(fault_of(family), hold_s=20.0) == "pass"
     (asked,) = one.journal().of("fault.lasted")
     assert asked.data["holds"]
@@ -161,7 +161,8 @@ def test_outage_outside_the_blast_radius_makes_the_drill_unproven(
 ) -> None:
     """It is back long before the hold is over, from which its budget would count."""
     one = Harness(
-        tmp_path, World(shared_site(), SimulatedFailures(partitions={"box": (20.0, 75.0)}))
+        tmp_path,
+        SimulatedSiteState(shared_site(), SimulatedFailures(partitions={"box": (20.0, 75.0)})),
     )
     assert one.run(fault_of("nas-block"), hold_s=70.0) == "unproven"
     wrong = {it.data["name"]: it.data for it in one.journal().of("judgement")}
@@ -181,7 +182,7 @@ def test_fault_that_ends_before_its_planned_duration_is_unproven_and_still_clean
     lies = SimulatedFailures(
         watched=frozenset({"snap.maas.pebble.service"}), swallowed=frozenset({"hold-unit"})
     )
-    one = Harness(tmp_path, World(shared_site(), lies))
+    one = Harness(tmp_path, SimulatedSiteState(shared_site(), lies))
     assert one.run(fault_of("service-stop"), hold_s=20.0) == "unproven"
     (said,) = one.journal().of("judgement")
     assert said.data["name"] == "fault-lasted"

@@ -6,9 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.engine.clock import DrillAborted, InterruptibleClock, NeverDownCondition
+from blackstart.drills.engine.clock import DrillAborted, InterruptibleClock, NeverDownAbortCondition
 from blackstart.model.site.inventory import NeverDown
-from blackstart.practice.simulation.world import SimulatedClock, SimulatedFailures, World
+from blackstart.practice.simulation.world import (
+    SimulatedClock,
+    SimulatedFailures,
+    SimulatedSiteState,
+)
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 
@@ -28,9 +32,9 @@ class Answering:
         return 1.0 if subject in self.up else None
 
 
-def must_stay_up(probes: Answering, clock: SimulatedClock) -> NeverDownCondition:
+def must_stay_up(probes: Answering, clock: SimulatedClock) -> NeverDownAbortCondition:
     declared = NeverDown(any_of=("dns/dns1", "dns/dns2"), grace="3s")
-    return NeverDownCondition("names", declared, probes, clock)  # type: ignore[arg-type]
+    return NeverDownAbortCondition("names", declared, probes, clock)  # type: ignore[arg-type]
 
 
 def test_drill_is_not_aborted_while_one_member_of_a_redundant_group_responds() -> None:
@@ -119,7 +123,9 @@ def test_outer_abort_conditions_are_suspended_inside_a_nested_with_block() -> No
 
 
 def test_outage_of_both_dns_servers_fails_the_drill_and_reverts_the_fault(tmp_path: Path) -> None:
-    world = World(shared_site(), SimulatedFailures(guests_die={"dns1": 16.5, "dns2": 17.5}))
+    world = SimulatedSiteState(
+        shared_site(), SimulatedFailures(guests_die={"dns1": 16.5, "dns2": 17.5})
+    )
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "fail"
     judged, harm = harness.journal().of("judgement")
@@ -132,7 +138,7 @@ def test_outage_of_both_dns_servers_fails_the_drill_and_reverts_the_fault(tmp_pa
 
 
 def test_drill_continues_when_only_one_of_two_redundant_dns_servers_is_down(tmp_path: Path) -> None:
-    world = World(shared_site(), SimulatedFailures(guests_die={"dns1": 15.0}))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(guests_die={"dns1": 15.0}))
     harness = Harness(tmp_path, world)
     harness.run(fault_of("nas-block"), hold_s=30.0)
     names = {entry.data["name"] for entry in harness.journal().of("judgement")}
@@ -146,7 +152,7 @@ def test_revert_runs_to_completion_even_when_the_drill_abort_condition_triggers(
     lies = SimulatedFailures(
         guests_die={"dns1": 21.0, "dns2": 21.0}, undo_fails={"drop-nft-table": 5}
     )
-    harness = Harness(tmp_path, World(shared_site(), lies))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site(), lies))
     harness.run(fault_of("nas-block"), hold_s=10.0)
     assert harness.journal().of("fault.closed")
     assert not harness.world.drill_leftovers()

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.values.observed import Observed
-from blackstart.practice.simulation.drivers import NullNameLookup
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.drivers import NullDnsResolver
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 
@@ -43,7 +43,7 @@ def test_drill_fails_when_aaaa_records_from_before_the_fault_do_not_come_back(
         value = next(answers, after[-1]) if is_wanted else ()
         return Observed(source="dns", value=value, error="timeout" if value is None else None)
 
-    monkeypatch.setattr(NullNameLookup, "ask", ask)
-    harness = Harness(tmp_path, World(shared_site()))
+    monkeypatch.setattr(NullDnsResolver, "ask", ask)
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
     assert harness.run(fault_of("service-restart")) == verdict
     assert any(reason in it.data["reason"] for it in harness.journal().of("judgement"))

@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.drills.engine.lockouts import lockout_risks
 from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_unreadable
-from blackstart.model.hosts.access import LoginObstacle, SavedFirewall, SshLoginAfterReboot
+from blackstart.model.hosts.access import FirewallRulesFile, SshLoginAfterReboot, SshLoginObstacle
 from blackstart.model.hosts.boot import FstabLine, HostBootFacts
 from blackstart.model.hosts.network import InterfaceConfig, Nic
 from blackstart.model.hosts.storage import FreeSpace
@@ -31,7 +31,7 @@ def mount(*options):
     return {"fstab": (FstabLine.model_construct(path="/srv", options=options, **place),)}
 
 
-OBSTACLE = LoginObstacle(problem="root may not log in", setting="PermitRootLogin")
+OBSTACLE = SshLoginObstacle(problem="root may not log in", setting="PermitRootLogin")
 RISKS = {
     "ssh.service rejects its configuration: bad option": {
         "config_errors": {"ssh.service": "bad option"}
@@ -43,7 +43,7 @@ RISKS = {
         "ssh_login_after_reboot": SshLoginAfterReboot(state="checked", obstacles=(OBSTACLE,))
     },
     "in /etc/nftables.conf block tcp/22": {
-        "saved_firewalls": (SavedFirewall(file="/etc/nftables.conf", blocked=("tcp/22",)),)
+        "saved_firewalls": (FirewallRulesFile(file="/etc/nftables.conf", blocked=("tcp/22",)),)
     },
     "configures enp3s0, which does not exist": interface("enp3s0"),
     "the required mount /srv has the invalid option defualts": mount("defualts"),

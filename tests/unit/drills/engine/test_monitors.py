@@ -9,13 +9,13 @@ import pytest
 
 from blackstart import alert_fires, guests_boot, reboot
 from blackstart.drills.engine import Drill, DrillFailed
-from blackstart.drills.engine.recover import OpenFaultReverter
+from blackstart.drills.engine.recover import LeftoverFaultReverter
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.errors import Refusal
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.model.site.monitors import Monitors
 from blackstart.observe.monitors.reader import MonitorReader
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill import question_table, timeline_table, trend
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.questions import rows_of_drill
@@ -36,7 +36,9 @@ class Lab:
         self.node, *_, other = inventory.nodes
         monitors = Monitors(**declared("prometheus", "alertmanager", host=other, silence=silence))
         inventory = inventory.model_copy(update={"monitors": monitors})
-        self.site = replace(site_of(World(inventory)), monitors=MonitorReader(inventory, None))
+        self.site = replace(
+            site_of(SimulatedSiteState(inventory)), monitors=MonitorReader(inventory, None)
+        )
         self.probe = Target("<b>", f"http://{self.node}/a.b", red=[(10, 40)])
         self.rule = Rule("Down", "probe_success == 0", self.probe, [(23, 53)], delay=0)
         clock = self.site.clock
@@ -95,7 +97,7 @@ def test_sample_from_before_the_last_services_return_does_not_count(tmp_path, mo
     late = ServiceOutage(service="wiki.service", down_s=0.0, lower_s=280.0, upper_s=290.0)
     host = HostOutages(host=lab.node, budget_s=300.0, services=(late,))
     monkeypatch.setattr(
-        "blackstart.drills.engine.pod_probes.PodProbes.refine", lambda *_: iter([host])
+        "blackstart.drills.engine.pod_probes.PodOutageTimer.refine", lambda *_: iter([host])
     )
     lab.run()
     assert "no sample since the recovery" in summary_of(lab.recorded).monitors.gaps[0]
@@ -117,7 +119,7 @@ def test_recover_ends_only_the_sites_own_silence(tmp_path, monkeypatch):
         lab.stack.silences.append(
             {"id": str(key), "createdBy": author, "status": {"state": "active"}}
         )
-    OpenFaultReverter(lab.site, tmp_path / "drills", tmp_path / "leases", print).run()
+    LeftoverFaultReverter(lab.site, tmp_path / "drills", tmp_path / "leases", print).run()
     assert [silence["createdBy"] for silence in lab.stack.silences] == ["owner"]
 
 

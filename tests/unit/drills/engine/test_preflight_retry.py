@@ -12,7 +12,7 @@ from blackstart.drills.invariants import guests_boot
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.errors import Refusal
 from blackstart.model.snapshots.facts import Observed, SiteFacts
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.harness import Watcher
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -35,7 +35,7 @@ def _no_guest(facts: SiteFacts) -> SiteFacts:
 def test_drill_retries_an_unresponsive_host_once_before_refusing_to_start(
     tmp_path, hides, busy_looks
 ) -> None:
-    site, looks = site_of(World(small_site())), []
+    site, looks = site_of(SimulatedSiteState(small_site())), []
 
     def facts() -> SiteFacts:
         looks.append("look")

@@ -14,10 +14,10 @@ import pytest
 
 from blackstart.drills.engine import recover
 from blackstart.drills.faults.base import PLAN
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.errors import JournalError, Refusal, TimedOut
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.drills.open_faults import broken
@@ -25,7 +25,7 @@ from tests.support.drills.open_faults import broken
 
 @pytest.fixture
 def harness(tmp_path: Path) -> Harness:
-    return Harness(tmp_path, World(shared_site()))
+    return Harness(tmp_path, SimulatedSiteState(shared_site()))
 
 
 def test_recover_command_does_nothing_when_all_faults_are_already_reverted(
@@ -119,7 +119,7 @@ def test_recover_command_reverts_other_drills_when_one_saved_undo_plan_is_incomp
     """Another version's, with a chain that is whole."""
     plan = PLAN.dump_python(fault_of(family).plan(harness.site), mode="json")
     broken(harness, "nas-stop", "1")
-    journal = Journal(harness.drills / "2", harness.world.clock)
+    journal = DrillJournal(harness.drills / "2", harness.world.clock)
     journal.write("drill.begin", site="lab")
     journal.write("fault.planned", plan={**plan, gone: type(plan[gone])()})
     journal.close()
@@ -248,7 +248,9 @@ def test_recover_command_closes_its_journal_only_if_it_could_open_it(
 ):
     (tmp_path / "file").touch()
     journal, closed = recover.BestEffortJournal(tmp_path / directory, harness.world.clock), []
-    monkeypatch.setattr(Journal, "close", lambda it, close=Journal.close: closed.append(close(it)))
+    monkeypatch.setattr(
+        DrillJournal, "close", lambda it, close=DrillJournal.close: closed.append(close(it))
+    )
     journal.close()
     assert (len(closed), bool(journal.lost)) == (closes, not closes)
 
@@ -261,7 +263,7 @@ def test_timeout_of_the_scan_for_leftover_revert_timers_scales_with_hosts_per_wo
     monkeypatch.setattr(
         recover, "gather", lambda tasks, **it: calls.append((len(tasks), it["timeout_s"])) or {}
     )
-    recover.OpenFaultReverter(
+    recover.LeftoverFaultReverter(
         harness.site, harness.drills, harness.drills, print
     ).leftover_deadman_files()
     ((hosts, timeout_s),) = calls

@@ -15,7 +15,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.drills.engine.recover import FaultRevertResult
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from blackstart.ui.output import BackgroundPrinter
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness, Watcher
@@ -28,7 +28,9 @@ NO_SPACE = OSError(errno.ENOSPC, "No space left on device")
 @pytest.fixture
 def harness(tmp_path: Path) -> Harness:
     """A NAS that is cut off, and a dead-man that does nothing about it."""
-    made = Harness(tmp_path, World(shared_site(), SimulatedFailures(deadman_idle=True)))
+    made = Harness(
+        tmp_path, SimulatedSiteState(shared_site(), SimulatedFailures(deadman_idle=True))
+    )
     broken(made, "nas-block", "1")
     return made
 

@@ -7,13 +7,13 @@ import dns.rcode
 import pytest
 
 from blackstart.drills.engine import resolver_probes
-from blackstart.drills.engine.resolver_probes import ResolverProbes, find_resolvers
-from blackstart.drivers.names import DnsLookup
+from blackstart.drills.engine.resolver_probes import DnsOutageTimer, find_resolvers
+from blackstart.drivers.names import DnsResolver
 from blackstart.drivers.time import SystemClock
 from blackstart.model.outages.service_outages import HostOutages
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.probes.base import NotAsked
-from blackstart.observe.probes.dns import ResolverProbe
+from blackstart.observe.probes.dns import DnsResolverProbe
 from tests.support.servers.loopback import LOOPBACK, DnsServer
 from tests.support.sites.appliance import ADDRESS, MAC, NEIGHBOUR, two_nodes, with_pihole
 from tests.support.states.host_states import state
@@ -51,10 +51,10 @@ async def start_probes(monkeypatch, server, *, twin=False):
         twin=twin,
         simulated=False,
         clock=SystemClock(),
-        names=DnsLookup(port=server.port, timeout_s=0.2),
+        names=DnsResolver(port=server.port, timeout_s=0.2),
         circumstances=SimpleNamespace(describe_local_machine=lambda: unknown_fact("ip", "none")),
     )
-    probes = ResolverProbes(site, {"a2": state(name_servers=(LOOPBACK,))})
+    probes = DnsOutageTimer(site, {"a2": state(name_servers=(LOOPBACK,))})
     await asyncio.to_thread(probes.start)
     await asyncio.sleep(0.3)
     return probes
@@ -103,7 +103,7 @@ async def test_twin_and_resolver_that_refuses_this_computer_are_not_probed(
 async def test_refused_query_is_not_repeated_at_once():
     async with DnsServer(ZONE) as server:
         server.rcode = dns.rcode.REFUSED
-        probe = ResolverProbe("dns", "dns", LOOPBACK, "a1.lab.test", 30, server.port)
+        probe = DnsResolverProbe("dns", "dns", LOOPBACK, "a1.lab.test", 30, server.port)
         assert not (await probe.probe_once()).ok
         with pytest.raises(NotAsked):
             await probe.probe_once()

@@ -9,26 +9,26 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.engine.rollback import REVERT_ATTEMPTS, Rollback
-from blackstart.drills.faults.base import Confirmation, FaultPlan
-from blackstart.drills.faults.planned_undo import PlannedUndoReverter, run_undo_actions
-from blackstart.drills.safety.journal import Journal, read
+from blackstart.drills.engine.rollback import REVERT_ATTEMPTS, FaultRollbackRunner
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
+from blackstart.drills.faults.planned_undo import UndoStepReverter, run_undo_actions
+from blackstart.drills.safety.journal import DrillJournal, read
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.errors import DriverError, JournalError, Rejected, TimedOut, Unreachable
 from blackstart.model.faults.deadman import DeadManTimer
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 
 
 @pytest.fixture
-def world() -> World:
-    return World(shared_site())
+def world() -> SimulatedSiteState:
+    return SimulatedSiteState(shared_site())
 
 
 @pytest.fixture
-def harness(tmp_path: Path, world: World) -> Harness:
+def harness(tmp_path: Path, world: SimulatedSiteState) -> Harness:
     return Harness(tmp_path, world)
 
 
@@ -44,21 +44,23 @@ def plan(harness: Harness) -> FaultPlan:
 
 
 @pytest.fixture
-def journal(tmp_path: Path, world: World) -> Iterator[Journal]:
-    with closing(Journal(tmp_path / "drills" / "one", world.clock)) as opened:
+def journal(tmp_path: Path, world: SimulatedSiteState) -> Iterator[DrillJournal]:
+    with closing(DrillJournal(tmp_path / "drills" / "one", world.clock)) as opened:
         yield opened
 
 
-def steps(journal: Journal) -> list[str]:
+def steps(journal: DrillJournal) -> list[str]:
     return [entry.step for entry in read(journal.path).entries]
 
 
-def unwind(harness: Harness, journal: Journal, plan: FaultPlan) -> Confirmation:
-    return Rollback(harness.site, journal, harness.watcher.note).revert(plan, PlannedUndoReverter())
+def unwind(harness: Harness, journal: DrillJournal, plan: FaultPlan) -> FaultConfirmation:
+    return FaultRollbackRunner(harness.site, journal, harness.watcher.note).revert(
+        plan, UndoStepReverter()
+    )
 
 
 def test_rollback_reverts_the_fault_and_confirms_it_before_removing_the_safety_timer(
-    harness: Harness, journal: Journal, plan: FaultPlan
+    harness: Harness, journal: DrillJournal, plan: FaultPlan
 ) -> None:
     assert unwind(harness, journal, plan).holds
     assert steps(journal) == [
@@ -72,7 +74,7 @@ def test_rollback_reverts_the_fault_and_confirms_it_before_removing_the_safety_t
 
 @pytest.mark.parametrize("failures", [1, 2])
 def test_failed_undo_command_is_resent_before_waiting_for_confirmation(
-    harness: Harness, journal: Journal, plan: FaultPlan, failures: int
+    harness: Harness, journal: DrillJournal, plan: FaultPlan, failures: int
 ) -> None:
     harness.world.lies.undo_fails["drop-nft-table"] = failures
     began = harness.world.clock.now
@@ -83,7 +85,7 @@ def test_failed_undo_command_is_resent_before_waiting_for_confirmation(
 
 
 def test_rollback_gives_up_on_a_failing_undo_and_leaves_the_auto_revert_timer_running(
-    harness: Harness, journal: Journal, plan: FaultPlan
+    harness: Harness, journal: DrillJournal, plan: FaultPlan
 ) -> None:
     harness.world.lies.undo_fails["drop-nft-table"] = 10_000
     proof = unwind(harness, journal, plan)
@@ -96,7 +98,7 @@ def test_rollback_gives_up_on_a_failing_undo_and_leaves_the_auto_revert_timer_ru
 
 
 def test_rollback_sends_one_undo_per_attempt_to_an_unreachable_host(
-    harness: Harness, journal: Journal, plan: FaultPlan
+    harness: Harness, journal: DrillJournal, plan: FaultPlan
 ) -> None:
     """Sent again at once, it would only be silent again: for a minute each time."""
     harness.world.lies.partitions["nas1"] = (0.0, 1e9)
@@ -143,7 +145,7 @@ def test_hung_undo_command_skips_later_undo_commands_only_if_the_host_is_unrespo
 
 
 def test_fault_stays_marked_active_when_the_undo_command_succeeds_without_effect(
-    harness: Harness, journal: Journal, plan: FaultPlan
+    harness: Harness, journal: DrillJournal, plan: FaultPlan
 ) -> None:
     harness.world.lies.undo_swallowed = frozenset({"drop-nft-table"})
     assert not unwind(harness, journal, plan).holds
@@ -151,7 +153,7 @@ def test_fault_stays_marked_active_when_the_undo_command_succeeds_without_effect
 
 
 def test_revert_is_confirmed_when_the_undo_errors_but_took_effect(
-    harness: Harness, journal: Journal, plan: FaultPlan
+    harness: Harness, journal: DrillJournal, plan: FaultPlan
 ) -> None:
     """The connection broke after the command had been run: the proof counts."""
     harness.world.lies.undo_fails["drop-nft-table"] = 10_000
@@ -172,30 +174,30 @@ def test_rollback_reverts_the_fault_even_when_log_and_output_are_unwritable(
         raise BrokenPipeError(text)
 
     with pytest.raises(JournalError, match=r"no room for fault\.closed"):
-        Rollback(harness.site, Full(), gone).revert(plan, PlannedUndoReverter())
+        FaultRollbackRunner(harness.site, Full(), gone).revert(plan, UndoStepReverter())
     assert not harness.world.differences_from_initial_state()
 
 
 def test_rollback_retries_after_an_unexpected_exception(
-    harness: Harness, journal: Journal, plan: FaultPlan, monkeypatch: pytest.MonkeyPatch
+    harness: Harness, journal: DrillJournal, plan: FaultPlan, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    real, sent = PlannedUndoReverter.revert, []
+    real, sent = UndoStepReverter.revert, []
 
-    def revert(self: PlannedUndoReverter, site: SiteDrivers, plan: FaultPlan) -> None:
+    def revert(self: UndoStepReverter, site: SiteDrivers, plan: FaultPlan) -> None:
         sent.append(plan.fault)
         if len(sent) == 1:
             raise KeyError("a defect")
         real(self, site, plan)
 
-    monkeypatch.setattr(PlannedUndoReverter, "revert", revert)
+    monkeypatch.setattr(UndoStepReverter, "revert", revert)
     assert unwind(harness, journal, plan).holds
     assert not harness.world.differences_from_initial_state()
 
 
 def test_rollback_is_not_confirmed_when_the_auto_revert_timer_cannot_be_cancelled(
-    harness: Harness, journal: Journal, plan: FaultPlan
+    harness: Harness, journal: DrillJournal, plan: FaultPlan
 ) -> None:
-    rollback = Rollback(harness.site, journal, harness.watcher.note)
+    rollback = FaultRollbackRunner(harness.site, journal, harness.watcher.note)
     harness.world.lies.partitions["nas1"] = (0.0, 1e9)
     proof = rollback.disarm_and_close(plan, "untouched")
     assert not proof.holds
@@ -204,7 +206,7 @@ def test_rollback_is_not_confirmed_when_the_auto_revert_timer_cannot_be_cancelle
 
 
 def test_rollback_is_not_confirmed_while_auto_revert_timer_files_remain_on_the_host(
-    harness: Harness, journal: Journal, plan: FaultPlan, monkeypatch: pytest.MonkeyPatch
+    harness: Harness, journal: DrillJournal, plan: FaultPlan, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     left = ("/etc/systemd/system/blackstart-deadman-one.timer",)
     monkeypatch.setattr(type(harness.site.deadmen), "disarm", lambda self, deadman: left)

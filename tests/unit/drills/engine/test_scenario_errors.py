@@ -13,7 +13,7 @@ from blackstart.drills.safety.journal import read as read_journal
 from blackstart.drills.safety.open_faults import open_faults
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.errors import Refusal, ScenarioError
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.harness import Watcher
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -23,7 +23,7 @@ import time
 from contextlib import suppress
 import blackstart
 from blackstart import *
-from blackstart.drills.invariants.guests_boot import GuestsBoot
+from blackstart.drills.invariants.guests_boot import GuestsBootInvariant
 
 SECONDS = 5
 """
@@ -36,7 +36,7 @@ class Scene:
 
     def __init__(self, root: Path) -> None:
         self.root = root
-        self.world = World(small_site())
+        self.world = SimulatedSiteState(small_site())
         self.watcher = Watcher()
 
     def drill(self, *, plan_only: bool) -> Drill:
@@ -102,10 +102,10 @@ WRONG = {
     "a class": (
         """
         with drill.fault(reboot(node)):
-            drill.recovers(GuestsBoot)
+            drill.recovers(GuestsBootInvariant)
         """,
         2,
-        "GuestsBoot is not an invariant until it is called",
+        "GuestsBootInvariant is not an invariant until it is called",
     ),
     "text": (
         """

@@ -14,7 +14,7 @@ from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.errors import ProbeBroken
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.scripted_probe import Scripted
 from tests.support.sites.simulated import site_of
@@ -25,7 +25,7 @@ def test_recovery_progress_does_not_count_a_stopped_guest_as_responding() -> Non
     probes: Any = SimpleNamespace(subjects=lambda: frozenset(held), held=held.get)
     told: list[str] = []
     wait = RecoveryWaiter(
-        site=site_of(World(shared_site())),
+        site=site_of(SimulatedSiteState(shared_site())),
         probes=probes,
         hold_s=5.0,
         progress=told.append,
@@ -36,7 +36,7 @@ def test_recovery_progress_does_not_count_a_stopped_guest_as_responding() -> Non
 
 
 def test_wait_for_recovery_ends_as_soon_as_targets_have_stayed_up_for_the_required_time() -> None:
-    site = replace(site_of(World(shared_site())), poll_s=0.1)
+    site = replace(site_of(SimulatedSiteState(shared_site())), poll_s=0.1)
     back_at = site.clock.monotonic() + 0.25
     probes: Any = SimpleNamespace(
         subjects=lambda: {"guest/box"}, held=lambda _: site.clock.monotonic() - back_at
@@ -46,7 +46,7 @@ def test_wait_for_recovery_ends_as_soon_as_targets_have_stayed_up_for_the_requir
 
 
 def test_hold_time_of_a_target_that_never_failed_begins_with_the_fault():
-    site = site_of(World(shared_site()))
+    site = site_of(SimulatedSiteState(shared_site()))
     began_at = site.clock.monotonic()
     probes: Any = SimpleNamespace(subjects=lambda: {"guest/box"}, held=lambda _: 600.0)
     result = RecoveryWaiter(site, probes, 5.0, print, fault_began_at=began_at).run(60.0)
@@ -55,7 +55,7 @@ def test_hold_time_of_a_target_that_never_failed_begins_with_the_fault():
 
 
 def test_wait_ends_if_a_probe_sends_no_request_after_the_revert(monkeypatch):
-    site = site_of(World(shared_site()))
+    site = site_of(SimulatedSiteState(shared_site()))
     probes = ProbeRunner([Scripted("box", None)], site.clock, 1.0)  # never started
     monkeypatch.setattr(probes, "held", lambda _: 600.0)
     reverted_at = site.clock.monotonic()
@@ -75,7 +75,7 @@ def test_recovery_wait_is_extended_when_an_in_flight_probe_request_fails():
         return ProbeResult(False, "timed out")
 
     probes = ProbeRunner([Scripted("box", drop_one_request)], clock, 50.0)
-    site = replace(site_of(World(shared_site())), clock=clock, poll_s=0.02)
+    site = replace(site_of(SimulatedSiteState(shared_site())), clock=clock, poll_s=0.02)
     began_at = clock.monotonic()
     probes.start()
     try:
@@ -94,7 +94,7 @@ def test_recovery_is_not_confirmed_by_samples_from_before_the_revert():
         return ProbeResult(True)
 
     probes = ProbeRunner([Scripted("box", succeed)], clock, 2.0)
-    site = replace(site_of(World(shared_site())), clock=clock, poll_s=0.02)
+    site = replace(site_of(SimulatedSiteState(shared_site())), clock=clock, poll_s=0.02)
     probes.start()
     try:
         RecoveryWaiter(site, probes, 0.0, lambda _: None).run(bound_s=60.0)

@@ -11,7 +11,7 @@ from blackstart.drills.engine.strength import FaultBlockDuration, tune
 from blackstart.drills.faults.cold_start import cold_start
 from blackstart.drills.safety.halt import halt
 from blackstart.errors import Refusal
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.allure_steps import measured_parameters
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summarise
@@ -26,7 +26,9 @@ def harness_with(root, **limits):
     box = site.guests["box"]
     consent = box.may_break["disk-fill"].model_copy(update=limits)
     box = box.model_copy(update={"may_break": {"disk-fill": consent}})
-    return Harness(root, World(site.model_copy(update={"guests": site.guests | {"box": box}})))
+    return Harness(
+        root, SimulatedSiteState(site.model_copy(update={"guests": site.guests | {"box": box}}))
+    )
 
 
 def drill_with(harness, name="one", **options):

@@ -4,30 +4,30 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drills.engine.rollback import REVERT_PAUSE_S, Rollback
-from blackstart.drills.faults.base import Confirmation, FaultPlan
+from blackstart.drills.engine.rollback import REVERT_PAUSE_S, FaultRollbackRunner
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.planned_undo import (
     SETTLE_S,
-    PlannedUndoReverter,
+    UndoStepReverter,
     run_undo_actions,
     undo_host,
 )
-from blackstart.drills.safety.deadman import DeadManRenewer, DeadManTimers
+from blackstart.drills.safety.deadman import DeadManTimerDriver, DeadManTimerRenewer
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.faults.deadman import FIRED, DeadManTimer
 from blackstart.model.faults.undo import (
     START_BOUND_S,
-    DeleteNftTable,
-    RedeployComposeProject,
-    StartGuest,
-    StartUnit,
+    DeleteNftTableStep,
+    RedeployComposeProjectStep,
+    StartGuestStep,
+    StartUnitStep,
 )
 from tests.support.common.matchers import Ending
 
 OK, FAILS = CommandResult(0, "", ""), CommandResult(1, "", "")
-UNIT, TABLE = StartUnit(unit="a.service"), DeleteNftTable(table="blackstart_a")
-IN_GUEST = RedeployComposeProject(guest="box", directory="/opt/web", services=("web",))
+UNIT, TABLE = StartUnitStep(unit="a.service"), DeleteNftTableStep(table="blackstart_a")
+IN_GUEST = RedeployComposeProjectStep(guest="box", directory="/opt/web", services=("web",))
 DEADMAN = DeadManTimer("one", "a1", 12)
 
 
@@ -95,7 +95,7 @@ def test_fault_revert_gets_a_longer_timeout_only_while_the_systemd_unit_is_still
     proof, under_way, waited_s, detail
 ):
     site = Site(lambda _, it: {UNIT.proof(): proof, UNIT.under_way(): under_way}.get(it, OK))
-    found = PlannedUndoReverter().prove_reverted(site, plan_of(TABLE, UNIT))
+    found = UndoStepReverter().prove_reverted(site, plan_of(TABLE, UNIT))
     assert (found.holds, found.detail) == (proof is OK, Ending(detail))
     assert waited_s <= site.now < waited_s + SETTLE_S
 
@@ -111,13 +111,13 @@ def roll_back(failures, proofs):
     def prove_reverted(*_):
         if isinstance(holds := next(proofs), Exception):
             raise holds
-        return Confirmation(holds, "seen")
+        return FaultConfirmation(holds, "seen")
 
     journal = SimpleNamespace(
         write=lambda step, **it: steps.append(f"{step}{it.get('attempt', '')}")
     )
     reverter = SimpleNamespace(revert=revert, prove_reverted=prove_reverted)
-    result = Rollback(site, journal, notes.append).revert(plan_of(), reverter)
+    result = FaultRollbackRunner(site, journal, notes.append).revert(plan_of(), reverter)
     names = " ".join(it.removeprefix("fault.").removeprefix("revert-") for it in steps)
     return result, names, len(notes), site.now / REVERT_PAUSE_S
 
@@ -145,12 +145,12 @@ def test_rollback_tries_three_times_with_a_pause_and_records_each_attempt(
 )
 def test_starting_the_auto_revert_timer_raises_unless_the_script_confirms_success(result):
     with pytest.raises(Rejected, match="could not be armed: full"):
-        DeadManTimers(Site(lambda *_: result)).arm(DEADMAN, [UNIT])
+        DeadManTimerDriver(Site(lambda *_: result)).arm(DEADMAN, [UNIT])
 
 
 def test_auto_revert_timer_is_rejected_without_an_undo_action_for_the_same_host():
     with pytest.raises(ValueError, match="at least one"):
-        DeadManTimers(Site()).arm(DEADMAN, [IN_GUEST])
+        DeadManTimerDriver(Site()).arm(DEADMAN, [IN_GUEST])
 
 
 @pytest.mark.parametrize(
@@ -165,13 +165,13 @@ def test_failed_auto_revert_timer_renewal_raises_a_distinct_error_if_the_timer_a
     result, error, text
 ):
     with pytest.raises(DriverError, match=text) as caught:
-        DeadManTimers(Site(lambda *_: result)).renew(DEADMAN)
+        DeadManTimerDriver(Site(lambda *_: result)).renew(DEADMAN)
     assert caught.type is error
 
 
 def test_listing_auto_revert_timer_files_raises_an_error_when_the_remote_command_fails():
     with pytest.raises(Rejected, match="could not check"):
-        DeadManTimers(Site(lambda *_: FAILS)).traces("a1")
+        DeadManTimerDriver(Site(lambda *_: FAILS)).traces("a1")
 
 
 def test_auto_revert_timer_id_that_is_unsafe_in_a_file_path_is_rejected():
@@ -192,7 +192,7 @@ def test_auto_revert_timer_is_assumed_to_have_fired_when_not_renewed_within_its_
 ):
     site = Site()
     site.sleep(100)
-    renewal = DeadManRenewer(DeadManTimers(site), DEADMAN, site, iter(hangs).__next__)
+    renewal = DeadManTimerRenewer(DeadManTimerDriver(site), DEADMAN, site, iter(hangs).__next__)
     for _ in hangs:
         renewal.renew()
     site.sleep(silent_s)
@@ -214,4 +214,4 @@ def test_compose_redeploy_command_names_the_project_and_services_from_the_fault_
 
 
 def test_guest_start_counts_as_in_progress_if_the_hypervisor_itself_is_starting_it():
-    assert "||" in StartGuest(vmid=101, tool="qm").under_way()
+    assert "||" in StartGuestStep(vmid=101, tool="qm").under_way()

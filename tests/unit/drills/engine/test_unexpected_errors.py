@@ -8,7 +8,7 @@ from blackstart.drills.engine import Drill
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants.guests_boot import guests_boot
 from blackstart.errors import Unreachable
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.harness import Harness
 from tests.support.sites.inventories import small_site
 
@@ -28,7 +28,7 @@ def test_only_an_unexpected_error_of_a_scenario_is_logged_with_its_traceback(
     def broken_step(_: Drill) -> None:
         raise error
 
-    harness = Harness(tmp_path, World(small_site()))
+    harness = Harness(tmp_path, SimulatedSiteState(small_site()))
     assert harness.run(FAULT, body=broken_step) == "unproven"
     assert ["in broken_step" in text for text in tracebacks(harness)] == [True] * is_logged
     assert "tulips" not in "".join(tracebacks(harness))
@@ -41,6 +41,6 @@ def test_error_of_an_invariant_is_logged_with_its_traceback(
         raise KeyError("box")
 
     monkeypatch.setattr(type(guests_boot()), "judge", broken_judge)
-    harness = Harness(tmp_path, World(small_site()))
+    harness = Harness(tmp_path, SimulatedSiteState(small_site()))
     assert harness.run(FAULT) == "unproven"
     assert "in broken_judge" in tracebacks(harness)[0]

@@ -12,14 +12,14 @@ from blackstart.drills.faults.clock import (
     BOOTED_AT,
     CLOCK_FILE,
     SNAP_CHRONYD,
-    PauseSnapChronyd,
-    RestoreClock,
-    ResumeSnapChronyd,
-    ShiftClock,
+    PauseSnapChronydStep,
+    RestoreClockStep,
+    ResumeSnapChronydStep,
+    ShiftClockStep,
     step_clock,
 )
-from blackstart.model.faults.changes import StopUnit
-from blackstart.model.faults.undo import StartUnit
+from blackstart.model.faults.changes import StopUnitStep
+from blackstart.model.faults.undo import StartUnitStep
 from tests.support.common.privileges import need_namespaces
 from tests.support.hosts.scripted_runner import scripted
 
@@ -71,7 +71,7 @@ def clock(tmp_path: Path) -> Clock:
 def test_clock_shift_moves_the_time_by_the_offset_and_undo_restores_it(
     clock: Clock, by_s: int
 ) -> None:
-    shift, right = ShiftClock(by_s=by_s), RestoreClock()
+    shift, right = ShiftClockStep(by_s=by_s), RestoreClockStep()
     assert clock.sh(right.proof()) == 0
     assert clock.sh(shift.command()) == 0
     assert clock.off == pytest.approx(by_s)
@@ -84,18 +84,18 @@ def test_clock_shift_moves_the_time_by_the_offset_and_undo_restores_it(
 
 def test_repeating_an_interrupted_clock_shift_undo_leaves_the_correct_time(clock: Clock) -> None:
     """Set right, and ended before the true time was forgotten."""
-    clock.sh(ShiftClock(by_s=3600).command())
+    clock.sh(ShiftClockStep(by_s=3600).command())
     kept = (clock.root / CLOCK_FILE.removeprefix("/")).read_text()
-    clock.sh(RestoreClock().command())
+    clock.sh(RestoreClockStep().command())
     (clock.root / "run/blackstart").mkdir()
     (clock.root / CLOCK_FILE.removeprefix("/")).write_text(kept)
-    assert clock.sh(RestoreClock().command()) == 0
+    assert clock.sh(RestoreClockStep().command()) == 0
     assert clock.off == pytest.approx(0, abs=1)
 
 
 def test_clock_is_not_shifted_when_the_true_time_cannot_be_saved(clock: Clock) -> None:
     (clock.root / "run/blackstart").write_text("no directory")
-    assert clock.sh(ShiftClock(by_s=3600).command()) != 0
+    assert clock.sh(ShiftClockStep(by_s=3600).command()) != 0
     assert clock.off == 0
 
 
@@ -104,9 +104,9 @@ def test_clock_fault_stops_time_sync_and_restarts_it_on_undo() -> None:
         {SNAP_CHRONYD: "", BOOTED_AT: "5.00", "'chrony.service'": 0, "is-active": 3, "virt": 0}
     )
     plan = step_clock("a1", 60).plan(site)
-    changes = [StopUnit(unit="chrony.service"), ShiftClock(by_s=60)]
+    changes = [StopUnitStep(unit="chrony.service"), ShiftClockStep(by_s=60)]
     assert plan.parameters["changes"] == [change.model_dump() for change in changes]
-    assert plan.undo == (RestoreClock(), StartUnit(unit="chrony.service"))
+    assert plan.undo == (RestoreClockStep(), StartUnitStep(unit="chrony.service"))
 
 
 @pytest.mark.parametrize("names", [["chronyd"], ["ntpd"], ["chrony", "chronyd"], ["ntpsec", "ntp"]])
@@ -114,7 +114,7 @@ def test_clock_fault_stops_a_time_daemon_once_under_any_of_its_names(names: list
     site, _ = scripted(
         {f"'{name}.service'": 0 for name in names} | {"is-active": 3, SNAP_CHRONYD: ""}
     )
-    assert step_clock("a1", 60).changes(site)[:-1] == (StopUnit(unit=f"{names[0]}.service"),)
+    assert step_clock("a1", 60).changes(site)[:-1] == (StopUnitStep(unit=f"{names[0]}.service"),)
 
 
 @pytest.mark.parametrize(("now", "holds"), [("65.40", True), ("5.10", False)])
@@ -133,8 +133,8 @@ def test_clock_step_below_five_seconds_is_rejected() -> None:
 def test_clock_fault_pauses_the_chronyd_of_a_snap_until_the_clock_is_restored() -> None:
     site, _ = scripted({SNAP_CHRONYD: "812\n", BOOTED_AT: "5.00", "is-active": 3, "virt": 0})
     fault = step_clock("a1", 60)
-    assert fault.changes(site) == (PauseSnapChronyd(), ShiftClock(by_s=60))
-    assert fault.plan(site).undo == (RestoreClock(), ResumeSnapChronyd())
+    assert fault.changes(site) == (PauseSnapChronydStep(), ShiftClockStep(by_s=60))
+    assert fault.plan(site).undo == (RestoreClockStep(), ResumeSnapChronydStep())
 
 
 @pytest.mark.parametrize(
@@ -152,7 +152,7 @@ def test_only_the_chronyd_of_the_hosts_own_snap_is_paused_and_resumed(
         script = line.replace("/proc/", f"{tmp_path}/")
         return subprocess.run(["sh", "-c", script], timeout=60, check=False).returncode == 0
 
-    pause, resume = PauseSnapChronyd(), ResumeSnapChronyd()
+    pause, resume = PauseSnapChronydStep(), ResumeSnapChronydStep()
     with subprocess.Popen(["sleep", "60"]) as daemon:
         try:
             process = tmp_path / str(daemon.pid)

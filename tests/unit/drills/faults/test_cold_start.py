@@ -9,16 +9,16 @@ import pytest
 
 from blackstart.drills.engine import DrillFailed, DrillUnproven
 from blackstart.drills.faults.base import PLAN, FaultPlan
-from blackstart.drills.faults.cold_start import ColdStart, cold_start, nodes_storage_last
+from blackstart.drills.faults.cold_start import ColdStartFault, cold_start, nodes_storage_last
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.drills.safety.halt import halt
 from blackstart.drivers.base import PowerState
 from blackstart.model.hosts.mount_probe import MountState
 from blackstart.model.site.inventory import Inventory, NeverDown, NfsMount
 from blackstart.model.site.out_of_band import Ipmi
-from blackstart.practice.simulation.drivers import SimulatedGuests, SimulatedPower
+from blackstart.practice.simulation.drivers import SimulatedGuestDriver, SimulatedPowerDriver
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.sites.power_outage_site import CUT, LIT, MACHINES, STORE, Bench, whole
 
 
@@ -64,7 +64,7 @@ def with_mount() -> Inventory:
 def test_cold_start_time_limit_excludes_the_planned_nas_delay_but_not_a_slow_nas_boot(
     tmp_path: Path,
 ) -> None:
-    class LateExport(World):
+    class LateExport(SimulatedSiteState):
         def mount_state(self, mount: NfsMount) -> MountState:
             early = self.clock.now < self.nodes[STORE].up_at + 20.0
             return MountState.HANGS if early else super().mount_state(mount)
@@ -72,7 +72,7 @@ def test_cold_start_time_limit_excludes_the_planned_nas_delay_but_not_a_slow_nas
     late = Bench(tmp_path / "late", inventory=with_mount(), make=LateExport)
     late.run(cold_start("lab", nas_later_s=150.0))
 
-    class SlowStorage(World):
+    class SlowStorage(SimulatedSiteState):
         def schedule_boot(self, name: str, begins_at: float) -> None:
             super().schedule_boot(name, begins_at)
             self.nodes[name].up_at += 60.0 if name == STORE else 0.0
@@ -92,7 +92,7 @@ def test_cold_start_is_allowed_to_take_down_never_down_groups(tmp_path: Path) ->
 def test_cold_start_plan_keeps_the_nas_powered_off_longer_than_the_other_nodes(
     tmp_path: Path,
 ) -> None:
-    plan = ColdStart("lab", 30.0, 90.0).plan(Bench(tmp_path).site)
+    plan = ColdStartFault("lab", 30.0, 90.0).plan(Bench(tmp_path).site)
     assert (plan.planned_downtime_s, plan.extra_downtime_s) == (30.0, {"node/a0": 90.0})
     assert plan.parameters["off_s"] == {"a1": 30.0, "a2": 30.0, STORE: 120.0}
     assert plan.consent_required_from == plan.nodes_down == nodes_storage_last(whole()) == MACHINES
@@ -129,7 +129,7 @@ class Killed(BaseException):
 
 
 @dataclass
-class DiesAtSecond(SimulatedPower):
+class DiesAtSecond(SimulatedPowerDriver):
     """The harness is killed as it sends the second command."""
 
     sent: int = 0
@@ -154,7 +154,7 @@ def killed(tmp_path: Path) -> tuple[Bench, FaultPlan]:
 def test_cold_start_does_not_query_the_nas_for_guest_autostart(tmp_path: Path) -> None:
     asked: list[str] = []
 
-    class Asked(SimulatedGuests):
+    class Asked(SimulatedGuestDriver):
         def has_finished_autostart(self, node: str, since_wall: float) -> bool:
             asked.append(node)
             return super().has_finished_autostart(node, since_wall)
@@ -207,7 +207,7 @@ def test_halt_command_during_a_cold_start_powers_the_nodes_on_early(tmp_path: Pa
 
 
 @dataclass
-class ClaimsOff(SimulatedPower):
+class ClaimsOff(SimulatedPowerDriver):
     """A controller that says off for ever, of a machine that runs on."""
 
     def state(self, host: str) -> PowerState:
@@ -239,7 +239,7 @@ def test_cold_start_fails_and_stays_unreverted_when_a_node_never_finishes_bootin
 
 
 @dataclass
-class Slow(SimulatedPower):
+class Slow(SimulatedPowerDriver):
     """Controllers that take their time."""
 
     def off_for(self, host: str, seconds: float) -> None:

@@ -9,13 +9,13 @@ import pytest
 
 from blackstart.drills.faults.disk import (
     FILL,
-    FillDisk,
-    RemoveFillerFile,
+    FillDiskStep,
+    RemoveFillerFileStep,
     fill_disk,
     kubelet_command,
 )
 from blackstart.errors import Rejected
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.hosts.scripted_runner import scripted
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -29,16 +29,16 @@ def sh(line: str) -> int:
 
 
 @pytest.fixture
-def fill(tmp_path: Path) -> FillDisk:
+def fill(tmp_path: Path) -> FillDiskStep:
     kind = subprocess.run(
         ["stat", "-f", "-c", "%T", tmp_path], capture_output=True, text=True, check=True, timeout=20
     ).stdout.strip()
     if kind not in {"ext2/ext3", "xfs"}:
         pytest.skip(f"temporary files are on {kind}, where no disk is filled: set TMPDIR")
-    return FillDisk(path=f"{tmp_path}/{FILL}", mib=MIB)
+    return FillDiskStep(path=f"{tmp_path}/{FILL}", mib=MIB)
 
 
-def test_disk_fill_allocates_a_real_file_and_undo_removes_the_file(fill: FillDisk) -> None:
+def test_disk_fill_allocates_a_real_file_and_undo_removes_the_file(fill: FillDiskStep) -> None:
     (undo,) = fill.undo()
     assert sh(fill.possible()) == 0
     assert sh(fill.command()) == 0
@@ -49,14 +49,14 @@ def test_disk_fill_allocates_a_real_file_and_undo_removes_the_file(fill: FillDis
     assert not Path(fill.path).exists()
 
 
-def test_failed_disk_fill_leaves_no_file(fill: FillDisk) -> None:
+def test_failed_disk_fill_leaves_no_file(fill: FillDiskStep) -> None:
     huge = fill.model_copy(update={"mib": 1 << 30})
     assert sh(huge.command()) != 0
     assert not Path(fill.path).exists()
 
 
 def test_disk_fill_precondition_fails_on_tmpfs() -> None:
-    assert sh(FillDisk(path=f"/dev/shm/{FILL}", mib=MIB).possible()) != 0
+    assert sh(FillDiskStep(path=f"/dev/shm/{FILL}", mib=MIB).possible()) != 0
 
 
 def df(used: int, free: int) -> str:
@@ -69,7 +69,7 @@ def test_disk_fill_plans_the_size_needed_to_reach_the_percentage() -> None:
     assert plan.parameters["changes"] == [
         {"kind": "fill-disk", "path": f"/var/{FILL}", "mib": 2800}
     ]
-    assert plan.undo == (RemoveFillerFile(path=f"/var/{FILL}"),)
+    assert plan.undo == (RemoveFillerFileStep(path=f"/var/{FILL}"),)
 
 
 @pytest.mark.parametrize(("free", "holds"), [(200, True), (2900, False)])
@@ -102,9 +102,9 @@ def test_disk_fill_rejects_an_invalid_percentage_or_path(share: str, directory: 
 def test_disk_fill_is_rejected_on_a_declared_k3s_server() -> None:
     k3s = {"servers": ["box"], "token": "env:TOKEN", "ca": "file:/etc/ca.pem"}
     fault = fill_disk("box", "100%")
-    assert fault.plan(site_of(World(small_site()))).undo
+    assert fault.plan(site_of(SimulatedSiteState(small_site()))).undo
     with pytest.raises(Rejected, match="/var/lib/kubelet, which a kubelet uses"):
-        fault.plan(site_of(World(small_site(k3s=k3s))))
+        fault.plan(site_of(SimulatedSiteState(small_site(k3s=k3s))))
 
 
 @pytest.mark.parametrize(

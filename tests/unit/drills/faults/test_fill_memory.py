@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.faults.memory_fill import CHUNK_MIB, STUCK_S, FillMemory
+from blackstart.drills.faults.memory_fill import CHUNK_MIB, STUCK_S, FillMemoryStep
 from tests.support.common.privileges import need_namespaces
 
 MIB = 64
@@ -44,7 +44,7 @@ class Bench:
     """A mount namespace for each line; the same fake kernel counter in all of them."""
 
     root: Path
-    fill: FillMemory
+    fill: FillMemoryStep
 
     def run(self, script: str) -> str:
         preparation = [
@@ -92,7 +92,7 @@ def bench(tmp_path: Path) -> Bench:
     for guest in ("vm", "container"):
         (tmp_path / guest).write_text("populated 1\nfrozen 0\n")
     (tmp_path / "uptime").write_text("100000.0 9\n")
-    return Bench(tmp_path, FillMemory(name="test-fill", mib=MIB))
+    return Bench(tmp_path, FillMemoryStep(name="test-fill", mib=MIB))
 
 
 HELD = "echo $(($(cat /run/blackstart/test-fill/* | wc -c) / 1048576))"
@@ -140,7 +140,7 @@ def after_writing(bench: Bench, event: str) -> tuple[int, int, int]:
 def test_memory_fill_stops_and_releases_some_memory_at_the_first_oom_kill(
     bench: Bench, event: str
 ) -> None:
-    much = replace(bench, fill=FillMemory(name="test-fill", mib=MUCH_MIB))
+    much = replace(bench, fill=FillMemoryStep(name="test-fill", mib=MUCH_MIB))
     held, begun, empty = after_writing(much, event)
     assert begun < MUCH_MIB // CHUNK_MIB
     assert empty == BACK_CHUNKS
@@ -148,7 +148,7 @@ def test_memory_fill_stops_and_releases_some_memory_at_the_first_oom_kill(
 
 
 def test_memory_fill_stops_and_releases_some_memory_when_the_host_stalls(bench: Bench) -> None:
-    much = replace(bench, fill=FillMemory(name="test-fill", mib=MUCH_MIB))
+    much = replace(bench, fill=FillMemoryStep(name="test-fill", mib=MUCH_MIB))
     clock = (
         "n=100100; while [ -e $STATE/pid ]; do n=$((n+{step})); echo $n.0 1<>$STATE/uptime; done &"
     )
@@ -192,6 +192,6 @@ def test_memory_fill_undo_succeeds_before_the_fill_starts_and_while_it_runs(benc
 
 
 def test_memory_fill_command_escapes_every_dollar_for_systemd() -> None:
-    command = FillMemory(name="x", mib=1).command().partition(" systemd-run ")[2]
+    command = FillMemoryStep(name="x", mib=1).command().partition(" systemd-run ")[2]
     assert "$" in command
     assert not re.search(r"(?<!\$)(\$\$)*\$(?!\$)", command)

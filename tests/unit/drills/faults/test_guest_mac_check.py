@@ -10,8 +10,8 @@ import pytest
 
 from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drills.faults.steps import read_undo
-from blackstart.model.faults.changes import StopGuest
-from blackstart.model.faults.undo import StartGuest
+from blackstart.model.faults.changes import StopGuestStep
+from blackstart.model.faults.undo import StartGuestStep
 from blackstart.model.hypervisors.guest_tools import HYPERVISORS
 from tests.support.hosts.scripted_runner import scripted
 
@@ -65,7 +65,10 @@ def run(node: Path, line: str) -> subprocess.CompletedProcess[str]:
 
 
 def test_guest_with_the_expected_mac_is_started_and_stopped(node: Path) -> None:
-    start, stop = StartGuest(vmid=101, tool="qm", mac=MAC), StopGuest(vmid=101, tool="qm", mac=MAC)
+    start, stop = (
+        StartGuestStep(vmid=101, tool="qm", mac=MAC),
+        StopGuestStep(vmid=101, tool="qm", mac=MAC),
+    )
     assert run(node, start.proof()).returncode == 1
     assert run(node, start.command()).returncode == 0
     assert run(node, start.proof()).returncode == run(node, stop.possible()).returncode == 0
@@ -90,7 +93,10 @@ def test_guest_with_another_mac_is_neither_started_nor_stopped(
         (node / "qemu-server/101.conf").unlink()
     else:
         (node / "qemu-server/101.conf").write_text(config)
-    start, stop = StartGuest(vmid=101, tool="qm", mac=MAC), StopGuest(vmid=101, tool="qm", mac=MAC)
+    start, stop = (
+        StartGuestStep(vmid=101, tool="qm", mac=MAC),
+        StopGuestStep(vmid=101, tool="qm", mac=MAC),
+    )
     assert run(node, start.command()).returncode == run(node, start.proof()).returncode == 0
     (node / "status").write_text("status: running\n")
     for line in (stop.possible(), stop.command(), start.by_hand()):
@@ -103,7 +109,7 @@ def test_guest_with_another_mac_is_neither_started_nor_stopped(
 def test_guest_start_command_fails_when_the_guest_moved_to_another_node(node: Path) -> None:
     (node / "nodes/a2/qemu-server").mkdir(parents=True)
     (node / "qemu-server/101.conf").rename(node / "nodes/a2/qemu-server/101.conf")
-    start = StartGuest(vmid=101, tool="qm", mac=MAC)
+    start = StartGuestStep(vmid=101, tool="qm", mac=MAC)
     for line in (start.command(), start.proof()):
         done = run(node, line)
         assert done.returncode == 1
@@ -114,13 +120,13 @@ def test_guest_start_verification_fails_when_the_proxmox_nodes_directory_is_miss
     node: Path,
 ) -> None:
     (node / "nodes").rename(node / "away")
-    start = StartGuest(vmid=101, tool="qm", mac=MAC)
+    start = StartGuestStep(vmid=101, tool="qm", mac=MAC)
     assert run(node, start.proof()).returncode != 0
 
 
 def test_failed_guest_start_exits_1_and_prints_the_proxmox_error_message(node: Path) -> None:
     (node / "qm").write_text("#!/bin/sh\necho status: stopped\n")
-    done = run(node, StartGuest(vmid=101, tool="qm", mac=MAC).command())
+    done = run(node, StartGuestStep(vmid=101, tool="qm", mac=MAC).command())
     assert (done.returncode, done.stderr) == (1, "storage is not online\n")
 
 

@@ -7,14 +7,14 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
-from blackstart.drills.faults.base import FaultPlan, Reversibility
+from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.drills.faults.guest_reboot import reboot_guest
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.snapshots.facts import GuestFacts, Observed
 from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.invariants.drill_evidence import lost, seen
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -73,7 +73,7 @@ class Api:
 
 def at(*shown: Seen) -> tuple[SiteDrivers, Api]:
     api = Api(iter(shown))
-    return replace(site_of(World(small_site())), guests=api), api
+    return replace(site_of(SimulatedSiteState(small_site())), guests=api), api
 
 
 def planned(*shown: Seen) -> tuple[SiteDrivers, Api, FaultPlan]:
@@ -83,7 +83,7 @@ def planned(*shown: Seen) -> tuple[SiteDrivers, Api, FaultPlan]:
 
 def test_guest_reboot_plan_has_no_undo_and_a_manual_start_command() -> None:
     _, _, plan = planned()
-    assert plan.reversibility is Reversibility.SELF_HEALING
+    assert plan.reversibility is FaultReversibility.SELF_HEALING
     assert plan.undo == ()
     assert plan.blast_radius == ("box",)
     assert any("qm start 102" in line for line in plan.manual_undo_commands)

@@ -7,12 +7,12 @@ from dataclasses import replace
 import pytest
 
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.faults.guest_stop import GuestStop, stop_guest, wipe_command
+from blackstart.drills.faults.guest_stop import GuestStopFault, stop_guest, wipe_command
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.deadman import FIRED, DeadManTimer
-from blackstart.model.faults.undo import ENGINE_RUNS, RedeployComposeProject, StartGuest
+from blackstart.model.faults.undo import ENGINE_RUNS, RedeployComposeProjectStep, StartGuestStep
 from tests.support.hosts.scripted_runner import Rule, Scripted, scripted
 
 from .docker_host import engine
@@ -27,7 +27,7 @@ def rules(**changes: Rule) -> dict[str, Rule]:
     return known | {name.replace("_", " "): rule for name, rule in changes.items()}
 
 
-def planned(fault: GuestStop, **changes: Rule) -> tuple[SiteDrivers, Scripted, FaultPlan]:
+def planned(fault: GuestStopFault, **changes: Rule) -> tuple[SiteDrivers, Scripted, FaultPlan]:
     site, shell = scripted(rules(**changes))
     plan = replace(fault.plan(site), deadman=DeadManTimer("one", "a1", 60))
     site.deadmen.arm(DeadManTimer("one", "a1", 60), plan.undo[:1])
@@ -38,7 +38,7 @@ def planned(fault: GuestStop, **changes: Rule) -> tuple[SiteDrivers, Scripted, F
 def test_guest_stop_and_the_start_that_undoes_it_run_on_the_hypervisor() -> None:
     site, shell, plan = planned(stop_guest("box"))
     assert (plan.target, plan.undo_host) == ("box", "a1")
-    assert plan.undo == (StartGuest(vmid=102, tool="qm", mac=MAC),)
+    assert plan.undo == (StartGuestStep(vmid=102, tool="qm", mac=MAC),)
     stop_guest("box").inject(site, plan)
     (host, command), *_ = shell.asked
     assert host == "a1"
@@ -56,7 +56,7 @@ def test_undo_of_a_guest_stop_identifies_the_guest_by_the_mac_in_its_hypervisor_
     site, _ = scripted(rules(qm_list="qm 102\nnet0: virtio=BC:24:11:00:00:99,bridge=vmbr1\n"))
     assert stop_guest("box").plan(site).undo[0].mac == "bc:24:11:00:00:99"  # type: ignore[union-attr]
     site, _ = scripted(rules(qm_list="qm 102\nname: box\n"))
-    assert stop_guest("box").plan(site).undo == (StartGuest(vmid=102, tool="qm"),)
+    assert stop_guest("box").plan(site).undo == (StartGuestStep(vmid=102, tool="qm"),)
 
 
 def test_guest_stop_that_also_deletes_containers_is_named_containers_lost() -> None:
@@ -160,6 +160,6 @@ def test_undo_of_container_deletion_is_not_confirmed_when_the_guest_does_not_sta
 
 
 def test_compose_redeploy_is_verified_with_one_docker_ps_call_per_service() -> None:
-    again = RedeployComposeProject(guest="box", directory="/opt/web", services=("web", "db"))
+    again = RedeployComposeProjectStep(guest="box", directory="/opt/web", services=("web", "db"))
     assert again.proof().count("docker ps") == 2
     assert again.proof().startswith(f"{ENGINE_RUNS} && ")

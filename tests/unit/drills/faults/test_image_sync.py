@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
+from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
 from blackstart.drills.faults.image_sync import QUIET_S, MaasImageImportFinished, sync_maas_images
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.faults.deadman import DeadManTimer
-from blackstart.model.faults.undo import StartGuest
+from blackstart.model.faults.undo import StartGuestStep
 from tests.support.drills.image_sync import Bench, bench
 from tests.support.hosts.memory_output import kernel, oom
 from tests.support.hosts.scripted_runner import Rule
@@ -25,9 +25,12 @@ class TestPlan:
 
     def test_undo_plan_of_the_maas_image_import_fault_starts_all_guests_of_the_node(self) -> None:
         plan = bench(300).plan()
-        assert plan.undo == (StartGuest(vmid=101, tool="qm"), StartGuest(vmid=102, tool="qm"))
+        assert plan.undo == (
+            StartGuestStep(vmid=101, tool="qm"),
+            StartGuestStep(vmid=102, tool="qm"),
+        )
         assert (plan.undo_host, plan.target) == ("a1", "dns1")
-        assert plan.reversibility is Reversibility.SELF_HEALING
+        assert plan.reversibility is FaultReversibility.SELF_HEALING
         assert plan.unreachable_s == 90.0
         assert plan.blast_radius == ("dns1", "box")
         assert plan.state_before["last_import"] == 7

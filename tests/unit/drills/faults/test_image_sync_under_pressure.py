@@ -10,11 +10,11 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.image_sync_under_pressure import (
     sync_maas_images_under_memory_pressure,
 )
-from blackstart.drills.faults.memory_fill import UnmountMemoryFiller
+from blackstart.drills.faults.memory_fill import UnmountMemoryFillerStep
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.errors import Rejected
 from blackstart.model.faults.deadman import DeadManTimer
-from blackstart.model.faults.undo import StartGuest, StopTransientUnit
+from blackstart.model.faults.undo import StartGuestStep, StopTransientUnitStep
 from tests.support.drills.image_sync import Bench, bench
 from tests.support.hosts.memory_output import MEMINFO
 
@@ -41,10 +41,10 @@ def test_low_memory_import_needs_guest_and_node_opt_in_and_its_undo_frees_memory
     _, plan = planned()
     assert plan.consent_required_from == ("dns1", "a1")
     assert plan.undo == (
-        StopTransientUnit(unit="blackstart-fill-memory.service"),
-        UnmountMemoryFiller(path="/run/blackstart/memory"),
-        StartGuest(vmid=101, tool="qm"),
-        StartGuest(vmid=102, tool="qm"),
+        StopTransientUnitStep(unit="blackstart-fill-memory.service"),
+        UnmountMemoryFillerStep(path="/run/blackstart/memory"),
+        StartGuestStep(vmid=101, tool="qm"),
+        StartGuestStep(vmid=102, tool="qm"),
     )
     assert plan.parameters["changes"][0]["mib"] == round(0.9 * 4096) - 2048
     assert plan.blast_radius == ("a1", "dns1", "box")

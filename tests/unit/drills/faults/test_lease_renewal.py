@@ -15,8 +15,8 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.lease_renewal import (
     FOR_EVER,
     LOOK,
-    HostLease,
-    LeaseRenewal,
+    DhcpRenewalFault,
+    HostDhcpLease,
     read_current_lease,
     renew_all_leases,
     renew_lease,
@@ -25,7 +25,7 @@ from blackstart.drills.faults.registry import reverter_of
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.snapshots.facts import GuestFacts, Observed
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.hosts.scripted_runner import Rule, Scripted
 from tests.support.invariants.drill_evidence import lost, seen
 from tests.support.sites.inventories import small_site
@@ -86,11 +86,11 @@ def rules(**changes: Rule) -> dict[str, Rule]:
 
 def site_with(**changes: Rule) -> tuple[SiteDrivers, Scripted, Outside]:
     shell, outside = Scripted(rules(**changes)), Outside()
-    site = replace(site_of(World(small_site())), runner=shell, guests=outside)  # type: ignore[arg-type]
+    site = replace(site_of(SimulatedSiteState(small_site())), runner=shell, guests=outside)  # type: ignore[arg-type]
     return site, shell, outside
 
 
-def injected(**changes: Rule) -> tuple[SiteDrivers, Scripted, Outside, FaultPlan, LeaseRenewal]:
+def injected(**changes: Rule) -> tuple[SiteDrivers, Scripted, Outside, FaultPlan, DhcpRenewalFault]:
     site, shell, outside = site_with(**changes)
     fault = renew_lease("box")
     plan = fault.plan(site)
@@ -337,5 +337,5 @@ def test_dhcp_lease_parser_accepts_the_output_of_the_real_ip_command() -> None:
         guest = site.inventory.guests["box"].model_copy(update={"mac": mac})
         guests = {**site.inventory.guests, "box": guest}
         inventory = site.inventory.model_copy(update={"guests": guests})
-        held: HostLease | None = read_current_lease(replace(site, inventory=inventory), "box")
-        assert held is None or isinstance(held, HostLease)
+        held: HostDhcpLease | None = read_current_lease(replace(site, inventory=inventory), "box")
+        assert held is None or isinstance(held, HostDhcpLease)

@@ -14,11 +14,11 @@ import pytest
 from blackstart.drills.faults import memory_readings
 from blackstart.drills.faults.base import PLAN
 from blackstart.drills.faults.memory import fill_memory, fill_memory_until_oom
-from blackstart.drills.faults.memory_fill import UnmountMemoryFiller
+from blackstart.drills.faults.memory_fill import UnmountMemoryFillerStep
 from blackstart.drills.faults.memory_readings import KILLERS
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.faults.undo import StartGuest, StopTransientUnit
+from blackstart.model.faults.undo import StartGuestStep, StopTransientUnitStep
 from tests.support.common.privileges import refused
 from tests.support.hosts.memory_output import BOOT, MEMINFO, kernel, oom
 from tests.support.hosts.scripted_runner import Answer, Rule, scripted
@@ -52,10 +52,10 @@ class TestUntilOom:
         site, _ = scripted(rules())
         plan = fill_memory_until_oom("a1").plan(site)
         assert plan.undo == (
-            StopTransientUnit(unit="blackstart-fill-memory.service"),
-            UnmountMemoryFiller(path="/run/blackstart/memory"),
-            StartGuest(vmid=101, tool="qm"),
-            StartGuest(vmid=102, tool="pct"),
+            StopTransientUnitStep(unit="blackstart-fill-memory.service"),
+            UnmountMemoryFillerStep(path="/run/blackstart/memory"),
+            StartGuestStep(vmid=101, tool="qm"),
+            StartGuestStep(vmid=102, tool="pct"),
         )
         assert plan.blast_radius == ("a1", "dns1", "box")
         assert plan.parameters["started_by"] == "the harness, not by themselves"
@@ -225,7 +225,7 @@ class TestShare:
         plan = fill_memory("a1", "80%").plan(site)
         assert plan.parameters["changes"][0]["mib"] == round(0.8 * 4096) - 2048
         assert plan.blast_radius == ("a1",)
-        assert not any(isinstance(action, StartGuest) for action in plan.undo)
+        assert not any(isinstance(action, StartGuestStep) for action in plan.undo)
 
     def test_memory_pressure_fault_in_a_container_is_sized_from_its_cgroup_limit(self) -> None:
         limit = (

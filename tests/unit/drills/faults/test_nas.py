@@ -17,13 +17,13 @@ from blackstart.drills.faults.nas import (
     stop_nas_file_server,
     unexport_nas_shares,
 )
-from blackstart.drills.faults.nas_exports import Unexport
+from blackstart.drills.faults.nas_exports import NfsUnexportStep
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.hosts.mount_probe import MountProbeResult, MountState
 from blackstart.model.site.inventory import Inventory
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.hosts.local_runner import tool
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -88,7 +88,7 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> NasMachine:
 
 
 def site_with(machine: NasMachine, **changes: Any) -> SiteDrivers:
-    site = site_of(World(small_site()))
+    site = site_of(SimulatedSiteState(small_site()))
     return replace(site, inventory=inventory(**changes), runner=machine, thread_safe=True)
 
 
@@ -218,7 +218,7 @@ def test_stale_nfs_handle_fault_unexports_the_real_path_of_a_symlinked_export(
     machine.exported(VMS, f"{tmp_path}/tank  *(ro)")
     mount = {"host": "pve", "path": "/mnt/vms", "server": "nas", "export": f"{tmp_path}/link"}
     (change,) = unexport_nas_shares("nas").changes(site_with(machine, mounts={"vms": mount}))
-    assert isinstance(change, Unexport)
+    assert isinstance(change, NfsUnexportStep)
     assert change.path == f"{tmp_path}/tank"
 
 

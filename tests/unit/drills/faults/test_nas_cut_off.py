@@ -15,7 +15,7 @@ from blackstart.drills.faults.registry import changes_of
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.loader.inventory import parse
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import CASES, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.hosts.scripted_runner import scripted
@@ -100,10 +100,10 @@ def test_cutting_a_client_off_the_nas_is_rejected_without_a_declared_mount(
         cut_off_from_nas(*arguments).plan(client(MEDIA))
 
 
-def smb_site(*, login: bool) -> World:
+def smb_site(*, login: bool) -> SimulatedSiteState:
     text = (CASES / "inventory.yaml").read_text().replace("/srv/media,", "/media, protocol: smb,")
     text = re.sub(r"^    may_break:\n      nas-stop(.*\n)+?(?=guests:)", "", text, flags=re.M)
-    return World(
+    return SimulatedSiteState(
         parse(text if login else text.replace("role: nas", "role: nas\n    ssh: none"), "smb.yaml")
     )
 
@@ -120,7 +120,9 @@ def test_drill_that_cuts_a_client_off_an_smb_share_passes_without_ssh_to_the_nas
 def test_drill_that_cuts_a_client_off_the_nas_is_unproven_when_the_firewall_has_no_effect(
     tmp_path: Path,
 ) -> None:
-    world = World(shared_site(), SimulatedFailures(swallowed=frozenset({"drop-server"})))
+    world = SimulatedSiteState(
+        shared_site(), SimulatedFailures(swallowed=frozenset({"drop-server"}))
+    )
     assert Harness(tmp_path, world, site_of(world)).run(cut_off_from_nas("a2")) == "unproven"
 
 

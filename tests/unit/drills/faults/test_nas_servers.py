@@ -8,7 +8,7 @@ import pytest
 from blackstart.drills.faults.nas_servers import smb_stop_steps
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -29,7 +29,7 @@ def nas_running(directory: Path, units: dict[str, str]) -> SiteDrivers:
     tool(directory, "systemctl", SYSTEMCTL.format(directory=directory))
     for unit, line in units.items():
         (directory / unit).write_text(f"ActiveState=active\n{line or 'Transient=no'}\n")
-    return replace(site_of(World(small_site())), runner=LocalRunner(directory))
+    return replace(site_of(SimulatedSiteState(small_site())), runner=LocalRunner(directory))
 
 
 def test_smb_outage_stops_each_server_once_with_its_socket(tmp_path: Path) -> None:

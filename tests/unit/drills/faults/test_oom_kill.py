@@ -8,16 +8,16 @@ import pytest
 
 from blackstart.drills.faults.base import PLAN, UnobservedFaultResult
 from blackstart.drills.faults.oom_advice import advise
-from blackstart.drills.faults.oom_kill import OomKill, ResetOomScore
-from blackstart.drills.faults.oom_restart import RestartKilledServices
+from blackstart.drills.faults.oom_kill import OomKillFault, ResetOomScoreStep
+from blackstart.drills.faults.oom_restart import RestartKilledServicesStep
 from blackstart.drills.faults.registry import changes_of
 from blackstart.errors import Rejected
 from blackstart.model.faults.service_target import ServiceTarget
 from tests.support.hosts.fake_proc import CONTAINER, UPTIME_S, FakeHost
 from tests.support.hosts.scripted_runner import scripted
 
-UNIT = OomKill(ServiceTarget("a1", "web.service", "unit"), within_s=0.1)
-PICS = OomKill(ServiceTarget("a1", "pics", "container"), within_s=0.1)
+UNIT = OomKillFault(ServiceTarget("a1", "web.service", "unit"), within_s=0.1)
+PICS = OomKillFault(ServiceTarget("a1", "pics", "container"), within_s=0.1)
 SCOPE = f"docker-{CONTAINER}.scope"
 
 
@@ -36,7 +36,7 @@ def inject(host, plan):
 
 
 def restart_step(plan):
-    return next(action for action in plan.undo if isinstance(action, RestartKilledServices))
+    return next(action for action in plan.undo if isinstance(action, RestartKilledServicesStep))
 
 
 def test_victim_is_the_largest_lasting_process_that_the_kernel_may_kill(host):
@@ -87,7 +87,7 @@ def test_nothing_is_killed_if_another_process_has_taken_the_victims_pid(host):
 
 def test_service_that_is_missing_or_could_not_be_started_again_is_refused(host):
     with pytest.raises(Rejected, match="the container gone is not running"):
-        OomKill(ServiceTarget("a1", "gone", "container")).plan(host.site)
+        OomKillFault(ServiceTarget("a1", "gone", "container")).plan(host.site)
     host.write("autoremove", "true")
     with pytest.raises(Rejected, match="is removed when it ends"):
         PICS.plan(host.site)
@@ -96,7 +96,7 @@ def test_service_that_is_missing_or_could_not_be_started_again_is_refused(host):
 def test_undo_resets_only_the_inherited_scores_in_the_service(host):
     host.start(12, "child", score=997)
     host.start(30, "pod", score=997, cgroup="other.service")
-    undo = ResetOomScore(cgroup="web.service", score=-5)
+    undo = ResetOomScoreStep(cgroup="web.service", score=-5)
     assert not host.run("a1", undo.proof()).ok
     host.run("a1", undo.command())
     assert host.run("a1", undo.proof()).ok

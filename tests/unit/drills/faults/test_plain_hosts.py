@@ -8,24 +8,24 @@ from dataclasses import replace
 import pytest
 
 from blackstart.drills.faults.address_restore import ROUTE_AND_BOOT
-from blackstart.drills.faults.base import FaultPlan, Reversibility
+from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.drills.faults.containers_lost import find_deployers
 from blackstart.drills.faults.lease_renewal import FOR_EVER, LOOK, LOST_S, renew_lease
-from blackstart.drills.faults.memory import MemoryUntilServiceKilled
+from blackstart.drills.faults.memory import ServiceOomFault
 from blackstart.drills.faults.memory_readings import KILLS
-from blackstart.drills.faults.oom_restart import RestartKilledServices
+from blackstart.drills.faults.oom_restart import RestartKilledServicesStep
 from blackstart.drills.faults.oom_victims import (
     RUNNING,
-    StartKilledServices,
+    StartKilledServicesStep,
     read_workloads,
     victim_of,
 )
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.faults.deadman import DeadManTimer
-from blackstart.model.faults.undo import RedeployComposeProject
+from blackstart.model.faults.undo import RedeployComposeProjectStep
 from tests.support.hosts.scripted_runner import scripted
 
-PROJECT = RedeployComposeProject(
+PROJECT = RedeployComposeProjectStep(
     guest="a1", directory="/srv/pics", services=("web",), files=("/srv/pics/compose.yaml",)
 )
 ID = "34cde6df74b2" + "0" * 52
@@ -122,10 +122,10 @@ def test_oom_drill_is_refused_in_a_container_without_cgroup_v2_or_on_a_host_with
 
 
 def test_container_left_down_after_docker_is_oom_killed_fails_and_suggests_a_restart_policy():
-    undo = StartKilledServices(units=("docker.service",), containers=(ID,))
+    undo = StartKilledServicesStep(units=("docker.service",), containers=(ID,))
     kill = "7 oom-kill:constraint=CONSTRAINT_NONE,global_oom,task_memcg=/system.slice/"
     kernel = f"boot-1\n{kill}docker.service,task=dockerd,pid=419,uid=0\n7 x\n"
-    restart = RestartKilledServices(boot_id="boot-1", newest=1, uptime_s=9, expected=())
+    restart = RestartKilledServicesStep(boot_id="boot-1", newest=1, uptime_s=9, expected=())
     site, _ = scripted(
         {
             KILLS: kernel,
@@ -136,9 +136,15 @@ def test_container_left_down_after_docker_is_oom_killed_fails_and_suggests_a_res
     )
     prior = {"boot_id": "boot-1", "newest": 1, "on_demand": (), "containers": {ID: "web"}}
     plan = FaultPlan(
-        "memory", "a1", Reversibility.REVERSIBLE, (), (), state_before=prior, undo=(undo, restart)
+        "memory",
+        "a1",
+        FaultReversibility.REVERSIBLE,
+        (),
+        (),
+        state_before=prior,
+        undo=(undo, restart),
     )
-    proof = MemoryUntilServiceKilled("a1").prove_healed(site, plan)
+    proof = ServiceOomFault("a1").prove_healed(site, plan)
     assert not proof.holds
     assert "the container web (docker update --restart always web" in proof.detail
 

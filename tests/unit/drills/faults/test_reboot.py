@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from blackstart.drills.faults.base import Confirmation
+from blackstart.drills.faults.base import FaultConfirmation
 from blackstart.drills.faults.reboot import has_booted, reboot
 from tests.support.sites.power_outage_site import Bench
 
@@ -38,7 +38,7 @@ def test_reboot_confirmation_waits_for_a_delayed_shutdown(tmp_path: Path) -> Non
 
     world.clock.on_tick.append(goes_down)
     proof = fault.prove_reverted(site, plan)
-    assert proof == Confirmation(True, "a1 has finished booting: running")
+    assert proof == FaultConfirmation(True, "a1 has finished booting: running")
     assert world.was_rebooted("a1")
     assert world.has_finished_booting("a1")
 
@@ -47,4 +47,4 @@ def test_reboot_counts_as_reverted_when_the_node_never_went_down(tmp_path: Path)
     site = Bench(tmp_path).site
     fault = reboot("a1")
     proof = fault.prove_reverted(site, fault.plan(site))
-    assert proof == Confirmation(True, "a1 was not rebooted and is still up: running")
+    assert proof == FaultConfirmation(True, "a1 was not rebooted and is still up: running")

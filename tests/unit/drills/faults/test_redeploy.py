@@ -18,7 +18,7 @@ from blackstart.drills.faults.redeploying import (
 from blackstart.drills.faults.steps import read_undo
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected
-from blackstart.model.faults.undo import RedeployComposeProject
+from blackstart.model.faults.undo import RedeployComposeProjectStep
 from tests.support.hosts.scripted_runner import Rule, scripted
 from tests.support.sites.inventories import small_site
 
@@ -39,7 +39,7 @@ DECLARED = small_site().compose["web"]
 DAY_S = 86400.0
 
 
-def planned(rules: dict[str, Rule], name: str = "web") -> RedeployComposeProject:
+def planned(rules: dict[str, Rule], name: str = "web") -> RedeployComposeProjectStep:
     site, _ = scripted(rules)
     return plan_redeployment(site, name, DECLARED)
 

@@ -9,11 +9,11 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart import ServiceTarget, restart_service, restart_unit, stop_unit
-from blackstart.drills.engine.rollback import Rollback
+from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.faults.base import PLAN
-from blackstart.drills.faults.oom_restart import RestartKilledServices
+from blackstart.drills.faults.oom_restart import RestartKilledServicesStep
 from blackstart.drills.faults.oom_victims import RunningWorkloads
-from blackstart.drills.faults.planned_undo import PlannedUndoReverter
+from blackstart.drills.faults.planned_undo import UndoStepReverter
 from blackstart.drills.faults.restore.judge import prove_side_effects_ended, require_still_running
 from blackstart.drills.faults.restore.plan import undo_for_any_victim
 from blackstart.drills.faults.restore.status import reset_attempts
@@ -22,9 +22,9 @@ from blackstart.errors import Rejected
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterMember,
+    ClusterMemberHealth,
     FailoverResource,
     MachineClusterReport,
-    MemberHealth,
 )
 from tests.support.hosts.fake_docker import EngineHost
 from tests.support.hosts.stock_host import Host
@@ -52,7 +52,9 @@ def stored_plan(host, fault):
 
 def revert(host, plan):
     notes, journal = [], SimpleNamespace(write=lambda *_, **__: None)
-    return Rollback(host.site, journal, notes.append).revert(plan, PlannedUndoReverter()), notes
+    return FaultRollbackRunner(host.site, journal, notes.append).revert(
+        plan, UndoStepReverter()
+    ), notes
 
 
 @pytest.mark.parametrize("fault", [restart_unit(DOCKER), restart_service("box", "docker")])
@@ -159,8 +161,10 @@ def test_undo_leaves_a_unit_to_pacemaker(host):
 
 
 def member_view(*holds, key="redis.service"):
-    member = ClusterMember(is_local=True, health=MemberHealth.HEALTHY, units=(key,), holds=holds)
-    peers = (ClusterMember(name=name, health=MemberHealth.UNKNOWN) for name in ("box", "a2"))
+    member = ClusterMember(
+        is_local=True, health=ClusterMemberHealth.HEALTHY, units=(key,), holds=holds
+    )
+    peers = (ClusterMember(name=name, health=ClusterMemberHealth.UNKNOWN) for name in ("box", "a2"))
     cluster = Cluster(
         kind="redis",
         name="main",
@@ -216,7 +220,7 @@ def test_stop_is_rejected_if_the_undo_could_not_read_the_standby(host, views):
 
 @pytest.mark.usefixtures("views")
 def test_undo_of_a_full_memory_omits_jobs_and_guards_the_primary(host, monkeypatch):
-    restart = RestartKilledServices(boot_id="one", newest=0, uptime_s=0, expected=())
+    restart = RestartKilledServicesStep(boot_id="one", newest=0, uptime_s=0, expected=())
     monkeypatch.setattr(RunningWorkloads, "plan_restart", lambda *_: restart)
     units = ("docker.service", "redis.service", "app.service", "mail.service")
     workloads = RunningWorkloads(units, (), {"a" * 12: "web", "b" * 12: "import"})

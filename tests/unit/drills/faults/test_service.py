@@ -6,12 +6,12 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from blackstart.drills.faults.base import Reversibility
+from blackstart.drills.faults.base import FaultReversibility
 from blackstart.drills.faults.daemons import LIST_SNAP_DAEMONS
 from blackstart.drills.faults.service import FAILED_S, restart_service
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.faults.undo import StartUnit
+from blackstart.model.faults.undo import StartUnitStep
 from blackstart.model.hosts.service_units import (
     DHCP_SERVER_UNITS,
     DNS_SERVER_UNITS,
@@ -53,8 +53,8 @@ def host_with(*names: str) -> Host:
 def test_service_restart_picks_the_first_active_unit_among_the_candidates() -> None:
     plan = restart_service("a1", *DNS_SERVER_UNITS).plan(host_with("bind9", "dnsmasq").site)
     assert plan.parameters["changes"] == [{"kind": "restart-unit", "unit": "bind9.service"}]
-    assert plan.undo == (StartUnit(unit="bind9.service"),)
-    assert plan.reversibility is Reversibility.SELF_HEALING
+    assert plan.undo == (StartUnitStep(unit="bind9.service"),)
+    assert plan.reversibility is FaultReversibility.SELF_HEALING
 
 
 def test_service_restart_rejects_a_host_without_the_service() -> None:

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.drills.faults.base import PersistentFault, Reversibility
+from blackstart.drills.faults.base import FaultReversibility, SupportsActiveFaultCheck
 from blackstart.drills.faults.service_stop import stop_service
-from blackstart.drills.faults.unit_hold import AllowUnitStart
+from blackstart.drills.faults.unit_hold import AllowUnitStartStep
 from blackstart.drills.faults.units import find_dependent_units
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.faults.undo import StartUnit
+from blackstart.model.faults.undo import StartUnitStep
 from blackstart.model.hosts.service_units import DNS_SERVER_UNITS, MAAS_UNITS
 from tests.support.hosts.scripted_runner import Answer, Rule, scripted
 
@@ -55,10 +55,10 @@ class TestPlan:
         site, _ = scripted(rules(MAAS_SHOWN))
         plan = stop_service("dns1", *MAAS_UNITS).plan(site)
         *stopped, held = [change["unit"] for change in plan.parameters["changes"]]
-        assert (held, plan.undo[0]) == (PEBBLE, AllowUnitStart(unit=PEBBLE))
+        assert (held, plan.undo[0]) == (PEBBLE, AllowUnitStartStep(unit=PEBBLE))
         assert stopped == [DHCPD, NAMED, "y.service", PEBBLE]
-        assert plan.undo[1:] == tuple(StartUnit(unit=name) for name in reversed(stopped))
-        assert plan.reversibility is Reversibility.REVERSIBLE
+        assert plan.undo[1:] == tuple(StartUnitStep(unit=name) for name in reversed(stopped))
+        assert plan.reversibility is FaultReversibility.REVERSIBLE
         assert (plan.blast_radius, len(plan.manual_undo_commands)) == (("dns1",), 5)
 
     def test_service_stop_undo_starts_the_socket_before_its_service(self) -> None:
@@ -70,7 +70,7 @@ class TestPlan:
         }
         site, _ = scripted(rules(shown, "docker.service"))
         plan = stop_service("box", "docker.service").plan(site)
-        assert [it.unit for it in plan.undo if isinstance(it, StartUnit)] == [
+        assert [it.unit for it in plan.undo if isinstance(it, StartUnitStep)] == [
             *("docker.socket", "docker.service")
         ]
 
@@ -169,7 +169,7 @@ class TestProof:
     ) -> None:
         site, shell = scripted(rules(ALONE, NAMED))
         plan = self.fault.plan(site)
-        assert isinstance(self.fault, PersistentFault)
+        assert isinstance(self.fault, SupportsActiveFaultCheck)
         shell.rules[f"-- '{NAMED}'"] = blocks(unit(NAMED))
         proof = self.fault.prove_lasting(site, plan)
         assert not proof.holds

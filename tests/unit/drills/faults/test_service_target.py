@@ -11,12 +11,16 @@ import pytest
 
 from blackstart import ServiceTarget, kill_unit, restart_unit, stop_unit
 from blackstart.drills.faults.base import SERVICE
-from blackstart.drills.faults.container_steps import KillContainer, StartContainer, StopContainer
+from blackstart.drills.faults.container_steps import (
+    KillContainerStep,
+    StartContainerStep,
+    StopContainerStep,
+)
 from blackstart.drills.faults.unit_hold import LIST_EDITED_UNITS
 from blackstart.drills.faults.unit_steps import kill_command
 from blackstart.errors import Rejected, ScenarioError
 from blackstart.model.faults.deadman import RUN
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.hosts.scripted_runner import scripted
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -70,7 +74,7 @@ def test_stop_did_not_last_if_the_container_was_started_meanwhile() -> None:
 
 
 def test_kill_of_a_stopped_container_signals_nothing(tmp_path: Path) -> None:
-    command = KillContainer(container="wiki").command()
+    command = KillContainerStep(container="wiki").command()
     assert shell(tmp_path, command, docker="echo 0").returncode == 1
 
 
@@ -89,9 +93,10 @@ def test_undo_waits_for_a_stop_that_is_in_progress(tmp_path: Path) -> None:
         start) echo start >>log ;;
         inspect) echo running ;;
     esac"""
-    undo = StartContainer(container="wiki")
+    undo = StartContainerStep(container="wiki")
     line = (
-        f"{StopContainer(container='wiki').command()} & until [ -e stopping ]; do sleep 0.01; done;"
+        f"{StopContainerStep(container='wiki').command()} & "
+        "until [ -e stopping ]; do sleep 0.01; done;"
         f"{undo.proof()} && echo confirmed early; touch go; {undo.command()}; cat log"
     )
     assert shell(tmp_path, line, docker=docker).stdout == "stop\nstart\n"
@@ -108,7 +113,9 @@ def test_transient_units_do_not_count_as_edited(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("unit", "is_needed"), [("tailscaled", True), ("nginx", False)])
 def test_network_restart_needs_out_of_band_access(unit: str, is_needed: bool) -> None:
-    plan = restart_unit(ServiceTarget("box", unit, "unit")).plan(site_of(World(small_site())))
+    plan = restart_unit(ServiceTarget("box", unit, "unit")).plan(
+        site_of(SimulatedSiteState(small_site()))
+    )
     assert plan.needs_out_of_band is is_needed
 
 

@@ -9,11 +9,11 @@ import pytest
 from pydantic import ValidationError
 
 from blackstart.drills.faults.base import PLAN, FaultPlan
-from blackstart.drills.faults.disk import DiskFill
+from blackstart.drills.faults.disk import DiskFillFault
 from blackstart.drills.faults.steps import example_steps, step_classes_by_kind
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.deadman import DeadManTimer
-from blackstart.model.faults.steps import FaultStep, HostStep, UndoStep
+from blackstart.model.faults.steps import FaultStep, HostCommandStep, UndoStep
 from blackstart.practice.simulation.command_patterns import recognise_step
 from tests.support.hosts.scripted_runner import scripted
 
@@ -53,7 +53,9 @@ def test_every_fault_and_undo_step_type_of_earlier_releases_is_still_registered(
 
 
 def test_every_fault_step_class_is_registered_under_its_own_type_name() -> None:
-    assert {type(step) for step in example_steps()} <= set(step_classes_by_kind(HostStep).values())
+    assert {type(step) for step in example_steps()} <= set(
+        step_classes_by_kind(HostCommandStep).values()
+    )
 
 
 class Reboots(UndoStep):
@@ -96,7 +98,7 @@ def test_fault_subclass_that_overrides_the_legacy_make_method_still_has_it_calle
     made: list[str] = []
 
     @dataclass(frozen=True)
-    class Noted(DiskFill):
+    class Noted(DiskFillFault):
         def make(self, site: SiteDrivers, plan: FaultPlan, change: FaultStep) -> None:
             made.append(change.kind)
             super().make(site, plan, change)

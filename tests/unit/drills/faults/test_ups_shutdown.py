@@ -10,14 +10,14 @@ import pytest
 from blackstart.drills.faults.base import ShutdownResult
 from blackstart.drills.faults.ups_shutdown import ups_shutdown
 from blackstart.drills.invariants import guests_boot
-from blackstart.drills.safety.guards.base import GuardApproval, GuardContext
-from blackstart.drills.safety.guards.witness import PowerOnGuaranteed
+from blackstart.drills.safety.guards.base import SafetyGuardApproval, SafetyGuardContext
+from blackstart.drills.safety.guards.witness import PowerOnGuaranteedGuard
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import PowerState
 from blackstart.errors import Refusal, Rejected, ScenarioError, Unreachable
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.practice.simulation.drivers import SimulatedPower, simulated_site
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.drivers import SimulatedPowerDriver, simulated_site
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from blackstart.reports.drill.previous_times import measured_stops
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.drill.terminal import brief_result_lines
@@ -28,7 +28,7 @@ from tests.support.sites.simulated import site_of
 
 
 def drilled(root: Path, name: str, stop_s: float, *, simulated: bool = False) -> Path:
-    world = World(shared_site(), SimulatedFailures(stops_in={"a2": stop_s}))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(stops_in={"a2": stop_s}))
     world.clock.epoch += 10_000 * int(name)
     harness = Harness(root, world, simulated_site(world) if simulated else None)
     harness.run(fault_of("ups-shutdown"), name=name)
@@ -77,7 +77,7 @@ def test_measured_shutdown_time_is_unknown_after_a_hung_shutdown(tmp_path: Path)
 def test_ups_shutdown_is_refused_when_the_node_could_not_be_switched_on_again(
     tmp_path: Path, lies: SimulatedFailures, attended: bool, reason: str
 ) -> None:
-    world = World(shared_site(), lies)
+    world = SimulatedSiteState(shared_site(), lies)
     drill = Harness(tmp_path, world).drill(attended=attended)
     with pytest.raises(Refusal, match=reason), drill.fault(ups_shutdown("a2")):
         drill.recovers(guests_boot())
@@ -87,7 +87,7 @@ def test_ups_shutdown_is_refused_when_the_node_could_not_be_switched_on_again(
 def test_simulated_ups_shutdown_runs_unattended_but_notes_that_a_real_one_cannot(
     tmp_path: Path,
 ) -> None:
-    world = World(shared_site())
+    world = SimulatedSiteState(shared_site())
     harness = Harness(tmp_path, world, simulated_site(world))
     drill = harness.drill()
     with drill.fault(ups_shutdown("a2")):
@@ -97,14 +97,16 @@ def test_simulated_ups_shutdown_runs_unattended_but_notes_that_a_real_one_cannot
 
 
 def test_ups_shutdown_drill_may_run_unattended_on_the_virtual_test_rack() -> None:
-    site = site_of(World(RACK))
+    site = site_of(SimulatedSiteState(RACK))
     terms = DrillOptions("test", 600.0, "rack", Path(), Path(), Path())
-    request = GuardContext(site, terms, ups_shutdown("pve2").plan(site), SiteFacts(taken_at=0.0))
-    assert isinstance(PowerOnGuaranteed().refuse(request), GuardApproval)
+    request = SafetyGuardContext(
+        site, terms, ups_shutdown("pve2").plan(site), SiteFacts(taken_at=0.0)
+    )
+    assert isinstance(PowerOnGuaranteedGuard().refuse(request), SafetyGuardApproval)
 
 
 def test_ups_shutdown_is_rejected_when_the_killpower_flag_appears_after_planning() -> None:
-    world = World(shared_site())
+    world = SimulatedSiteState(shared_site())
     site, fault = site_of(world), ups_shutdown("a2")
     plan = fault.plan(site)
     world.lies.ups_flag = frozenset({"a2"})
@@ -112,17 +114,17 @@ def test_ups_shutdown_is_rejected_when_the_killpower_flag_appears_after_planning
         fault.inject(site, plan)
 
 
-class SaysOff(SimulatedPower):
+class SaysOff(SimulatedPowerDriver):
     def state(self, host: str) -> PowerState:
         return "off"
 
 
-class Silent(SimulatedPower):
+class Silent(SimulatedPowerDriver):
     def state(self, host: str) -> PowerState:
         raise Unreachable("no answer")
 
 
-class SaysOn(SimulatedPower):
+class SaysOn(SimulatedPowerDriver):
     """Misses the moment for which the node is off."""
 
     def state(self, host: str) -> PowerState:
@@ -139,9 +141,9 @@ class SaysOn(SimulatedPower):
     ],
 )
 def test_ups_shutdown_drill_records_no_shutdown_time_when_power_off_is_unconfirmed(
-    power: type[SimulatedPower], lies: SimulatedFailures, detail: str
+    power: type[SimulatedPowerDriver], lies: SimulatedFailures, detail: str
 ) -> None:
-    world = World(shared_site(), lies)
+    world = SimulatedSiteState(shared_site(), lies)
     site, fault = replace(site_of(world), power=power(world)), ups_shutdown("a2", within_s=90)
     plan = fault.plan(site)
     fault.inject(site, plan)
@@ -157,7 +159,7 @@ def test_ups_shutdown_drill_timeout_grows_with_the_declared_shutdown_time_of_the
 ) -> None:
     site = shared_site()
     a2 = site.nodes["a2"].model_copy(update={"stop_budget": stop_budget})
-    world = World(site.model_copy(update={"nodes": {**site.nodes, "a2": a2}}))
+    world = SimulatedSiteState(site.model_copy(update={"nodes": {**site.nodes, "a2": a2}}))
     assert ups_shutdown("a2").plan(site_of(world)).parameters["within_s"] == within_s
 
 

@@ -8,12 +8,12 @@ import pytest
 
 from blackstart.drills.engine import DrillFailed
 from blackstart.drills.faults.cold_start import cold_start
-from blackstart.drills.safety.guards.base import GuardApproval, GuardContext
-from blackstart.drills.safety.guards.witness import PowerOnGuaranteed
+from blackstart.drills.safety.guards.base import SafetyGuardApproval, SafetyGuardContext
+from blackstart.drills.safety.guards.witness import PowerOnGuaranteedGuard
 from blackstart.drills.safety.journal import read
 from blackstart.errors import Refusal, Rejected
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.practice.simulation.drivers import SimulatedPower
+from blackstart.practice.simulation.drivers import SimulatedPowerDriver
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from tests.support.sites.power_outage_site import CUT, LIT, MACHINES, STORE, Bench, whole
 
@@ -31,10 +31,10 @@ def test_cold_start_is_refused_when_any_node_has_not_opted_in(
 def asked(bench: Bench) -> str | None:
     """What the guard says to a cold start; ``None`` when it has no objection."""
     plan = cold_start("lab").plan(bench.site)
-    said = PowerOnGuaranteed().refuse(
-        GuardContext(bench.site, bench.terms, plan, SiteFacts(taken_at=0.0))
+    said = PowerOnGuaranteedGuard().refuse(
+        SafetyGuardContext(bench.site, bench.terms, plan, SiteFacts(taken_at=0.0))
     )
-    return None if isinstance(said, GuardApproval) else said
+    return None if isinstance(said, SafetyGuardApproval) else said
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ def test_unattended_cold_start_is_refused_when_a_node_has_no_power_on_timer(tmp_
     assert bench.sent(CUT) == []
 
 
-class DeadButton(SimulatedPower):
+class DeadButton(SimulatedPowerDriver):
     """Controllers that answer to power on, and do nothing."""
 
     def power_on(self, host: str) -> None:

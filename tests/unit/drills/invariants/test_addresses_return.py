@@ -10,8 +10,8 @@ from blackstart.drills.invariants.addresses_return import judge_clients
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.network.dhcp_clients import (
     DhcpClientRecord,
+    DhcpLeaseLossEvent,
     HostAddresses,
-    LeaseLoss,
     NicAddress,
 )
 from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpLease
@@ -26,12 +26,12 @@ INVENTORY = Inventory.model_validate(
 BEGAN_AT, UNDONE_AT, ENDED_AT = 100, 250, 300
 LEASED = NicAddress("eth0", MAC, ADDRESS, expires_at=180.0)
 STATIC = replace(LEASED, expires_at=None)
-EXPIRY = LeaseLoss(181.0, "eth0", "systemd-networkd: eth0: DHCP lease lost")
+EXPIRY = DhcpLeaseLossEvent(181.0, "eth0", "systemd-networkd: eth0: DHCP lease lost")
 LOST = range(181, 260)
 NOT_OBSERVED = "(a loss of its lease was not observed)"
 
 
-def record(*nics: NicAddress, losses: tuple[LeaseLoss, ...] = ()) -> DhcpClientRecord:
+def record(*nics: NicAddress, losses: tuple[DhcpLeaseLossEvent, ...] = ()) -> DhcpClientRecord:
     return DhcpClientRecord(HostAddresses(101, 1000, nics), HostAddresses(301, 1200, nics), losses)
 
 

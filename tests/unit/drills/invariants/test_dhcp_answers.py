@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.drills.invariants import dhcp_answers
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.network.dhcp_facts import LeaseTestResult
+from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult
 from blackstart.model.outages.subjects import guest_hosting_subject, subjects_of
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.snapshots.differences import compare, describe_uncompared_facts
@@ -113,12 +113,12 @@ def test_dhcp_check_is_unproven_when_data_on_offers_is_missing(name: str) -> Non
     assert said is None or judged.reason == said
 
 
-GIVEN = LeaseTestResult(address="192.0.2.220", lease_s=600)
-NOT_GIVEN = LeaseTestResult(
+GIVEN = DhcpLeaseTestResult(address="192.0.2.220", lease_s=600)
+NOT_GIVEN = DhcpLeaseTestResult(
     refused="offered, and gave no lease: 192.0.2.61 did not answer within 6 s"
 )
 WITH_LEASE = site(dhcp={"maas": {**SERVER, "lease": True}})
-Trial = Observed[LeaseTestResult] | None
+Trial = Observed[DhcpLeaseTestResult] | None
 
 
 def leased(was: Trial, now: Trial, **changes: Any) -> DrillEvidence:

@@ -18,7 +18,7 @@ from blackstart.drills.invariants import (
     reservations_kept,
     services_answer,
 )
-from blackstart.drills.invariants.findings import TargetFindings, explain_missing_targets
+from blackstart.drills.invariants.findings import TargetFindingCollector, explain_missing_targets
 from blackstart.drills.invariants.host_facts import host_differences
 from blackstart.model.outages.samples import ProbeSample
 from blackstart.model.results.verdict import Verdict
@@ -52,7 +52,7 @@ def test_pass_fail_and_unproven_have_exit_codes_0_1_and_3():
 
 @pytest.mark.parametrize(("reasons", "text"), [("abc", "a; b; c"), ("abcd", "a; b; c; and 1 more")])
 def test_failed_invariant_shows_three_reasons_and_keeps_all_as_evidence(reasons, text):
-    findings = TargetFindings("name", "target")
+    findings = TargetFindingCollector("name", "target")
     for reason in reasons:
         findings.failed(reason)
     judgement = findings.judgement("fine")

@@ -11,11 +11,11 @@ from importlib import import_module
 import pytest
 
 import blackstart.drills.invariants as package
-from blackstart.copies.rehearsal.file_invariants import FilesRestored
+from blackstart.copies.rehearsal.file_invariants import FilesRestoredInvariant
 from blackstart.copies.rehearsal.invariants import (
-    RestoredGuestsHealthy,
-    RestoredGuestsIsolated,
-    RestoredGuestsSurviveUpgrade,
+    GuestUpgradeInvariant,
+    RestoreHealthInvariant,
+    RestoreIsolationInvariant,
 )
 from blackstart.drills.invariants import (
     addresses_stable,
@@ -35,7 +35,7 @@ from blackstart.drills.invariants import (
     services_answer,
     virtual_addresses_held,
 )
-from blackstart.drills.invariants.alert_fires import AlertFires
+from blackstart.drills.invariants.alert_fires import AlertFiresInvariant
 from blackstart.drills.invariants.base import DrillEvidence, Invariant
 from blackstart.drills.invariants.findings import PerTargetInvariant
 from blackstart.drills.invariants.never_down import never_all_down
@@ -180,12 +180,14 @@ def test_every_post_fault_check_class_has_a_test_case() -> None:
     own = {
         Invariant,
         PerTargetInvariant,
-        RestoredGuestsSurviveUpgrade,
-        RestoredGuestsIsolated,
-        RestoredGuestsHealthy,
-        FilesRestored,
+        GuestUpgradeInvariant,
+        RestoreIsolationInvariant,
+        RestoreHealthInvariant,
+        FilesRestoredInvariant,
     }
-    own.add(AlertFires)  # it judges only the monitors: see observe/monitors/test_alerting.py
+    own.add(
+        AlertFiresInvariant
+    )  # it judges only the monitors: see observe/monitors/test_alerting.py
     assert {type(item.invariant) for item in CASES.values()} == written - own
 
 

@@ -5,11 +5,11 @@ import pytest
 from blackstart.drills.invariants.failover import (
     ClusterObservation,
     FailoverRecord,
-    FloatingPortSamples,
+    FloatingIpProbeSamples,
     judge_failover,
 )
 from blackstart.model.outages.samples import ProbeSample, ProbeSeries
-from blackstart.model.snapshots.cluster import MemberHealth
+from blackstart.model.snapshots.cluster import ClusterMemberHealth
 from blackstart.observe.clusters.rules import MemberLossOutcome
 from tests.support.states.cluster_views import cluster, keepalived, member, only_cluster
 
@@ -23,7 +23,7 @@ def dns(*outages, standbys="b"):
         for at in range(80)
     )
     series = ProbeSeries(probe="dns", kind="dns", subject="x", period_s=1.0, samples=tuple(samples))
-    return FloatingPortSamples("DNS", series, frozenset(standbys))
+    return FloatingIpProbeSamples("DNS", series, frozenset(standbys))
 
 
 def judge(*services, back_at=50, taken_at=16, expected=MemberLossOutcome.SAFE):
@@ -92,11 +92,14 @@ def test_standby_that_is_not_read_may_serve():
     ids=["unaffected", "an election", "lost"],
 )
 def test_remaining_members_must_keep_their_quorum(down_s, verdict, text):
-    before, away = cluster("a", "b", "c", needs_quorum=True), member("a", MemberHealth.UNHEALTHY)
+    before, away = (
+        cluster("a", "b", "c", needs_quorum=True),
+        member("a", ClusterMemberHealth.UNHEALTHY),
+    )
     sightings = (
         ClusterObservation(
             at,
-            cluster(away, "b", member("c", MemberHealth.UNHEALTHY) if at < down_s else "c"),
+            cluster(away, "b", member("c", ClusterMemberHealth.UNHEALTHY) if at < down_s else "c"),
             True,
         )
         for at in range(0, 60, 2)

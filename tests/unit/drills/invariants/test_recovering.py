@@ -8,7 +8,7 @@ from blackstart.drills.invariants.blast_radius import (
     longest_outage,
     outages_outside_radius,
 )
-from blackstart.drills.invariants.findings import TargetFindings
+from blackstart.drills.invariants.findings import TargetFindingCollector
 from blackstart.drills.invariants.recovering import (
     ProbeRecoveryTime,
     check_recovery_budget,
@@ -56,7 +56,7 @@ def test_recovery_time_is_bounded_by_the_last_failed_probe_and_the_start_of_stab
 
 
 def judged(*probes, budget_s=30, **changes):
-    findings, subject = TargetFindings("a", "b"), probes[0].subject
+    findings, subject = TargetFindingCollector("a", "b"), probes[0].subject
     seen = check_recovery_budget(findings, good(probe_series=probes, **changes), subject, budget_s)
     return findings.judgement(describe_slowest_recovery(seen, budget_s))
 
@@ -115,7 +115,7 @@ def test_evidence_for_an_unrecovered_target_includes_the_last_probe_error():
 
 
 def test_recovery_budget_of_an_unprobed_target_is_unproven():
-    findings = TargetFindings("a", "b")
+    findings = TargetFindingCollector("a", "b")
     assert check_recovery_budget(findings, good(), "guest/lab", 30) == ()
     assert findings.judgement("").verdict == "unproven"
 

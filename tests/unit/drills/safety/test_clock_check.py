@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.safety.guards.consent import TOLERATED_S, clock_is_behind
-from blackstart.drills.safety.journal import FILE_NAME, Journal
+from blackstart.drills.safety.journal import FILE_NAME, DrillJournal
 from tests.support.drills.guard_inputs import refusals, request_for
 
 
@@ -18,7 +18,7 @@ def test_drill_is_refused_when_the_system_clock_is_earlier_than_the_newest_journ
     assert refusals(request) == {}
     later = request_for(tmp_path).site.clock
     later.now += 40 * TOLERATED_S  # without the seconds between
-    journal = Journal(tmp_path / "earlier", later)
+    journal = DrillJournal(tmp_path / "earlier", later)
     journal.write("drill.begin", site="lab")
     journal.close()
     said = refusals(request)

@@ -15,15 +15,15 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.safety import deadman as safety
-from blackstart.drills.safety.deadman import DeadManTimers, deadman_files
+from blackstart.drills.safety.deadman import DeadManTimerDriver, deadman_files
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected
 from blackstart.model.faults import deadman as model
 from blackstart.model.faults.deadman import FIRED, DeadManTimer
 from blackstart.model.faults.undo import (
-    RedeployComposeProject,
-    StartUnit,
-    StopTransientUnit,
+    RedeployComposeProjectStep,
+    StartUnitStep,
+    StopTransientUnitStep,
     UndoStep,
 )
 
@@ -142,7 +142,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
 
 
 def arm(host: Host, *actions: UndoStep) -> None:
-    DeadManTimers(host).arm(host.deadman, actions or (StartUnit(unit="maas.service"),))
+    DeadManTimerDriver(host).arm(host.deadman, actions or (StartUnitStep(unit="maas.service"),))
 
 
 def uptime() -> int:
@@ -236,7 +236,9 @@ def test_late_lease_renewal_does_not_stop_a_fired_deadman_from_retrying_its_undo
 
 
 def test_deadman_runs_the_next_undo_action_after_one_fails(host: Host) -> None:
-    arm(host, StopTransientUnit(unit="blackstart-x.service"), StartUnit(unit="maas.service"))
+    arm(
+        host, StopTransientUnitStep(unit="blackstart-x.service"), StartUnitStep(unit="maas.service")
+    )
     host.lease("")
     host.tick()  # the unit is not shown inactive, so the first proof does not hold
     assert host.undone
@@ -304,7 +306,7 @@ class TestGuarding:
         assert host.sh(host.deadman.guarding(f"touch {host.root}/changed")) == FIRED
         assert not host.has("changed")
         with pytest.raises(Rejected, match="has fired"):
-            DeadManTimers(host).renew(host.deadman)
+            DeadManTimerDriver(host).renew(host.deadman)
 
     def test_fault_command_exits_with_the_fired_code_when_the_deadman_fires_while_it_runs(
         self, host: Host
@@ -322,7 +324,7 @@ class TestGuarding:
     def test_lease_renewal_after_the_deadman_is_disarmed_recreates_no_files(
         self, host: Host
     ) -> None:
-        DeadManTimers(host).disarm(host.deadman)
+        DeadManTimerDriver(host).disarm(host.deadman)
         assert host.sh(host.deadman.guarding("true")) == FIRED
         host.sh(host.deadman.renewal_command())
         assert host.left == []
@@ -338,13 +340,13 @@ class TestGuarding:
             'for path; do [ -d "$path" ] && rmdir "$path" || /bin/rm -f -- "$path"; done',
         ]
         host.program("rm", "\n".join([*lines, ""]))
-        DeadManTimers(host).disarm(host.deadman)
+        DeadManTimerDriver(host).disarm(host.deadman)
         assert host.left == []
 
 
 def test_disarming_the_deadman_removes_all_its_files_and_is_idempotent(host: Host) -> None:
     for _ in range(2):
-        DeadManTimers(host).disarm(host.deadman)
+        DeadManTimerDriver(host).disarm(host.deadman)
         assert host.left == []
         assert not (host.root / "var/blackstart").exists()
 
@@ -352,22 +354,22 @@ def test_disarming_the_deadman_removes_all_its_files_and_is_idempotent(host: Hos
 def test_disarming_one_deadman_timer_keeps_the_timer_of_another_drill(host: Host) -> None:
     other = replace(host, deadman=replace(host.deadman, id="drill-2"))
     arm(other)
-    DeadManTimers(host).disarm(host.deadman)
+    DeadManTimerDriver(host).disarm(host.deadman)
     assert {"check.sh", "undo.sh", "lease", "drill-2"} < set(host.left)
     assert not any("drill-1" in name for name in host.left)
 
 
 def test_search_for_deadman_leftovers_lists_their_directories_and_systemd_units(host: Host) -> None:
     (host.root / "var/blackstart/drill-9.gone").mkdir()
-    found = DeadManTimers(host).traces("pve1")
+    found = DeadManTimerDriver(host).traces("pve1")
     unit = host.deadman.unit
     names = {Path(path).name for path in found}
     assert names == {"drill-1", "drill-9.gone", f"{unit}.service", f"{unit}.timer"}
 
 
 def test_deadman_undo_script_omits_actions_that_belong_on_another_host(host: Host) -> None:
-    elsewhere = RedeployComposeProject(guest="docker1", directory="/opt/web", services=("web",))
-    arm(host, StartUnit(unit="maas.service"), elsewhere)
+    elsewhere = RedeployComposeProjectStep(guest="docker1", directory="/opt/web", services=("web",))
+    arm(host, StartUnitStep(unit="maas.service"), elsewhere)
     assert "docker" not in (host.home / "undo.sh").read_text()
     with pytest.raises(ValueError, match="at least one undo action"):
         arm(host, elsewhere)
@@ -375,7 +377,7 @@ def test_deadman_undo_script_omits_actions_that_belong_on_another_host(host: Hos
 
 def test_deadman_service_is_exempt_from_the_oom_killer() -> None:
     texts = deadman_files(
-        DeadManTimer("drill-1", "pve1", LEASE_S), (StartUnit(unit="maas.service"),)
+        DeadManTimer("drill-1", "pve1", LEASE_S), (StartUnitStep(unit="maas.service"),)
     )
     (service,) = (text for path, text in texts.items() if path.endswith(".service"))
     assert "OOMScoreAdjust=-1000" in service

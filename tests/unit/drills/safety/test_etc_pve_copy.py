@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.safety import etc_pve
-from blackstart.drills.safety.guards.base import GuardApproval, GuardContext
-from blackstart.drills.safety.guards.etc_pve import EtcPveBackedUp
+from blackstart.drills.safety.guards.base import SafetyGuardApproval, SafetyGuardContext
+from blackstart.drills.safety.guards.etc_pve import EtcPveBackupGuard
 from blackstart.errors import Refusal
 from blackstart.observe.collect.precondition_facts import GuardFactsCollector
 from tests.support.drills.guard_inputs import request_for
@@ -43,7 +43,7 @@ def directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return root
 
 
-def real(tmp_path: Path, tools: Path | None = None, **backups: object) -> GuardContext:
+def real(tmp_path: Path, tools: Path | None = None, **backups: object) -> SafetyGuardContext:
     """A request to cut a node's power, on a site whose commands run on this machine."""
     request, runner = (
         request_for(tmp_path, inventory=small_site(backups=backups)),
@@ -64,7 +64,7 @@ def program(directory: Path, name: str, text: str) -> Path:
 @pytest.mark.usefixtures("directory")
 def test_etc_pve_copy_contains_the_configuration_without_secrets(tmp_path: Path) -> None:
     request = real(tmp_path)
-    assert isinstance(EtcPveBackedUp().refuse(request), GuardApproval)
+    assert isinstance(EtcPveBackupGuard().refuse(request), SafetyGuardApproval)
     (file,) = etc_pve.save_copies(request.site, request.members_down, tmp_path / "rescue")
     assert (file.name, file.stat().st_mode & 0o777) == ("etc-pve-a1.tar.gz", 0o600)
     with tarfile.open(file) as tar:
@@ -81,13 +81,13 @@ def test_drill_is_refused_when_backup_encryption_keys_in_etc_pve_have_no_declare
 ) -> None:
     (directory / "priv/storage").mkdir()
     (directory / "priv/storage/pbs.enc").write_text(SECRET)
-    assert "backups on pbs cannot be restored" in EtcPveBackedUp().refuse(real(tmp_path))
+    assert "backups on pbs cannot be restored" in EtcPveBackupGuard().refuse(real(tmp_path))
 
 
 def test_drill_is_refused_when_etc_pve_is_not_mounted(tmp_path: Path, directory: Path) -> None:
     (directory / "nodes").rename(tmp_path / "nodes")
     request = real(tmp_path)
-    assert "is not mounted" in EtcPveBackedUp().refuse(request)
+    assert "is not mounted" in EtcPveBackupGuard().refuse(request)
     with pytest.raises(Refusal, match="could not be saved"):
         etc_pve.save_copies(request.site, ["a1"], tmp_path / "rescue")
 
@@ -98,7 +98,9 @@ def test_etc_pve_backup_guard_refuses_on_a_tar_read_error_but_not_on_a_file_chan
     tmp_path: Path, status: int, passes: bool
 ) -> None:
     tools = program(tmp_path / "bin", "tar", f'command -p tar "$@"; exit {status}')
-    assert isinstance(EtcPveBackedUp().refuse(real(tmp_path, tools)), GuardApproval) is passes
+    assert (
+        isinstance(EtcPveBackupGuard().refuse(real(tmp_path, tools)), SafetyGuardApproval) is passes
+    )
 
 
 @pytest.mark.parametrize("readable", [True, False])
@@ -106,13 +108,13 @@ def test_command_suggested_for_a_missing_etc_pve_backup_creates_one_that_satisfi
     tmp_path: Path, directory: Path, readable: bool
 ) -> None:
     request = real(tmp_path, etc_pve={"host": "a2", "path": str(tmp_path / "backups/pve")})
-    command = EtcPveBackedUp().refuse(request).partition("before the drill: ")[2]
+    command = EtcPveBackupGuard().refuse(request).partition("before the drill: ")[2]
     tools = program(tmp_path / "bin", "ssh", 'for last; do :; done; exec sh -c "$last"')
     tar = f'shift 2; command -p tar -C {directory.parents[1]} "$@"'
     program(tools, "tar", tar if readable else "exit 2")
     environment = {"PATH": f"{tools}:{os.environ['PATH']}"}
     subprocess.run(["sh", "-c", command], env=environment, capture_output=True, check=readable)
-    assert isinstance(EtcPveBackedUp().refuse(request), GuardApproval) is readable
+    assert isinstance(EtcPveBackupGuard().refuse(request), SafetyGuardApproval) is readable
     if readable:
         with tarfile.open(next((tmp_path / "backups/pve").iterdir())) as made:
             assert "etc/pve/priv/token.cfg" in made.getnames()

@@ -12,10 +12,10 @@ import pytest
 from blackstart.drills.safety.guard import GUARDS
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.model.snapshots.cluster import MemberHealth
+from blackstart.model.snapshots.cluster import ClusterMemberHealth
 from blackstart.practice.simulation.drivers import SimulatedDeadManTimers
 from blackstart.practice.simulation.snapshot import unavailable
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.checks.missing_facts import lessened
 from tests.support.drills.guard_inputs import (
     answer,
@@ -57,7 +57,7 @@ UNSEEN: Mapping[str, Asked] = {
     "alerts": monitored(error="no answer within 5 s"),
     "redundancy": clustered(
         cluster_views.cluster(
-            cluster_views.member("a1", MemberHealth.UNKNOWN), error="no answer within 5 s"
+            cluster_views.member("a1", ClusterMemberHealth.UNKNOWN), error="no answer within 5 s"
         )
     ),
     "survivor-memory": told(high_availability=unavailable()),
@@ -67,8 +67,12 @@ UNSEEN: Mapping[str, Asked] = {
     "open-writes": lambda drills: outage(drills, a1=unavailable()),
     "ha-fencing": told(high_availability=unavailable()),
     "ups": lambda drills: under(request_for(drills, inventory=WITH_UPS), supply=unavailable()),
-    "leftovers": lambda drills: at(request_for(drills), deadmen=Silent(World(small_site()))),
-    "out-of-band": lambda drills: at(request_for(drills), power=Dead(World(small_site()))),
+    "leftovers": lambda drills: at(
+        request_for(drills), deadmen=Silent(SimulatedSiteState(small_site()))
+    ),
+    "out-of-band": lambda drills: at(
+        request_for(drills), power=Dead(SimulatedSiteState(small_site()))
+    ),
     "own-path": among(machine=unavailable()),
     "drift": lambda drills: drifted(request_for(drills), CommandResult(1, "", "I/O error")),
 }

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.runtime.permissions import make_tree_private, private_directory, write_private
 from tests.support.common.unprivileged_user import needs_root
 from tests.support.drills.fault_families import fault_of, shared_site
@@ -36,7 +36,7 @@ def shown(root: Path) -> dict[str, tuple[str, int]]:
 
 
 def test_drill_files_are_readable_only_by_their_owner(tmp_path: Path) -> None:
-    harness = Harness(tmp_path, World(shared_site()))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
     assert harness.run(fault_of("nas-block")) == "pass"
     (harness.drills / "one" / "recovery.svg").write_text("of a library")
     make_tree_private(harness.drills / "one")
@@ -47,7 +47,7 @@ def test_drill_files_are_readable_only_by_their_owner(tmp_path: Path) -> None:
 
 
 def test_drill_files_are_private_while_the_drill_is_still_running(tmp_path: Path) -> None:
-    harness = Harness(tmp_path, World(shared_site()))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
     seen: list[dict[str, tuple[str, int]]] = []
     harness.run(fault_of("nas-block"), body=lambda _: seen.append(shown(harness.drills)))
     assert seen[0]["one"][0] == "0o700"
@@ -91,7 +91,7 @@ def test_files_written_as_root_belong_to_the_directory_owner_or_sudo_caller(
         if caller is not None:
             monkeypatch.setenv(name, str(caller))
     os.chown(tmp_path, home, home)
-    harness = Harness(tmp_path, World(shared_site()))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
     assert harness.run(fault_of("nas-block")) == "pass"
     harness.recover()
     owners = {name: uid for name, (_, uid) in shown(tmp_path).items() if "leases" not in name}

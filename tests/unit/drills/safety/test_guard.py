@@ -11,8 +11,8 @@ import pytest
 from blackstart.drills.safety import halt
 from blackstart.errors import Unreachable
 from blackstart.model.snapshots.facts import Observed
-from blackstart.practice.simulation.drivers import SimulatedPower
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.drivers import SimulatedPowerDriver
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.guard_inputs import damaged, refusal, refusals, request_for, unreverted
 from tests.support.guards.consent import without_consent
 from tests.support.sites.inventories import small_site
@@ -42,7 +42,7 @@ def test_power_cut_is_refused_when_the_host_has_opted_in_only_to_other_faults(
 
 
 def test_drill_is_refused_when_the_hosts_opt_in_to_the_fault_has_expired(tmp_path: Path) -> None:
-    def years_later(world: World) -> None:
+    def years_later(world: SimulatedSiteState) -> None:
         world.clock.epoch = 4_102_444_800.0  # 2100-01-01
 
     said = refusals(request_for(tmp_path, spoil=years_later))
@@ -63,7 +63,7 @@ def test_drill_is_refused_when_a_journal_is_damaged(tmp_path: Path) -> None:
 
 
 def test_drill_refusal_for_a_stopped_guest_suggests_qm_start(tmp_path: Path) -> None:
-    def stop_box(world: World) -> None:
+    def stop_box(world: SimulatedSiteState) -> None:
         world.guests["box"].up_at = None
 
     said = refusals(request_for(tmp_path, spoil=stop_box))["healthy"]
@@ -117,7 +117,7 @@ def test_drill_refusal_suggests_virsh_resume_wakeup_or_start_to_match_the_guest_
 
 
 def test_drill_is_refused_when_a_host_does_not_respond(tmp_path: Path) -> None:
-    def lose_a2(world: World) -> None:
+    def lose_a2(world: SimulatedSiteState) -> None:
         world.nodes["a2"].up_at = world.clock.now + 1000
 
     assert "a2 does not respond" in refusals(request_for(tmp_path, spoil=lose_a2))["healthy"]
@@ -165,12 +165,12 @@ def test_power_cut_is_refused_when_the_bmc_reports_power_off(tmp_path: Path) -> 
 
 
 def test_power_cut_is_refused_when_the_bmc_is_unreachable(tmp_path: Path) -> None:
-    class Dead(SimulatedPower):
+    class Dead(SimulatedPowerDriver):
         def state(self, host: str) -> None:  # type: ignore[override]
             raise Unreachable("connection refused")
 
     request = request_for(tmp_path)
-    site = replace(request.site, power=Dead(World(small_site())))
+    site = replace(request.site, power=Dead(SimulatedSiteState(small_site())))
     assert "connection refused" in refusals(replace(request, site=site))["out-of-band"]
 
 

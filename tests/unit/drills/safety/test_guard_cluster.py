@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from blackstart import lose_packets, reboot, restart_service, step_clock, stop_service
-from blackstart.drivers.proxmox.cluster import ProxmoxCluster
+from blackstart.drivers.proxmox.cluster import ProxmoxClusterReader
 from blackstart.model.hypervisors.proxmox_facts import ClusterVotes, QuorumDevice
 from blackstart.model.snapshots.precondition_facts import (
     ClusterMemory,
@@ -203,7 +203,7 @@ def with_ha(request, *, a1="active", guest_on="a1", master="a2", answers=None):
     ]
     answers = {"cluster/ha/status/current": status, "cluster/options": {}} | (answers or {})
     api = SimpleNamespace(get=lambda path, **_: answers.get(path, []))
-    return cluster(request, high_availability=ProxmoxCluster(api).high_availability())
+    return cluster(request, high_availability=ProxmoxClusterReader(api).high_availability())
 
 
 class TestMaintenanceMode:

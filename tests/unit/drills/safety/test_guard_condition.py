@@ -8,13 +8,13 @@ from typing import ClassVar
 
 import pytest
 
-from blackstart.drills.safety.guard import GuardContext
+from blackstart.drills.safety.guard import SafetyGuardContext
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.model.snapshots.facts import Mount, Observed
 from blackstart.practice.simulation.drivers import SimulatedDeadManTimers
 from blackstart.practice.simulation.snapshot import observed, unavailable
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.guard_inputs import answer, at, drifted, planned, refusal, request_for
 from tests.support.sites.inventories import small_site
 
@@ -25,7 +25,9 @@ class TestMounts:
     MOUNT: ClassVar = {"host": "a1", "path": "/mnt/m", "server": "a2", "export": "/srv/m"}
     SEEN = Mount(source="a2:/srv/m", target="/mnt/m", fstype="nfs4", answers=True)
 
-    def asked(self, drills: Path, told: dict[str, Observed[tuple[Mount, ...]]]) -> GuardContext:
+    def asked(
+        self, drills: Path, told: dict[str, Observed[tuple[Mount, ...]]]
+    ) -> SafetyGuardContext:
         request = request_for(drills, inventory=small_site(mounts={"m": self.MOUNT}))
         return replace(request, facts=request.facts.model_copy(update={"mounts": told}))
 
@@ -91,7 +93,7 @@ class TestLeftovers:
             def traces(self, host: str) -> tuple[str, ...]:
                 return ("old-drill",) if host == armed else ()
 
-        return Left(World(small_site()))
+        return Left(SimulatedSiteState(small_site()))
 
     def test_drill_is_refused_when_an_old_deadman_timer_remains_on_the_target_host(
         self, tmp_path: Path
@@ -123,7 +125,7 @@ class TestLeftovers:
             def traces(self, host: str) -> tuple[str, ...]:
                 raise Unreachable(f"{host}: no route to host")
 
-        asked = at(request_for(tmp_path), deadmen=Silent(World(small_site())))
+        asked = at(request_for(tmp_path), deadmen=Silent(SimulatedSiteState(small_site())))
         assert (
             refusal("leftovers", asked) == "this guard could not be evaluated: a1: no route to host"
         )

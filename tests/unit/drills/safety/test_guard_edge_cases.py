@@ -13,20 +13,24 @@ from blackstart.drills.faults.outlets import SWITCHES
 from blackstart.drills.safety.guard import NOT_FOR_TWINS, ON_TWINS, guard_names, run_guards
 from blackstart.drills.safety.guards.base import (
     IN_MEMORY,
-    GuardApproval,
-    GuardRecord,
-    PermissionRequired,
+    PermissionRefusalMessage,
+    SafetyGuardApproval,
+    SafetyGuardResult,
 )
 from blackstart.drills.safety.guards.consent import TOLERATED_S, clock_is_behind
 from blackstart.drills.safety.guards.etc_pve import CLOCKS_APART_S
 from blackstart.drills.safety.guards.practised import count_watched_passes
 from blackstart.drills.safety.guards.switches import is_switch_proven
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drivers.base import CommandResult
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.reasons import EngineVerdictReason
-from blackstart.model.site.census import ActiveUndeclaredGuest, UndeclaredByHost, UndeclaredOnHost
+from blackstart.model.site.census import (
+    ActiveUndeclaredGuest,
+    UndeclaredHostWorkloads,
+    UndeclaredSiteWorkloads,
+)
 from blackstart.model.site.inventory import Consent, Tolerance
 from blackstart.model.snapshots.facts import AVAILABLE, Mount
 from blackstart.model.snapshots.precondition_facts import (
@@ -320,9 +324,9 @@ def test_twin_drill_skips_the_guards_of_the_real_site_and_marks_its_refusals(pow
     ("name", "result", "simulated", "waived"),
     [
         ("armed", "no", True, IN_MEMORY),
-        ("witness", PermissionRequired("no"), True, IN_MEMORY),
+        ("witness", PermissionRefusalMessage("no"), True, IN_MEMORY),
         ("armed", "no", False, None),
-        ("armed", GuardApproval("yes"), True, None),
+        ("armed", SafetyGuardApproval("yes"), True, None),
         ("healthy", "no", True, None),
     ],
 )
@@ -338,14 +342,14 @@ def test_simulated_drill_ignores_only_refusals_that_ask_for_permission(
     [(None, "no"), ("known", "no (waived: known)"), (IN_MEMORY, Ending("a simulated drill)"))],
 )
 def test_refusal_is_shown_with_its_waiver(waived, text):
-    assert GuardRecord("a", "no", waived).display_text == text
+    assert SafetyGuardResult("a", "no", waived).display_text == text
 
 
 def write_journals(drills, *journals):
     """Write one journal for each list of steps, oldest first; ``None`` is a damaged one."""
     clock = SimpleNamespace(wall=lambda: 10 * DAY_S, monotonic=lambda: 0)
     for number, steps in enumerate(journals):
-        with closing(Journal(drills / str(number), clock)) as journal:
+        with closing(DrillJournal(drills / str(number), clock)) as journal:
             for step, data in steps or ():
                 journal.write(step, **data)
         if steps is None:
@@ -491,8 +495,8 @@ def undeclared(node="a1", **changes):
         return changed(request, "facts.undeclared_guests", {f"{node}/900": facts})
 
     return {
-        "facts.undeclared_at_start": UndeclaredByHost(
-            hosts={node: UndeclaredOnHost(guests=(guest,))}
+        "facts.undeclared_at_start": UndeclaredSiteWorkloads(
+            hosts={node: UndeclaredHostWorkloads(guests=(guest,))}
         ),
         "": add,
     }
@@ -500,15 +504,15 @@ def undeclared(node="a1", **changes):
 
 def census_gap(host, fix=""):
     return {
-        "facts.undeclared_at_start": UndeclaredByHost(
-            hosts={host: UndeclaredOnHost(gaps=(Cause(host, "no list", fix),))}
+        "facts.undeclared_at_start": UndeclaredSiteWorkloads(
+            hosts={host: UndeclaredHostWorkloads(gaps=(FindingRootCause(host, "no list", fix),))}
         )
     }
 
 
 def undeclared_mount(seen):
     return {
-        "facts.undeclared_at_start": UndeclaredByHost(),
+        "facts.undeclared_at_start": UndeclaredSiteWorkloads(),
         "facts.undeclared_mounts": {"a1": seen},
     }
 

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from blackstart.drills.faults.guest_reboot import reboot_guest
-from blackstart.drills.safety.guard import GuardContext, check_waivers
+from blackstart.drills.safety.guard import SafetyGuardContext, check_waivers
 from blackstart.errors import Refusal, UsageError
 from blackstart.model.site.placement import with_placement
 from blackstart.model.snapshots.facts import Observed
-from blackstart.practice.simulation.world import OTHERS_CARD, SimulatedFailures, World
+from blackstart.practice.simulation.world import OTHERS_CARD, SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.guard_inputs import answer, refusal, request_for
 from tests.support.drills.harness import Harness
@@ -29,7 +29,7 @@ def seen(value: Any) -> Observed[Any]:
 LOST: Observed[Any] = Observed[Any](source="api", error="403 VM.Audit")
 
 
-def of_box(drills: Path, **facts: Observed[Any]) -> GuardContext:
+def of_box(drills: Path, **facts: Observed[Any]) -> SafetyGuardContext:
     """A reboot of box (vmid 102), of which the API says so."""
     request = request_for(drills, fault=reboot_guest("box"))
     box = request.facts.guests["box"].model_copy(update=facts)
@@ -112,14 +112,14 @@ def test_guest_identity_check_ignores_a_replaced_guest_on_an_unaffected_node(
 
 @pytest.mark.parametrize("family", ["guest-stop", "guest-reboot", "guest-wipe"])
 def test_guest_fault_is_refused_when_the_vmid_was_reassigned(tmp_path: Path, family: str) -> None:
-    world = World(shared_site(), SimulatedFailures(replaced={"box": 0.0}))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(replaced={"box": 0.0}))
     with pytest.raises(Refusal, match="is not box"):
         Harness(tmp_path, world).run(fault_of(family))
     assert world.bitten == []
 
 
 def test_undo_does_not_start_a_guest_that_took_the_vmid_during_the_drill(tmp_path: Path) -> None:
-    world = World(shared_site(), SimulatedFailures(replaced={"box": 10.0}))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(replaced={"box": 10.0}))
     harness = Harness(tmp_path, world)
     harness.run(fault_of("guest-stop"), hold_s=30.0)
     assert harness.verdict() == "fail"

@@ -7,7 +7,7 @@ import pytest
 
 from blackstart.drills.faults.service_stop import stop_service
 from blackstart.drills.safety.guards import leases
-from blackstart.drills.safety.guards.base import GuardContext
+from blackstart.drills.safety.guards.base import SafetyGuardContext
 from blackstart.drivers.maas.responses import parse_machines
 from blackstart.drivers.sections import shell_section
 from blackstart.loader.inventory import load
@@ -18,13 +18,13 @@ from blackstart.model.network.dhcp_clients import (
     hosts_losing_leases,
 )
 from blackstart.model.network.dhcp_facts import (
-    AddressRange,
+    DhcpAddressRange,
     DhcpFacts,
+    DhcpFailoverState,
     DhcpHostEntry,
     DhcpLease,
-    FailoverState,
 )
-from blackstart.model.snapshots.cluster import MemberHealth
+from blackstart.model.snapshots.cluster import ClusterMemberHealth
 from blackstart.observe.collect.dhcp_clients import READ_MAAS_BACKENDS
 from blackstart.practice.simulation.snapshot import observed, unavailable
 from tests.support.drills.fault_families import CASES
@@ -48,7 +48,7 @@ def server(**fields):
         "configured_host_entries": (DhcpHostEntry(name="box", addresses=(BOX,), line=1),),
         "lease_file_host_entries": (),
         "leases": (),
-        "ranges": (AddressRange(first="10.0.0.200", last="10.0.0.220"),),
+        "ranges": (DhcpAddressRange(first="10.0.0.200", last="10.0.0.220"),),
         "failover_partners": (),
         "lease_s": 600,
     }
@@ -64,7 +64,7 @@ def outage(directory, *clients):
 
 
 def partner(state):
-    return {"failover": {"peer": FailoverState(mine=state, partner="normal")}}
+    return {"failover": {"peer": DhcpFailoverState(mine=state, partner="normal")}}
 
 
 LEASES = {
@@ -109,9 +109,9 @@ def test_member_of_a_degraded_cluster_may_not_lose_its_lease(tmp_path, monkeypat
     members = (
         cluster_views.member("box"),
         cluster_views.member("nas1"),
-        cluster_views.member("dns2", MemberHealth.UNHEALTHY),
+        cluster_views.member("dns2", ClusterMemberHealth.UNHEALTHY),
     )
-    monkeypatch.setattr(GuardContext, "clusters", (cluster_views.cluster(*members),))
+    monkeypatch.setattr(SafetyGuardContext, "clusters", (cluster_views.cluster(*members),))
     assert answer("redundancy", outage(tmp_path, "k1")).refusal is None
     assert "dns2" in refusal("redundancy", outage(tmp_path, "box"))
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.drills.safety.guard import GuardContext
+from blackstart.drills.safety.guard import SafetyGuardContext
 from blackstart.model.snapshots.facts import Mount, Observed
 from blackstart.practice.simulation.snapshot import observed, unavailable
 from tests.support.drills.guard_inputs import answer, planned, refusal, request_for, under
@@ -24,7 +24,7 @@ def mounted(source: str = "10.0.0.13:/srv", fstype: str = "nfs4", **more: Any) -
 
 def asked(
     drills: Path, *mounts: Mount, box: Observed[Any] | None = None, **more: Any
-) -> GuardContext:
+) -> SafetyGuardContext:
     """A site with such a NAS; ``mounts`` are those of the guest ``box``."""
     nodes = small_site().model_dump(mode="json", exclude_defaults=True)["nodes"]
     nodes = {name: {**node, "boot_budget": "90s"} for name, node in nodes.items()}

@@ -14,7 +14,7 @@ from blackstart.copies.rehearsal.model import RestoreBatch
 from blackstart.drills.faults.base import Fault
 from blackstart.drills.faults.custom import custom_fault
 from blackstart.drills.faults.service import restart_service
-from blackstart.drills.safety.guard import GuardContext
+from blackstart.drills.safety.guard import SafetyGuardContext
 from blackstart.model.faults import table
 from blackstart.model.faults.network_changes import changes_network
 from tests.support.drills.fault_families import copies
@@ -32,7 +32,7 @@ def _as_before() -> Iterator[None]:
         yield
 
 
-def asked(drills: Path, fault: Fault) -> GuardContext:
+def asked(drills: Path, fault: Fault) -> SafetyGuardContext:
     """A healthy site, of which this fault is to be made."""
     site, _ = scripted({"InvocationID": "one", "": 0})
     return replace(request_for(drills), plan=fault.plan(site))

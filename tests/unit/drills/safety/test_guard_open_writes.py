@@ -11,14 +11,14 @@ import pytest
 from blackstart.drills.engine.client_effects import with_client_effects
 from blackstart.drills.engine.strength import FaultBlockDuration, tune
 from blackstart.drills.faults.nas import unexport_nas_shares
-from blackstart.drills.safety.guard import GuardContext, run_guards
+from blackstart.drills.safety.guard import SafetyGuardContext, run_guards
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.hosts.open_writes import (
-    ClientOpenFile,
-    ClientTraffic,
-    HostWrites,
+    HostShareWrites,
+    NasClientOpenFile,
+    NasClientTraffic,
+    NasWriteActivity,
     NfsExport,
-    ServerWrites,
     ShareMount,
 )
 from blackstart.model.snapshots.facts import Observed
@@ -45,11 +45,11 @@ EXPORTS = (
 )
 
 
-def serving(**fields: Any) -> Observed[HostWrites]:
-    return observed(HostWrites(served=ServerWrites(**{"exports": EXPORTS, **fields})))
+def serving(**fields: Any) -> Observed[HostShareWrites]:
+    return observed(HostShareWrites(served=NasWriteActivity(**{"exports": EXPORTS, **fields})))
 
 
-def is_refused(request: GuardContext) -> bool:
+def is_refused(request: SafetyGuardContext) -> bool:
     return answer(NAME, request).refusal is not None
 
 
@@ -97,7 +97,7 @@ def test_refusal_suggests_a_duration_that_passes(tmp_path, fault, content, secon
 
 def test_no_duration_is_suggested_if_none_would_pass(tmp_path):
     disk = observed(writing(HARD))
-    upload = serving(files=(ClientOpenFile(protocol="nfs", client=LAPTOP, path="vms/a.tar"),))
+    upload = serving(files=(NasClientOpenFile(protocol="nfs", client=LAPTOP, path="vms/a.tar"),))
     for request in (
         outage(tmp_path, a1=observed(writing(SOFT))),
         outage(tmp_path, strength=FaultStrength(open_ended=True), a1=disk),
@@ -126,7 +126,7 @@ def test_refusal_names_the_writer_the_waiver_and_the_twin_command(tmp_path: Path
 
 
 def test_ordinary_file_on_a_readable_client_passes(tmp_path: Path) -> None:
-    file = ClientOpenFile(protocol="nfs", client="198.51.100.4", path="vms/app.log")
+    file = NasClientOpenFile(protocol="nfs", client="198.51.100.4", path="vms/app.log")
     client = writing(SOFT, None).model_copy(update={"addresses": {"198.51.100.4"}})
     assert not is_refused(outage(tmp_path, a1=observed(client), a2=serving(files=(file,))))
 
@@ -145,7 +145,7 @@ def test_undeclared_mount_counts_at_any_address_of_the_server(
     tmp_path: Path, host: str, address: str, expected: bool
 ) -> None:
     hosts = {
-        "a2": observed(HostWrites(addresses=frozenset({"198.51.100.2"}))),
+        "a2": observed(HostShareWrites(addresses=frozenset({"198.51.100.2"}))),
         host: observed(writing(SOFT, path="/data", address=address)),
     }
     assert is_refused(outage(tmp_path, "nas-stop", None, **hosts)) == expected
@@ -156,8 +156,8 @@ def test_smb_writers_count_only_if_smb_is_interrupted(
     tmp_path: Path, protocols: tuple[str, ...]
 ) -> None:
     strength = lasting(20, protocols=protocols)
-    file = ClientOpenFile(protocol="smb", client=LAPTOP, path="/export/media/a.tar")
-    upload = ClientTraffic(protocol="smb", client=LAPTOP, received=900_000, sent=900)
+    file = NasClientOpenFile(protocol="smb", client=LAPTOP, path="/export/media/a.tar")
+    upload = NasClientTraffic(protocol="smb", client=LAPTOP, received=900_000, sent=900)
     for hosts in (
         {"a1": observed(writing(SMB))},
         {"a2": serving(files=(file,))},
@@ -171,8 +171,10 @@ def test_stale_handles_concern_only_the_removed_exports(
     tmp_path: Path, name: str, device: str
 ) -> None:
     client = writing(SOFT, path="/data", source=f":/export/{name}/app")
-    by_device = ClientOpenFile(protocol="nfs", client=LAPTOP, path="backup/a.tar", device=device)
-    by_path = ClientOpenFile(protocol="nfs", client=LAPTOP, path=f"/export/{name}/a", device="8:1")
+    by_device = NasClientOpenFile(protocol="nfs", client=LAPTOP, path="backup/a.tar", device=device)
+    by_path = NasClientOpenFile(
+        protocol="nfs", client=LAPTOP, path=f"/export/{name}/a", device="8:1"
+    )
     for hosts in (
         {"a1": observed(client), "a2": serving()},
         {"a2": serving(files=(by_device,))},
@@ -203,8 +205,8 @@ def test_nfs3_writer_is_told_from_a_reader_by_its_traffic(
     tmp_path: Path, laptop: tuple[int, int], client: int, written: int, expected: bool
 ) -> None:
     traffic = (
-        ClientTraffic(protocol="nfs", client=LAPTOP, received=laptop[0], sent=laptop[1]),
-        ClientTraffic(protocol="nfs", client=CLIENT, received=client, sent=100),
+        NasClientTraffic(protocol="nfs", client=LAPTOP, received=laptop[0], sent=laptop[1]),
+        NasClientTraffic(protocol="nfs", client=CLIENT, received=client, sent=100),
     )
     result = answer(NAME, outage(tmp_path, a2=serving(traffic=traffic, nfs_written=written)))
     assert (
@@ -214,13 +216,17 @@ def test_nfs3_writer_is_told_from_a_reader_by_its_traffic(
 
 
 def test_nfs3_lock_counts_unless_a_readable_client_holds_it(tmp_path: Path) -> None:
-    server = serving(locks=(ClientOpenFile(protocol="nfs", client="", path="/export/a", inode=12),))
+    server = serving(
+        locks=(NasClientOpenFile(protocol="nfs", client="", path="/export/a", inode=12),)
+    )
     assert "NFSv3 write lock on /export/a" in refusal(NAME, outage(tmp_path, a2=server))
     assert not is_refused(outage(tmp_path, a1=observed(writing(HARD)), a2=server))
 
 
 def test_disk_that_only_the_server_lists_is_refused(tmp_path: Path) -> None:
-    file = ClientOpenFile(protocol="nfs", client=CLIENT, path="vms/disk.raw", content="disk image")
+    file = NasClientOpenFile(
+        protocol="nfs", client=CLIENT, path="vms/disk.raw", content="disk image"
+    )
     server = serving(files=(file,))
     assert f"a1 ({CLIENT}), outside the mounts" in refusal(NAME, outage(tmp_path, a2=server))
     assert not is_refused(outage(tmp_path, a1=observed(writing(HARD)), a2=server))

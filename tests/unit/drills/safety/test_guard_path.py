@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.model.network.site_network import HostNetwork, SiteNetwork
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.precondition_facts import LocalMachine, LocalMount, LocalRoute
+from blackstart.model.snapshots.precondition_facts import LocalMachineFacts, LocalMount, LocalRoute
 from blackstart.practice.simulation.snapshot import unavailable
 from tests.support.drills.guard_inputs import answer, planned, refusal, request_for, under
 from tests.support.guards.network_path import HERE, LAN, machine, through
@@ -76,7 +76,7 @@ def test_drill_is_refused_when_this_machine_has_no_route_to_the_target(tmp_path:
 
 
 def test_gateway_lookup_for_loopback_returns_none_even_with_an_empty_routing_table() -> None:
-    here = LocalMachine(boot_id="one", addresses=(), routes=(), resolvers=(), mounts=())
+    here = LocalMachineFacts(boot_id="one", addresses=(), routes=(), resolvers=(), mounts=())
     assert here.gateway_to(IPv4Address("127.0.0.1")) is None
 
 
@@ -127,7 +127,7 @@ class TestNames:
 class TestTheFirstHop:
     """The longest prefix decides, then the lowest metric (ip-route(8))."""
 
-    def here(self, *routes: LocalRoute) -> LocalMachine:
+    def here(self, *routes: LocalRoute) -> LocalMachineFacts:
         return HERE.model_copy(update={"routes": routes})
 
     def test_gateway_lookup_prefers_the_longest_prefix(self) -> None:

@@ -10,7 +10,7 @@ from blackstart.model.snapshots.precondition_facts import (
     JobInterruptionEffect,
     NewestFile,
     NodeStorage,
-    RunningJob,
+    RunningHostJob,
     StorageHealth,
 )
 from blackstart.practice.simulation.snapshot import DAY_S, observed, unavailable
@@ -60,7 +60,7 @@ class TestEtcPveBackup:
 
 
 def working(text: str) -> object:
-    return observed((RunningJob(name="work", text=text, kind=JobInterruptionEffect.RESUMABLE),))
+    return observed((RunningHostJob(name="work", text=text, kind=JobInterruptionEffect.RESUMABLE),))
 
 
 class TestBusy:

@@ -11,7 +11,7 @@ import pytest
 from blackstart.drills.safety.guard import (
     GUARDS,
     NEVER_WAIVED,
-    GuardContext,
+    SafetyGuardContext,
     check_waivers,
     guard_names,
     run_guards,
@@ -23,7 +23,7 @@ from tests.support.paths import ROOT
 DOCUMENT = ROOT / "docs/reference/guards.md"
 
 
-def waiving(request: GuardContext, **waive: str) -> GuardContext:
+def waiving(request: SafetyGuardContext, **waive: str) -> SafetyGuardContext:
     named = {name.replace("_", "-"): reason for name, reason in waive.items()}
     return replace(request, terms=replace(request.terms, waive=named))
 

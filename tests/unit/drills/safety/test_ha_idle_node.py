@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drivers.proxmox.cluster import ProxmoxCluster, parse_ha_status
+from blackstart.drivers.proxmox.cluster import ProxmoxClusterReader, parse_ha_status
 from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
 from blackstart.practice.simulation.world import SimulatedFailures
 from tests.support.checks.check_runner import call, checks_in
@@ -45,7 +45,7 @@ def test_two_node_reboot_check_fails_only_if_ha_would_reset_the_surviving_node(
             {"type": "service", "sid": "vm:101", "node": guest_on, "state": "started"},
         ],
     }
-    ha = ProxmoxCluster(SimpleNamespace(get=answers.get)).high_availability()
+    ha = ProxmoxClusterReader(SimpleNamespace(get=answers.get)).high_availability()
     asked = guard_inputs.request_for(tmp_path, cut=False, lies=SimulatedFailures(votes=2))
     said = guard_inputs.answer("ha-fencing", guard_inputs.cluster(asked, high_availability=ha))
     assert (said.refusal is not None) is resets

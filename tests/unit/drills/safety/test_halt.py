@@ -14,14 +14,14 @@ from blackstart.errors import Refusal, UsageError
 from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.faults.undo import UndoStep
 from blackstart.practice.simulation.drivers import SimulatedDeadManTimers
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 
 
 @pytest.fixture
 def harness(tmp_path: Path) -> Harness:
-    return Harness(tmp_path, World(shared_site()))
+    return Harness(tmp_path, SimulatedSiteState(shared_site()))
 
 
 def test_halt_reverts_a_running_drill_and_makes_it_unproven(harness: Harness) -> None:

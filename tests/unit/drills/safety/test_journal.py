@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from blackstart.drills.safety.journal import FILE_NAME, Journal, read
+from blackstart.drills.safety.journal import FILE_NAME, DrillJournal, read
 from blackstart.errors import JournalError
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import SimulatedClock
@@ -19,7 +19,7 @@ from blackstart.runtime.permissions import write_private
 
 
 def written(directory: Path, *steps: str) -> Path:
-    journal = Journal(directory, SimulatedClock(SimulatedFailures()))
+    journal = DrillJournal(directory, SimulatedClock(SimulatedFailures()))
     for step in steps:
         journal.write(step, answer=42)
     journal.close()
@@ -138,7 +138,7 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, int]]:
 def test_journal_fsyncs_its_directory_on_creation_and_its_file_after_every_line(
     tmp_path: Path, calls: list[tuple[str, int]]
 ) -> None:
-    journal = Journal(tmp_path / "new", SimulatedClock(SimulatedFailures()))
+    journal = DrillJournal(tmp_path / "new", SimulatedClock(SimulatedFailures()))
     file, directory = journal.path.stat().st_ino, journal.path.parent.stat().st_ino
     assert calls == [("sync", directory)]
     for _ in range(2):
@@ -166,7 +166,7 @@ def test_private_file_is_replaced_atomically_with_fsync_and_mode_600(
 def test_interrupted_journal_write_does_not_corrupt_later_entries(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, part: float, ended_by: BaseException
 ) -> None:
-    journal, real = Journal(tmp_path, SimulatedClock(SimulatedFailures())), os.write
+    journal, real = DrillJournal(tmp_path, SimulatedClock(SimulatedFailures())), os.write
     journal.write("drill.begin")
 
     def write(handle: int, data: bytes) -> int:
@@ -197,7 +197,7 @@ def test_journal_completes_a_line_after_short_writes(
 def test_failed_journal_fsync_raises_journal_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    journal = Journal(tmp_path, SimulatedClock(SimulatedFailures()))
+    journal = DrillJournal(tmp_path, SimulatedClock(SimulatedFailures()))
 
     def fsync(handle: int) -> None:
         raise OSError(errno.EIO, "Input/output error")

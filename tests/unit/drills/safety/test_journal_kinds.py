@@ -5,7 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.safety.journal import Journal, journals, read, read_site_kind, site_fields
+from blackstart.drills.safety.journal import (
+    DrillJournal,
+    journals,
+    read,
+    read_site_kind,
+    site_fields,
+)
 from blackstart.drills.safety.open_drills import read_open_drills, register_open_drill
 from blackstart.drills.safety.open_faults import (
     CLOSED,
@@ -45,7 +51,7 @@ def test_unreadable_journal_counts_as_real(tmp_path, monkeypatch):
 def test_journal_in_an_unusable_directory_raises_journal_error(tmp_path):
     (tmp_path / "file").touch()
     with pytest.raises(JournalError, match="cannot write"):
-        Journal(tmp_path / "file" / "drill", CLOCK)
+        DrillJournal(tmp_path / "file" / "drill", CLOCK)
     with pytest.raises(JournalError, match="cannot list"):
         journals(tmp_path / "file")
 

@@ -18,13 +18,13 @@ from tests.support.rack.kill_at import VARIABLE
 HARNESS = """
 import pathlib, subprocess
 from blackstart.drivers.time import SystemClock
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.journal import DrillJournal
 
 def test_drill():
     here = pathlib.Path(__file__).parent
     child = subprocess.Popen(["sleep", "600"])
     (here / "child").write_text(str(child.pid))
-    journal = Journal(here / "drill", SystemClock())
+    journal = DrillJournal(here / "drill", SystemClock())
     try:
         journal.write("fault.planned")
         journal.write("fault.injected")

@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.engine import Drill
-from blackstart.drills.engine.rollback import Rollback
+from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.invariants import mounts_answer
 from blackstart.drills.safety.halt import halt
 from blackstart.drills.safety.open_faults import find_open_faults
 from blackstart.drills.safety.site_lock import lease_directory
 from blackstart.errors import Refusal, Rejected, UsageError
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.common.unprivileged_user import STRANGER, as_stranger, needs_root, shared
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
@@ -40,17 +40,17 @@ class Elsewhere(Harness):
 
 
 @pytest.fixture
-def world() -> World:
-    return World(shared_site(), SimulatedFailures(deadman_idle=True))
+def world() -> SimulatedSiteState:
+    return SimulatedSiteState(shared_site(), SimulatedFailures(deadman_idle=True))
 
 
 @pytest.fixture
-def here(tmp_path: Path, world: World) -> Harness:
+def here(tmp_path: Path, world: SimulatedSiteState) -> Harness:
     return Elsewhere(tmp_path / "here", world, machine=tmp_path / "machine")
 
 
 @pytest.fixture
-def there(tmp_path: Path, world: World) -> Harness:
+def there(tmp_path: Path, world: SimulatedSiteState) -> Harness:
     return Elsewhere(tmp_path / "there", world, machine=tmp_path / "machine")
 
 
@@ -63,7 +63,7 @@ def left_broken(
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patched:
-        patched.setattr(Rollback, "send", leave)
+        patched.setattr(FaultRollbackRunner, "send", leave)
         with pytest.raises(KeyboardInterrupt):
             harness.run(fault_of(family))
 
@@ -209,7 +209,7 @@ def test_guest_stop_fault_on_an_already_stopped_guest_is_rejected_as_not_running
 
 @needs_root
 def test_root_recovers_drills_of_the_inventory_owner_but_not_of_other_users(
-    shared: Path, world: World, monkeypatch: pytest.MonkeyPatch
+    shared: Path, world: SimulatedSiteState, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An undo is a command: whoever may list a journal could have root run it."""
     top = shared.parent
@@ -234,7 +234,7 @@ def test_root_recovers_drills_of_the_inventory_owner_but_not_of_other_users(
 
 @needs_root
 def test_user_blocked_by_another_users_drill_is_told_to_recover_as_that_user_or_root(
-    shared: Path, world: World, monkeypatch: pytest.MonkeyPatch
+    shared: Path, world: SimulatedSiteState, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ours = Elsewhere(shared.parent / "ours", world, machine=shared)
     left_broken(ours, monkeypatch)
@@ -262,7 +262,7 @@ def test_site_lock_and_halt_apply_to_both_root_and_a_user_with_another_home_dire
             return lease_directory()
 
     monkeypatch.setenv("BLACKSTART_STATE", str(tmp_path / "machine"))
-    world = World(shared_site())
+    world = SimulatedSiteState(shared_site())
     anna, root = Shell(tmp_path / "anna", world), Shell(tmp_path / "root", world)
 
     def body(drill: Drill) -> None:
@@ -287,7 +287,7 @@ def test_unreverted_fault_no_longer_blocks_drills_after_the_test_lab_is_recreate
     left_broken(here, monkeypatch)
     if how:
         LOST[how][0](here.drills / "one")
-    anew = World(there.world.inventory, SimulatedFailures(deadman_idle=True))
+    anew = SimulatedSiteState(there.world.inventory, SimulatedFailures(deadman_idle=True))
     there.given = replace(site_of(anew), made_at=time.time() + 1.0)
     assert there.recover() == ()
     assert not entries(here)

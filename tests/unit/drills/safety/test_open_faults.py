@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.open_faults import CLOSED, PLANNED, open_faults
 from blackstart.errors import JournalError
 from blackstart.model.faults.deadman import DeadManTimer
@@ -26,7 +26,7 @@ PLAN = {
 
 
 def journal_of(drills: Path, *steps: str, site: str = "lab") -> None:
-    journal = Journal(drills / "one", SimulatedClock(SimulatedFailures()))
+    journal = DrillJournal(drills / "one", SimulatedClock(SimulatedFailures()))
     journal.write("drill.begin", site=site)
     for step in steps:
         if step == PLANNED:
@@ -67,7 +67,7 @@ def test_journal_with_an_unknown_or_unsafe_undo_raises_journal_error(
 
 
 def test_unreverted_faults_are_listed_newest_first(tmp_path: Path) -> None:
-    journal = Journal(tmp_path / "one", SimulatedClock(SimulatedFailures()))
+    journal = DrillJournal(tmp_path / "one", SimulatedClock(SimulatedFailures()))
     journal.write("drill.begin", site="lab")
     for target in ("a1", "a2", "a3"):
         journal.write(PLANNED, plan={**PLAN, "target": target})
@@ -97,7 +97,7 @@ def test_journal_with_an_unexpected_structure_raises_journal_error(
     tmp_path: Path, step: str, data: dict[str, object]
 ) -> None:
     """Its chain is whole, and what it says more or less than ours may belong to the undo."""
-    journal = Journal(tmp_path / "one", SimulatedClock(SimulatedFailures()))
+    journal = DrillJournal(tmp_path / "one", SimulatedClock(SimulatedFailures()))
     if step != "drill.begin":
         journal.write("drill.begin", site="lab")
     journal.write(step, **data)

@@ -12,10 +12,10 @@ import pytest
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drills.safety.state_directory import open_shared
 from blackstart.errors import Refusal, UsageError
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.sites.inventories import small_site
 
-CLOCK = World(small_site()).clock
+CLOCK = SimulatedSiteState(small_site()).clock
 
 
 def test_site_lock_refuses_a_second_drill_and_names_the_holder(tmp_path: Path) -> None:

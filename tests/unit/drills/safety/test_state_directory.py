@@ -20,12 +20,12 @@ from blackstart.drills.safety.state_directory import (
     write_shared,
 )
 from blackstart.errors import Refusal, UsageError
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.common.unprivileged_user import STRANGER, as_stranger, needs_root, shared
 from tests.support.sites.inventories import small_site
 
 __all__ = ["shared"]
-CLOCK = World(small_site()).clock
+CLOCK = SimulatedSiteState(small_site()).clock
 
 
 def mode(path: Path) -> int:

@@ -24,9 +24,9 @@ from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.practice.simulation.drivers import SimulatedProbes, SimulatedRunner
+from blackstart.practice.simulation.drivers import SimulatedCommandRunner, SimulatedProbeRunner
 from blackstart.practice.simulation.snapshot import snapshot
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from blackstart.reports.drill.terminal import BriefProgressPrinter
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
@@ -45,7 +45,7 @@ def without_k1(**changes: Any) -> Inventory:
     return whole.model_copy(update={"guests": guests, "dns": dns, **changes})
 
 
-def seen_by(world: World, inventory: Inventory) -> SiteDrivers:
+def seen_by(world: SimulatedSiteState, inventory: Inventory) -> SiteDrivers:
     """A site that knows of a world what its inventory declares."""
 
     def facts() -> SiteFacts:
@@ -55,7 +55,7 @@ def seen_by(world: World, inventory: Inventory) -> SiteDrivers:
         return whole.model_copy(update={"guests": guests, "dns_answers": names})
 
     site = replace(site_of(world), inventory=inventory, facts=facts)
-    return replace(site, probes=lambda: SimulatedProbes(world, frozenset({"guest/k1"})))
+    return replace(site, probes=lambda: SimulatedProbeRunner(world, frozenset({"guest/k1"})))
 
 
 @pytest.mark.parametrize("family", ["reboot", "power-cut", "cold-start"])
@@ -63,7 +63,7 @@ def seen_by(world: World, inventory: Inventory) -> SiteDrivers:
 def test_drill_fails_when_an_undeclared_guest_does_not_restart(
     tmp_path: Path, family: str, *, returns: bool
 ) -> None:
-    world = World(
+    world = SimulatedSiteState(
         shared_site(), SimulatedFailures(never_returns=frozenset() if returns else {"k1"})
     )
     harness = Harness(tmp_path, world, seen_by(world, without_k1()))
@@ -97,22 +97,22 @@ def test_drill_passes_when_an_undeclared_guest_on_the_tolerate_list_stays_down(
         )
         .tolerate
     )
-    world = World(shared_site(), SimulatedFailures(never_returns=frozenset({"k1"})))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(never_returns=frozenset({"k1"})))
     harness = Harness(tmp_path, world, seen_by(world, without_k1(tolerate=tolerate)))
     assert harness.run(fault_of("reboot", "a2")) == "pass"
 
 
 def test_drill_waits_for_a_slow_undeclared_guest_and_passes(tmp_path: Path) -> None:
-    world = World(shared_site(), SimulatedFailures(slow={"k1": 60.0}))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(slow={"k1": 60.0}))
     harness = Harness(tmp_path, world, seen_by(world, without_k1()))
     assert harness.run(fault_of("reboot", "a2")) == "pass"
 
 
-class Nodes(SimulatedRunner):
+class Nodes(SimulatedCommandRunner):
     """Nodes that list the guests of a test; one that is silent raises."""
 
     def __init__(self, lists: Mapping[str, str | DriverError]) -> None:
-        super().__init__(World(shared_site()))
+        super().__init__(SimulatedSiteState(shared_site()))
         self.lists = dict(lists)
 
     def run(self, host: str, command: str, **_: Any) -> CommandResult:  # type: ignore[override]
@@ -124,12 +124,12 @@ class Nodes(SimulatedRunner):
 
 
 def told(**lists: str | DriverError) -> SiteDrivers:
-    world = World(shared_site())
+    world = SimulatedSiteState(shared_site())
     return replace(seen_by(world, without_k1()), runner=Nodes(lists))
 
 
 def plan_of(site: SiteDrivers, *nodes: str, **changes: Any) -> FaultPlan:
-    plan = reboot("a2").plan(site_of(World(shared_site())))
+    plan = reboot("a2").plan(site_of(SimulatedSiteState(shared_site())))
     return add_running_guests_to_plan(site, replace(plan, nodes_down=nodes, **changes))
 
 
@@ -154,7 +154,7 @@ def test_fault_planning_is_rejected_when_the_node_cannot_list_its_guests() -> No
 
 
 def test_undeclared_guests_are_listed_in_the_blast_radius_of_an_out_of_memory_fault() -> None:
-    world = World(shared_site())
+    world = SimulatedSiteState(shared_site())
     plan = fill_memory_until_oom("a2").plan(site_of(world))
     known = add_running_guests_to_plan(seen_by(world, without_k1()), plan)
     assert "undeclared guest 104" in known.blast_radius

@@ -6,7 +6,7 @@ from dataclasses import replace
 from itertools import count
 
 from blackstart.drills.engine import Drill
-from blackstart.drills.engine.recover import OpenFaultReverter
+from blackstart.drills.engine.recover import LeftoverFaultReverter
 from blackstart.drills.invariants import default_invariants
 from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import open_faults
@@ -14,10 +14,10 @@ from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.power import PowerDriverSelector
 from blackstart.model.site.inventory import Consent
 from blackstart.model.site.power_switch import PowerSwitch
-from blackstart.practice.simulation.drivers import SimulatedPower
+from blackstart.practice.simulation.drivers import SimulatedPowerDriver
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
-from blackstart.practice.simulation.switches import SimulatedSwitch
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.switches import SimulatedOutletDriver
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.sites.power_outage_site import whole
 from tests.support.sites.simulated import site_of
 
@@ -48,13 +48,17 @@ class Lab:
 
     def __init__(self, root, switch=SHELLY, *, inventory=None, **lies):
         self.root, self.notes, self._numbers = root, [], count(1)
-        self.world = World(inventory or switched_inventory(switch), SimulatedFailures(**lies))
+        self.world = SimulatedSiteState(
+            inventory or switched_inventory(switch), SimulatedFailures(**lies)
+        )
         self.site = site_of(self.world)
 
     def use_switch(self, driver):
         """Replace the simulated switch of one node."""
-        others = (SimulatedSwitch(self.world, it) for it in self.world.nodes if it != driver.node)
-        power = PowerDriverSelector([SimulatedPower(self.world)], [driver, *others])
+        others = (
+            SimulatedOutletDriver(self.world, it) for it in self.world.nodes if it != driver.node
+        )
+        power = PowerDriverSelector([SimulatedPowerDriver(self.world)], [driver, *others])
         self.site = replace(self.site, power=power)
 
     def note(self, text):
@@ -76,7 +80,7 @@ class Lab:
             drill.recovers(*default_invariants(drill.inventory))
 
     def recover(self):
-        return OpenFaultReverter(
+        return LeftoverFaultReverter(
             self.site, self.root / "drills", self.root / "leases", self.note
         ).run()
 

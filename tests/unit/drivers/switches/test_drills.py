@@ -15,7 +15,7 @@ from blackstart.drills.faults.registry import reverter_of
 from blackstart.drivers.switches.factory import create_switch
 from blackstart.errors import Refusal, Rejected, Unreachable
 from blackstart.model.site.power_switch import PowerSwitch
-from blackstart.practice.simulation.switches import SimulatedSwitch
+from blackstart.practice.simulation.switches import SimulatedOutletDriver
 from tests.support.servers.smart_plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving
 from tests.unit.drivers.switches.lab import BY_HAND, FENCE, SHELLY, Lab, switched_inventory
 
@@ -118,7 +118,7 @@ def test_a_wrong_machine_that_stays_off_keeps_the_fault_open(tmp_path):
 def test_a_plug_that_also_feeds_the_network_does_not_pass(tmp_path):
     lab = Lab(tmp_path)
 
-    class FeedsTheNetwork(SimulatedSwitch):
+    class FeedsTheNetwork(SimulatedOutletDriver):
         def off_for(self, host, seconds):
             super().off_for(host, seconds)
             lab.world.lies.partitions["a0"] = (
@@ -163,7 +163,7 @@ def test_a_switch_that_changes_after_the_guards_stops_the_whole_cold_start(tmp_p
     lab = Lab(tmp_path)
     identities = iter(["the plug", then])
 
-    class Changing(SimulatedSwitch):
+    class Changing(SimulatedOutletDriver):
         def outlet_identity(self):
             if isinstance(identity := next(identities), Exception):
                 raise identity
@@ -202,7 +202,7 @@ def test_a_node_that_only_its_bmc_starts_did_not_come_back_by_itself(tmp_path):
 def test_an_off_command_that_fails_after_cutting_is_followed_by_on(tmp_path):
     lab = Lab(tmp_path, FENCE)
 
-    class FailsLate(SimulatedSwitch):
+    class FailsLate(SimulatedOutletDriver):
         def off(self, host):
             super().off(host)
             raise Unreachable("the response was lost")
@@ -216,7 +216,7 @@ def test_an_off_command_that_fails_after_cutting_is_followed_by_on(tmp_path):
 def test_switching_on_is_retried_and_its_delay_is_not_charged_to_the_budgets(tmp_path):
     lab = Lab(tmp_path, FENCE)
 
-    class BusyForAWhile(SimulatedSwitch):
+    class BusyForAWhile(SimulatedOutletDriver):
         failures = 12
 
         def power_on(self, host):
@@ -241,7 +241,7 @@ def test_a_timer_that_flips_the_output_after_an_early_on_is_undone(tmp_path):
     lab, fault = Lab(tmp_path), cold_start("lab")
     world, flips_at = lab.world, []
 
-    class NeverCancels(SimulatedSwitch):
+    class NeverCancels(SimulatedOutletDriver):
         def off_for(self, host, seconds):
             self.off(host)
             flips_at.append(world.clock.now + seconds)

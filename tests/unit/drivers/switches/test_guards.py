@@ -14,7 +14,7 @@ from blackstart.drills.faults.reboot import power_cut
 from blackstart.errors import Refusal
 from blackstart.model.snapshots.precondition_facts import LocalRoute
 from blackstart.practice.simulation.snapshot import observed
-from blackstart.practice.simulation.switches import SimulatedSwitch
+from blackstart.practice.simulation.switches import SimulatedOutletDriver
 from tests.support.drills.guard_inputs import refusals, request_for
 from tests.support.sites.simulated import circumstances_of
 from tests.unit.drivers.switches.lab import BY_HAND, FENCE, SHELLY, Lab, switched_inventory
@@ -41,7 +41,7 @@ def test_a_cold_start_proves_no_single_plug(tmp_path):
 
 
 def test_another_device_at_the_same_address_needs_a_person_again(tmp_path):
-    class Replaced(SimulatedSwitch):
+    class Replaced(SimulatedOutletDriver):
         def outlet_identity(self):
             return "another MAC address"
 

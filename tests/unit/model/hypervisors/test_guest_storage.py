@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.model.hypervisors.guest_storage import find_storage_problem, storage_problem_fix
 from blackstart.model.hypervisors.guest_volumes import GuestVolume
-from blackstart.model.hypervisors.proxmox_facts import StorageDefinition, StorageState
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig, ProxmoxStorageState
 
 DISK = GuestVolume(key="scsi0", store="fast", volid="fast:vm-100-disk-0")
 
@@ -29,7 +29,10 @@ def test_missing_or_disabled_proxmox_storage_gets_the_matching_pvesm_fix_command
     named = {"name": "fast", "kind": "dir", "content": ()}
     usable = {"enabled": True, "active": True, "total": 100, "used": 1, "available": 99}
     problem = find_storage_problem(
-        DISK, node, [StorageDefinition(**named | defined)], [StorageState(**named | usable | state)]
+        DISK,
+        node,
+        [ProxmoxStorageConfig(**named | defined)],
+        [ProxmoxStorageState(**named | usable | state)],
     )
     assert problem is not None
     assert problem.kind == kind

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from blackstart.model.network.address_findings import AddressCheckResults
-from blackstart.model.network.dhcp_facts import AddressRange, FailoverState
-from blackstart.model.network.maas_facts import DynamicRange, RackController, Subnet
+from blackstart.model.network.dhcp_facts import DhcpAddressRange, DhcpFailoverState
+from blackstart.model.network.maas_facts import MaasDynamicRange, MaasRackController, MaasSubnet
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.facts import SiteFacts
 from tests.support.invariants.drill_evidence import lost, seen
@@ -132,10 +132,10 @@ def held(kind: str, mac: str | None, ip: str = BOX_AT) -> dict[str, Any]:
     return {"reservations": seen((found,), "maas")}
 
 
-POOL = seen((AddressRange(first=BOX_AT, last="192.0.2.70"),), CONF)
+POOL = seen((DhcpAddressRange(first=BOX_AT, last="192.0.2.70"),), CONF)
 ELSEWHERE = seen(
     (
-        Subnet(
+        MaasSubnet(
             id=1,
             name="far",
             cidr="198.51.100.0/24",
@@ -255,8 +255,8 @@ def test_nic_with_two_maas_addresses_fails_the_audit_only_when_the_guest_uses_dh
 
 
 def test_address_in_a_dynamic_range_is_reported_once_with_all_sources() -> None:
-    pool = seen((DynamicRange(subnet=1, first=BOX_AT, last="192.0.2.61"),), "maas ipranges")
-    conf = seen((AddressRange(first=BOX_AT, last="192.0.2.61"),), CONF)
+    pool = seen((MaasDynamicRange(subnet=1, first=BOX_AT, last="192.0.2.61"),), "maas ipranges")
+    conf = seen((DhcpAddressRange(first=BOX_AT, last="192.0.2.61"),), CONF)
     (text,) = texts(judged(served({"dynamic_ranges": pool}, ranges=conf)), "in a range")
     assert f"{BOX_AT}-192.0.2.61 ({CONF}; maas ipranges)" in text
 
@@ -340,15 +340,17 @@ def test_maas_reservation_missing_from_dhcpd_is_reported() -> None:
     ("facts", "subjects"),
     [
         (
-            served(ranges=seen((AddressRange(first=BOX_AT, last="192.0.2.70"),), CONF)),
+            served(ranges=seen((DhcpAddressRange(first=BOX_AT, last="192.0.2.70"),), CONF)),
             ["box is declared", "far is declared"],
         ),
         (
-            served({"dynamic_ranges": seen((DynamicRange(subnet=1, first=BOX_AT, last=BOX_AT),))}),
+            served(
+                {"dynamic_ranges": seen((MaasDynamicRange(subnet=1, first=BOX_AT, last=BOX_AT),))}
+            ),
             ["box is declared"],
         ),
         (
-            served(ranges=seen((AddressRange(first="192.0.2.11", last="192.0.2.20"),), CONF)),
+            served(ranges=seen((DhcpAddressRange(first="192.0.2.11", last="192.0.2.20"),), CONF)),
             ["node nas is", "node a1 is", "node a2 is"],
         ),
     ],
@@ -434,7 +436,7 @@ def test_stale_maas_reservation_and_its_dhcpd_host_entry_are_reported_once() -> 
 
 
 def subnet(*racks: str, on: bool = True) -> dict[str, Any]:
-    found = Subnet(
+    found = MaasSubnet(
         id=1,
         name="lan",
         cidr=NETWORK,
@@ -471,7 +473,7 @@ def test_dhcp_server_without_a_failover_peer_is_reported_as_the_only_one_despite
 def test_dhcp_redundancy_passes_only_when_the_failover_peers_are_in_a_healthy_state(
     mine: str, partner: str, verdict: Verdict
 ) -> None:
-    states = {"two": FailoverState(mine=mine, partner=partner)}
+    states = {"two": DhcpFailoverState(mine=mine, partner=partner)}
     found = judged(served(failover=seen(states, LOG)))
     assert found.verdict is verdict
     said = [item.text for item in (*found.findings, *found.gaps)]
@@ -484,7 +486,7 @@ def test_dhcp_redundancy_is_unproven_when_the_failover_state_is_unknown(states: 
 
 
 def test_single_dhcp_server_warning_names_the_maas_rack_controller_by_hostname() -> None:
-    rack = RackController(system_id="r1", hostname="maas-1", services={})
+    rack = MaasRackController(system_id="r1", hostname="maas-1", services={})
     facts = served({**subnet("r1"), "racks": seen((rack,), "maas racks")})
     (text,) = texts(judged(facts), "one server")
     assert text.startswith(f"maas-1 is the only DHCP server of {NETWORK} (maas subnets)")

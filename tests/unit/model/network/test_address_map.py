@@ -3,7 +3,7 @@
 import pytest
 
 from blackstart.model.network.address_map import address_map, interface_entries
-from blackstart.model.snapshots.cluster import MemberHealth
+from blackstart.model.snapshots.cluster import ClusterMemberHealth
 from blackstart.observe.clusters.compare import describe_redundancy
 from blackstart.observe.clusters.merge import locate
 from blackstart.observe.hoststate.machines import completed_network, site_map
@@ -62,10 +62,10 @@ def test_earlier_state_has_the_address_of_a_guest_that_is_down_now():
 @pytest.mark.parametrize(
     ("line", "health", "text"),
     [
-        (OTHER, MemberHealth.HEALTHY, "is redundant again"),
-        (NEIGHBOUR, MemberHealth.HEALTHY, "is back, but cannot lose a1"),
-        (OTHER, MemberHealth.UNHEALTHY, "is still degraded"),
-        (OTHER, MemberHealth.UNKNOWN, "was only partly read"),
+        (OTHER, ClusterMemberHealth.HEALTHY, "is redundant again"),
+        (NEIGHBOUR, ClusterMemberHealth.HEALTHY, "is back, but cannot lose a1"),
+        (OTHER, ClusterMemberHealth.UNHEALTHY, "is still degraded"),
+        (OTHER, ClusterMemberHealth.UNKNOWN, "was only partly read"),
     ],
 )
 def test_cluster_is_redundant_only_with_a_healthy_third_vote_outside_its_guests(line, health, text):

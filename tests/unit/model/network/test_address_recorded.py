@@ -13,7 +13,7 @@ from blackstart.drivers.dhcpd.leases import read_leases
 from blackstart.model.network.address_findings import AddressCheckResults, evaluate_address_book
 from blackstart.model.network.address_rows import address_book
 from blackstart.model.network.dhcp_facts import DhcpFacts
-from blackstart.model.network.maas_facts import DynamicRange
+from blackstart.model.network.maas_facts import MaasDynamicRange
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import GuestFacts, SiteFacts
 from blackstart.model.values.observed import unknown_record
@@ -64,7 +64,7 @@ def judged(lease_file: str) -> AddressCheckResults:
         reservations=seen((reservation(*RESERVED),)),
         dns_records=seen(()),
         dynamic_ranges=seen(
-            (DynamicRange(subnet=1, first="198.51.100.100", last="198.51.100.150"),)
+            (MaasDynamicRange(subnet=1, first="198.51.100.100", last="198.51.100.150"),)
         ),
     )
     facts = SiteFacts(taken_at=0.0, guests=guests, dhcp={"kept": server}, maas=held)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.network.address_book import AddressCell, GuestAddressRow
+from blackstart.model.network.address_book import AddressTableCell, GuestAddressRow
 from blackstart.model.network.address_rows import guest_address_book_row
 from blackstart.model.snapshots.facts import SiteFacts
 from tests.support.invariants.drill_evidence import lost, seen
@@ -204,7 +204,7 @@ def test_host_name_in_a_dhcp_host_entry_is_resolved_through_dns() -> None:
     assert cell.agrees is True
 
 
-def unknown(found: GuestAddressRow) -> dict[str, AddressCell]:
+def unknown(found: GuestAddressRow) -> dict[str, AddressTableCell]:
     return {cell.column: cell for cell in found.cells if cell.error is not None}
 
 

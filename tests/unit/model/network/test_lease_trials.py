@@ -13,11 +13,11 @@ from blackstart.drills.faults.service import restart_service
 from blackstart.drills.safety.halt import halt
 from blackstart.errors import Refusal
 from blackstart.loader.inventory import load
-from blackstart.model.network.dhcp_facts import LeaseTestResult
+from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.observed import Observed
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import CASES, promises
 from tests.support.drills.harness import Harness
 from tests.support.sites.simulated import site_of
@@ -25,7 +25,7 @@ from tests.support.sites.simulated import site_of
 ALLOWED, FORBIDDEN = "dhcp-lease-renewed", "dhcp-restart"
 """Cases whose inventories allow leases to be tried, and forbid it."""
 FAULT = restart_service("dns2", "isc-dhcp-server.service")
-GIVEN = Observed(source="dhcp eno1", value=LeaseTestResult(address="10.0.0.200", lease_s=600))
+GIVEN = Observed(source="dhcp eno1", value=DhcpLeaseTestResult(address="10.0.0.200", lease_s=600))
 
 
 @cache
@@ -41,10 +41,10 @@ class Bench:
         self, root: Path, case: str = ALLOWED, *, lies: SimulatedFailures | None = None
     ) -> None:
         self.tried = 0
-        world = World(inventory_of(case), lies or SimulatedFailures())
+        world = SimulatedSiteState(inventory_of(case), lies or SimulatedFailures())
         self.harness = Harness(root, world, replace(site_of(world), leases=self._try))
 
-    def _try(self) -> dict[str, Observed[LeaseTestResult]]:
+    def _try(self) -> dict[str, Observed[DhcpLeaseTestResult]]:
         self.tried += 1
         return {"lan": GIVEN}
 

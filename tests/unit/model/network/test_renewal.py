@@ -9,11 +9,15 @@ import pytest
 
 from blackstart.drills.engine import Drill
 from blackstart.drills.engine.clock import STEP_S
-from blackstart.drills.safety.deadman import DeadManRenewer
+from blackstart.drills.safety.deadman import DeadManTimerRenewer
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from blackstart.model.faults.deadman import DeadManTimer
-from blackstart.practice.simulation.drivers import SimulatedGuests
-from blackstart.practice.simulation.world import SimulatedClock, SimulatedFailures, World
+from blackstart.practice.simulation.drivers import SimulatedGuestDriver
+from blackstart.practice.simulation.world import (
+    SimulatedClock,
+    SimulatedFailures,
+    SimulatedSiteState,
+)
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 
@@ -43,17 +47,19 @@ def answers() -> Answers:
 
 
 @pytest.fixture
-def renewal(clock: SimulatedClock, answers: Answers) -> DeadManRenewer:
-    return DeadManRenewer(answers, DeadManTimer("x", "nas1", 12), clock, lambda: answers.hangs)  # type: ignore[arg-type]
+def renewal(clock: SimulatedClock, answers: Answers) -> DeadManTimerRenewer:
+    return DeadManTimerRenewer(answers, DeadManTimer("x", "nas1", 12), clock, lambda: answers.hangs)  # type: ignore[arg-type]
 
 
-def test_deadman_lease_is_renewed_at_a_quarter_of_its_duration(renewal: DeadManRenewer) -> None:
+def test_deadman_lease_is_renewed_at_a_quarter_of_its_duration(
+    renewal: DeadManTimerRenewer,
+) -> None:
     assert renewal.period_s == 3.0
 
 
 @pytest.mark.parametrize("error", [Unreachable("gone"), TimedOut("late")])
 def test_failed_deadman_renewals_are_reported_only_after_the_lease_expires(
-    renewal: DeadManRenewer, clock: SimulatedClock, answers: Answers, error: Exception
+    renewal: DeadManTimerRenewer, clock: SimulatedClock, answers: Answers, error: Exception
 ) -> None:
     answers.error = error
     for _ in range(12):
@@ -65,7 +71,7 @@ def test_failed_deadman_renewals_are_reported_only_after_the_lease_expires(
 
 
 def test_successful_deadman_renewal_after_a_failed_one_resets_the_expiry_time(
-    renewal: DeadManRenewer, clock: SimulatedClock, answers: Answers
+    renewal: DeadManTimerRenewer, clock: SimulatedClock, answers: Answers
 ) -> None:
     answers.error = Unreachable("gone")
     clock.sleep(11.0)
@@ -77,7 +83,7 @@ def test_successful_deadman_renewal_after_a_failed_one_resets_the_expiry_time(
 
 
 def test_fired_deadman_is_reported_immediately_and_permanently(
-    renewal: DeadManRenewer, answers: Answers
+    renewal: DeadManTimerRenewer, answers: Answers
 ) -> None:
     answers.error = Rejected("nas1: the dead-man x has fired")
     renewal.renew()
@@ -87,7 +93,7 @@ def test_fired_deadman_is_reported_immediately_and_permanently(
 
 
 def test_deadman_lease_is_not_renewed_while_the_drill_hangs(
-    renewal: DeadManRenewer, clock: SimulatedClock, answers: Answers
+    renewal: DeadManTimerRenewer, clock: SimulatedClock, answers: Answers
 ) -> None:
     answers.hangs = True
     clock.sleep(12.5)
@@ -101,7 +107,7 @@ def test_deadman_lease_is_not_renewed_while_the_drill_hangs(
 
 def test_deadman_fires_when_the_main_thread_hangs(tmp_path: Path) -> None:
     """The thread that renews goes on; the scenario does not come back for ten minutes."""
-    harness = Harness(tmp_path, World(shared_site()))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
     world, healed_at = harness.world, []
 
     def hangs(drill: Drill) -> None:
@@ -125,14 +131,14 @@ def test_deadman_does_not_fire_during_a_long_guest_reboot_that_has_its_own_timeo
     tmp_path: Path,
 ) -> None:
     """A guest that follows a stopped name server takes its three minutes to reboot."""
-    harness = Harness(tmp_path, World(shared_site()))
-    world, real = harness.world, SimulatedGuests.reboot
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
+    world, real = harness.world, SimulatedGuestDriver.reboot
 
-    def reboot(self: SimulatedGuests, guest: str, *, timeout_s: float) -> str:
+    def reboot(self: SimulatedGuestDriver, guest: str, *, timeout_s: float) -> str:
         world.clock.sleep(timeout_s)
         return real(self, guest, timeout_s=timeout_s)
 
-    with patch.object(SimulatedGuests, "reboot", reboot):
+    with patch.object(SimulatedGuestDriver, "reboot", reboot):
         verdict = harness.run(
             fault_of("service-stop", "dns2"), then=[fault_of("guest-reboot", "k1")]
         )
@@ -144,7 +150,7 @@ def test_deadman_does_not_fire_during_a_slow_drill_step_within_the_step_timeout(
     tmp_path: Path,
 ) -> None:
     """A look at the whole site while a mount hangs, on a slow machine."""
-    harness = Harness(tmp_path, World(shared_site()))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
     slow = STEP_S - 10.0
     assert harness.run(fault_of("nas-block"), body=lambda _: harness.world.clock.sleep(slow)) == (
         "pass"
@@ -155,7 +161,7 @@ def test_deadman_does_not_fire_during_a_slow_drill_step_within_the_step_timeout(
 def test_deadman_does_not_fire_while_the_drill_holds_a_fault_for_five_minutes(
     tmp_path: Path,
 ) -> None:
-    harness = Harness(tmp_path, World(shared_site()))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
     assert harness.run(fault_of("nas-block"), hold_s=300.0) == "pass"
     assert not harness.world.fired
 
@@ -164,7 +170,7 @@ def test_fault_is_not_injected_when_the_deadman_fired_while_blackstart_was_suspe
     tmp_path: Path,
 ) -> None:
     """Suspended between arming (second 7.5) and the command (8.0): exit 75."""
-    world = World(shared_site(), SimulatedFailures(suspended=(8.0, 100.0)))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(suspended=(8.0, 100.0)))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=30.0) == "unproven"
     assert list(world.fired) == ["one"]
@@ -177,7 +183,7 @@ def test_fault_is_not_injected_when_the_deadman_fired_while_blackstart_was_suspe
 def test_drill_is_unproven_when_blackstart_is_suspended_until_the_deadman_fires(
     tmp_path: Path,
 ) -> None:
-    world = World(shared_site(), SimulatedFailures(suspended=(20.0, 100.0)))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(suspended=(20.0, 100.0)))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "unproven"
     assert list(world.fired) == ["one"]
@@ -189,7 +195,7 @@ def test_drill_is_unproven_when_blackstart_is_suspended_just_before_reverting_th
     tmp_path: Path,
 ) -> None:
     """Nothing is waited for any more when it wakes up, and the fault is not its own."""
-    world = World(shared_site(), SimulatedFailures(suspended=(11.5, 20.0)))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(suspended=(11.5, 20.0)))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-stop")) == "unproven"
     assert [it.data["name"] for it in harness.journal().of("judgement")] == ["dead-man"]
@@ -198,7 +204,7 @@ def test_drill_is_unproven_when_blackstart_is_suspended_just_before_reverting_th
 
 
 def test_drill_passes_when_blackstart_is_suspended_for_two_seconds(tmp_path: Path) -> None:
-    world = World(shared_site(), SimulatedFailures(suspended=(20.0, 2.0)))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(suspended=(20.0, 2.0)))
     assert Harness(tmp_path, world).run(fault_of("nas-block"), hold_s=30.0) == "pass"
     assert not world.fired
 
@@ -207,7 +213,7 @@ def test_five_second_suspend_fires_no_deadman_but_leaves_dns_availability_unprov
     tmp_path: Path,
 ) -> None:
     """Its dead-man waits; but nobody asked the name servers for longer than they may be down."""
-    world = World(shared_site(), SimulatedFailures(suspended=(20.0, 5.0)))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(suspended=(20.0, 5.0)))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=30.0) == "unproven"
     judged = [it.data for it in harness.journal().of("judgement") if it.data["verdict"] != "pass"]
@@ -219,7 +225,7 @@ def test_drill_is_unproven_when_the_nas_serves_clients_but_stays_unreachable_to_
     tmp_path: Path,
 ) -> None:
     """The NAS answers its clients, and the harness has not seen it hold since it was away."""
-    world = World(shared_site(), SimulatedFailures(partitions={"nas1": (9.7, 129.7)}))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(partitions={"nas1": (9.7, 129.7)}))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-stop")) == "unproven"
     judged = [it.data for it in harness.journal().of("judgement") if it.data["verdict"] != "pass"]
@@ -233,7 +239,7 @@ def test_drill_is_unproven_when_the_nas_serves_clients_but_stays_unreachable_to_
 def test_no_fault_is_injected_when_the_deadman_cannot_be_armed(
     tmp_path: Path, lies: SimulatedFailures
 ) -> None:
-    world = World(shared_site(), lies)
+    world = SimulatedSiteState(shared_site(), lies)
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-stop")) == "unproven"
     assert not world.bitten
@@ -242,7 +248,7 @@ def test_no_fault_is_injected_when_the_deadman_cannot_be_armed(
 
 def test_deadman_reverts_the_fault_when_a_network_outage_outlasts_its_lease(tmp_path: Path) -> None:
     """The target is healed on time by its dead-man; the drill proves nothing; nothing is left."""
-    world = World(shared_site(), SimulatedFailures(partitions={"nas1": (14.0, 60.0)}))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(partitions={"nas1": (14.0, 60.0)}))
     harness = Harness(tmp_path, world)
     healed_at: list[float] = []
 
@@ -264,7 +270,9 @@ def test_outage_of_all_dns_servers_is_reported_as_a_failure_even_when_the_deadma
 ) -> None:
     """Both name servers go away once the drill is broken off, while the fault is undone."""
     away = {"nas1": (14.0, 60.0), "dns1": (28.0, 58.0), "dns2": (28.0, 58.0)}
-    harness = Harness(tmp_path, World(shared_site(), SimulatedFailures(partitions=away)))
+    harness = Harness(
+        tmp_path, SimulatedSiteState(shared_site(), SimulatedFailures(partitions=away))
+    )
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "fail"
     judged = {it.data["name"]: it.data for it in harness.journal().of("judgement")}
     assert {name: it["verdict"] for name, it in judged.items()} == {
@@ -279,7 +287,7 @@ def test_oom_kill_is_reported_even_when_the_deadman_fired(
 ) -> None:
     """As a hypervisor without memory is, before its kernel kills."""
     deaf = SimulatedFailures(import_kills=True, partitions={"a1": (14.0, 114.0)})
-    harness = Harness(tmp_path, World(shared_site(), deaf))
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site(), deaf))
     assert harness.run(fault_of("image-sync"), hold_s=120.0) == "fail"
     judged = [it.data for it in harness.journal().of("judgement")]
     assert [(it["name"], it["target"], it["verdict"]) for it in judged] == [
@@ -293,7 +301,9 @@ def test_fault_stays_listed_as_unreverted_until_recover_can_reach_the_host_again
     tmp_path: Path,
 ) -> None:
     """The same, and nobody can look: it stays open until recover can."""
-    world = World(shared_site(), SimulatedFailures(partitions={"nas1": (14.0, 1000.0)}))
+    world = SimulatedSiteState(
+        shared_site(), SimulatedFailures(partitions={"nas1": (14.0, 1000.0)})
+    )
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "fail"
     assert len(harness.open()) == 1
@@ -306,7 +316,7 @@ def test_fault_stays_listed_as_unreverted_until_recover_can_reach_the_host_again
 
 
 def test_deadman_renewal_is_retried_only_when_the_last_attempt_failed(
-    renewal: DeadManRenewer, clock: SimulatedClock, answers: Answers
+    renewal: DeadManTimerRenewer, clock: SimulatedClock, answers: Answers
 ) -> None:
     answers.error = TimedOut("late")
     renewal.renew()

@@ -5,7 +5,7 @@ import pickle
 import pytest
 
 from blackstart.loader.inventory import parse
-from blackstart.model.outages.impact import Disruption, impact, scope_of
+from blackstart.model.outages.impact import SimpleDisruptiveOperation, impact, scope_of
 from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.site.placement import declared_node, with_placement
 from blackstart.model.snapshots.facts import GuestFacts, Observed, SiteFacts, unknown_record
@@ -45,8 +45,8 @@ def observed(guest, node):
         (REBOOT_B, observed("web", "b"), ("b", "web")),
         (REBOOT_A, observed("old", "a"), ("a", "web", "old")),
         (PlannedOperation(kind="cold-start"), None, ("a", "b", "web")),
-        (Disruption(("a",), ("a", "web")), observed("web", "b"), ("a",)),
-        (Disruption((), ("guest/web",)), observed("web", "b"), ("web",)),
+        (SimpleDisruptiveOperation(("a",), ("a", "web")), observed("web", "b"), ("a",)),
+        (SimpleDisruptiveOperation((), ("guest/web",)), observed("web", "b"), ("web",)),
     ],
 )
 def test_guests_go_down_with_their_present_node(operation, facts, hosts):
@@ -56,7 +56,7 @@ def test_guests_go_down_with_their_present_node(operation, facts, hosts):
 def test_mount_goes_down_with_its_client_and_its_server():
     assert impact(REBOOT_A, SITE).includes("mount/media")
     assert impact(REBOOT_B, SITE).includes("mount/media")
-    assert not impact(Disruption((), ("web",)), SITE).includes("mount/media")
+    assert not impact(SimpleDisruptiveOperation((), ("web",)), SITE).includes("mount/media")
 
 
 def test_moved_guest_remembers_its_declared_node():

@@ -12,14 +12,14 @@ import pytest
 from blackstart.drills.engine.undeclared import BOUND_S, wait_for_undeclared
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.hypervisor import DriverContext
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import InventoryError, Unreachable
 from blackstart.loader.inventory import parse
 from blackstart.model.site.census import (
     NO_ADDRESS,
     ActiveUndeclaredGuest,
-    UndeclaredByHost,
-    UndeclaredOnHost,
+    UndeclaredHostWorkloads,
+    UndeclaredSiteWorkloads,
     undeclared_keys,
     with_census_additions,
 )
@@ -29,7 +29,7 @@ from blackstart.model.snapshots.facts import GuestFacts, Observed, SiteFacts
 from blackstart.observe.collect import census as collecting
 from blackstart.observe.collect.host import census as host_census
 from blackstart.observe.collect.host.census import HostWorkloads
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.checks.look_files import shown
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -152,8 +152,8 @@ nas:/declared /mnt/declared nfs defaults 0 0
         "nas:/volume /var/lib/docker/volumes/a/_data nfs4 rw 0 0",
     )
     said = {
-        "kinds": SectionOutput(),
-        "mounted": SectionOutput(mounted),
+        "kinds": ScriptSectionOutput(),
+        "mounted": ScriptSectionOutput(mounted),
         **shown({"/etc/fstab": fstab}),
     }
     entry = {"host": "kvm1", "path": "/mnt/declared", "server": "nas", "export": "/declared"}
@@ -168,7 +168,7 @@ nas:/declared /mnt/declared nfs defaults 0 0
         "/mnt/pve/iso/old": False,
     }
     mounts = with_census_additions(
-        inventory, UndeclaredByHost(hosts={"kvm1": UndeclaredOnHost(mounts=found)})
+        inventory, UndeclaredSiteWorkloads(hosts={"kvm1": UndeclaredHostWorkloads(mounts=found)})
     ).mounts
     assert {name: (it.server, it.export, it.protocol) for name, it in mounts.items()} == {
         "declared": ("nas", "/declared", "nfs"),
@@ -183,7 +183,10 @@ def test_guest_discovery_gives_guests_with_clashing_or_empty_names_unique_names(
         ActiveUndeclaredGuest(id=vmid, name=name, kind="qemu") for vmid, name in names.items()
     )
     whole = with_census_additions(
-        lab(), UndeclaredByHost(hosts={"kvm1": UndeclaredOnHost(api="proxmox", guests=guests)})
+        lab(),
+        UndeclaredSiteWorkloads(
+            hosts={"kvm1": UndeclaredHostWorkloads(api="proxmox", guests=guests)}
+        ),
     )
     assert list(whole.guests) == ["web", "web-101", "qemu-102", "nas-103", "2j"]
     assert whole.guests["web"].address == NO_ADDRESS
@@ -227,7 +230,7 @@ def test_snapshot_diff_lists_an_undeclared_guest_that_stopped_or_changed_its_add
 
 @pytest.mark.parametrize(("boots_s", "waited_s"), [(0, 0), (100, 100), (10**6, BOUND_S)])
 def test_a_drill_waits_until_an_undeclared_guest_has_booted(boots_s, waited_s):
-    site = site_of(World(small_site()))
+    site = site_of(SimulatedSiteState(small_site()))
     began = site.clock.monotonic()
 
     def facts():

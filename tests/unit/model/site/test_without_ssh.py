@@ -12,7 +12,7 @@ from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Unreachable
 from blackstart.model.results.cause import (
-    Cause,
+    FindingRootCause,
     first_cause_if_all_known,
     offline_node_cause,
     storage_not_active_cause,
@@ -153,7 +153,7 @@ def test_single_failed_check_prints_its_own_message_instead_of_a_group_summary()
 
 
 def test_findings_have_no_common_cause_when_any_of_them_lacks_a_cause() -> None:
-    one, two = Cause("a", "a is away"), Cause("b", "b is away")
+    one, two = FindingRootCause("a", "a is away"), FindingRootCause("b", "b is away")
     assert first_cause_if_all_known([one, two]) == one
     assert first_cause_if_all_known([one, None]) is None
     assert first_cause_if_all_known([]) is None

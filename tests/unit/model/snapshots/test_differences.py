@@ -8,7 +8,12 @@ from typing import Any
 import pytest
 
 from blackstart.drills.invariants.nothing_else_changed import differences_after_drill
-from blackstart.model.network.dhcp_facts import AddressRange, DhcpFacts, DhcpHostEntry, DhcpLease
+from blackstart.model.network.dhcp_facts import (
+    DhcpAddressRange,
+    DhcpFacts,
+    DhcpHostEntry,
+    DhcpLease,
+)
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.differences import (
     FactDifference,
@@ -188,7 +193,7 @@ def test_snapshot_diff_reports_changed_dhcp_host_entries_ranges_and_failover_pee
         configured_host_entries=seen(()),
         lease_file_host_entries=seen((ENTRY,)),
         leases=seen((lease,)),
-        ranges=seen((AddressRange(first="192.0.2.9", last="192.0.2.9"),)),
+        ranges=seen((DhcpAddressRange(first="192.0.2.9", last="192.0.2.9"),)),
         failover_partners=seen(()),
         lease_s=seen(600),
     )

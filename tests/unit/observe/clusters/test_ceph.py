@@ -21,7 +21,7 @@ from blackstart.observe.clusters.rules import (
     rulings_for,
 )
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.model import Listener, ListeningPorts
+from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from tests.support.drills import guard_inputs
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.states.host_states import state
@@ -243,7 +243,7 @@ class TestAfter:
         def node(boot_id, ports):
             names = {role: template.format(role, "0") for role in ("mon", "mgr", "osd")}
             listeners = {
-                f"{port}/tcp": Listener(
+                f"{port}/tcp": ListeningPort(
                     program=f"ceph-{role}", unit=names[role], addresses=("192.0.2.11",)
                 )
                 for port, role in ports.items()

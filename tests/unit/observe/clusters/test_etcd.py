@@ -17,7 +17,7 @@ from blackstart.observe.clusters.kinds import etcd
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, rulings_for
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import Listener, ListeningPorts
+from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from tests.programs import needs
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.servers.tls_server import Authority, serving
@@ -154,7 +154,7 @@ def test_an_etcd_that_does_not_run_is_unhealthy_if_it_is_enabled_and_has_peers(
 def test_the_ports_of_a_member_are_not_listed_as_uncompared(recorded):
     def uncompared(case):
         ports = ListeningPorts(
-            listeners={"2379/tcp": Listener(program="etcd", unit="etcd.service")}
+            listeners={"2379/tcp": ListeningPort(program="etcd", unit="etcd.service")}
         )
         gaps = {"etcd.service: the answer of port 2379/tcp": "no harmless request is known"}
         host = state(ports=ports, cluster_view=view(recorded[case]))

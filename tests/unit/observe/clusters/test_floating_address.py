@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import MachineClusterReport
 from blackstart.observe.clusters.compare import compare_cluster
@@ -104,7 +104,7 @@ def test_script_follows_includes_and_keeps_the_password_on_the_host(tmp_path):
     (tmp_path / "conf.d").mkdir()
     (tmp_path / "keepalived.conf").write_text("include conf.d/*.conf")
     (tmp_path / "conf.d/dns.conf").write_text(f"authentication {{ auth_pass hunter2 }}\n{CONFIG}")
-    script = ShellFile(floating_address.__file__)("keepalived")
+    script = ShellScriptFile(floating_address.__file__)("keepalived")
     script = script.replace("/etc/keepalived", str(tmp_path)).replace("/proc/[0-9]*", "/none")
     stubs = "systemctl() { return 1; }; journalctl() { :; }; ip() { :; }\n"
 

@@ -3,7 +3,7 @@
 import pytest
 
 from blackstart.checking import Found, Unproven
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.model.snapshots.cluster import MachineClusterReport
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.observed import Observed
@@ -59,7 +59,7 @@ def test_osd_without_a_known_unit_is_a_gap(tmp_path, cgroup, expected):
 def test_software_is_detected_by_its_process(tmp_path, program, cgroup, software):
     section = cluster_sections()[0]
     files = {"proc/7/comm": f"{program}\n", "proc/7/cgroup": f"0::{cgroup}\n"}
-    output = SectionOutput(run_section(section, tmp_path, files))
+    output = ScriptSectionOutput(run_section(section, tmp_path, files))
     assert parse_view({section.name: output}).software == software
 
 

@@ -6,16 +6,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drills.safety.guards.redundancy import ClustersSurvive
+from blackstart.drills.safety.guards.redundancy import ClustersSurviveGuard
 from blackstart.drivers.kubectl import KUBECONFIGS
-from blackstart.drivers.sections import SectionOutput, build_script, split_output
+from blackstart.drivers.sections import ScriptSectionOutput, build_script, split_output
 from blackstart.model.outages.operation import REBOOT
 from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds.longhorn import KIND
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, rulings_for
 from blackstart.observe.clusters.script import cluster_sections, parse_view
-from blackstart.observe.hoststate.recovery import PendingReason
+from blackstart.observe.hoststate.recovery import RecoveryPendingReason
 from tests.support.states.cluster_states import compare_site, host
 from tests.support.states.cluster_views import INVENTORY, only_cluster
 from tests.support.vendors.fake_kubectl import below, install
@@ -30,9 +30,9 @@ def recorded(situation):
 
 def view(output="", *, runs_longhorn=True):
     """Return the view of a host whose section has this output, which is empty on an agent."""
-    node = SectionOutput(("running",) if runs_longhorn else ())
+    node = ScriptSectionOutput(("running",) if runs_longhorn else ())
     return parse_view(
-        {"longhorn_node": node, "longhorn": SectionOutput(tuple(output.splitlines()))}
+        {"longhorn_node": node, "longhorn": ScriptSectionOutput(tuple(output.splitlines()))}
     )
 
 
@@ -93,7 +93,7 @@ def test_drill_guard_refuses_the_last_healthy_replica():
         request = SimpleNamespace(
             plan=plan, views={}, clusters=[site("rebuilding")], expected_down={node}
         )
-        return ClustersSurvive().refuse(request)
+        return ClustersSurviveGuard().refuse(request)
 
     assert judge("a").endswith("would stop with a; wait until Longhorn has caught up")
     assert not isinstance(judge("b"), str)
@@ -140,9 +140,9 @@ def test_disk_that_was_not_mounted_is_named():
 @pytest.mark.parametrize(
     ("situation", "status"),
     [
-        ("rebuilding", PendingReason.RECOVERING),
-        ("failed", PendingReason.MISSING),
-        ("faulted", PendingReason.MISSING),
+        ("rebuilding", RecoveryPendingReason.RECOVERING),
+        ("failed", RecoveryPendingReason.MISSING),
+        ("faulted", RecoveryPendingReason.MISSING),
     ],
 )
 def test_rebooted_agent_awaits_its_volume(situation, status):

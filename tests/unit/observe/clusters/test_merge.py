@@ -2,7 +2,11 @@
 
 import pytest
 
-from blackstart.model.snapshots.cluster import ClusterMember, MachineClusterReport, MemberHealth
+from blackstart.model.snapshots.cluster import (
+    ClusterMember,
+    ClusterMemberHealth,
+    MachineClusterReport,
+)
 from blackstart.observe.clusters.merge import merge
 from tests.support.states.cluster_views import (
     ADDRESSES,
@@ -14,14 +18,14 @@ from tests.support.states.cluster_views import (
     only_cluster,
 )
 
-OWN = ClusterMember(is_local=True, health=MemberHealth.HEALTHY)
+OWN = ClusterMember(is_local=True, health=ClusterMemberHealth.HEALTHY)
 
 
 def view(*members, names=(), **fields):
     return MachineClusterReport(clusters=(cluster(*members, **fields),), names=names)
 
 
-def peer(alias, health=MemberHealth.HEALTHY, **fields):
+def peer(alias, health=ClusterMemberHealth.HEALTHY, **fields):
     return ClusterMember(addresses=(alias,), health=health, **fields)
 
 
@@ -52,11 +56,14 @@ def test_address_of_a_bridge_on_several_hosts_identifies_none_of_them():
 
 @pytest.mark.parametrize("order", [1, -1])
 def test_most_severe_report_about_a_member_wins(order):
-    views = [("a", view(OWN, peer("b", MemberHealth.UNHEALTHY))), ("b", view(OWN, peer("a")))]
+    views = [
+        ("a", view(OWN, peer("b", ClusterMemberHealth.UNHEALTHY))),
+        ("b", view(OWN, peer("a"))),
+    ]
 
     merged = only_cluster(**dict(views[::order]))
 
-    assert healths(merged) == {"a": MemberHealth.HEALTHY, "b": MemberHealth.UNHEALTHY}
+    assert healths(merged) == {"a": ClusterMemberHealth.HEALTHY, "b": ClusterMemberHealth.UNHEALTHY}
 
 
 def test_members_own_report_decides_what_it_holds():
@@ -85,12 +92,12 @@ def test_known_member_whose_host_does_not_answer_is_unhealthy():
         [known], a=keepalived("MASTER"), b=MachineClusterReport(error="no route to host")
     )
 
-    assert healths(merged) == {"a": MemberHealth.HEALTHY, "b": MemberHealth.UNHEALTHY}
+    assert healths(merged) == {"a": ClusterMemberHealth.HEALTHY, "b": ClusterMemberHealth.UNHEALTHY}
     assert [holder.host for holder in merged.holders(merged.resources[0])] == ["a"]
 
 
 def test_unused_configuration_counts_only_beside_a_working_member():
-    unused = view(member("a", MemberHealth.UNHEALTHY), is_dormant=True)
+    unused = view(member("a", ClusterMemberHealth.UNHEALTHY), is_dormant=True)
 
     assert merge(INVENTORY, {"a": unused}) == ()
-    assert healths(only_cluster(a=unused, b=view(OWN)))["a"] is MemberHealth.UNHEALTHY
+    assert healths(only_cluster(a=unused, b=view(OWN)))["a"] is ClusterMemberHealth.UNHEALTHY

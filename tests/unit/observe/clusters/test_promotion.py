@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.model.snapshots.cluster import ExclusiveRole, MachineClusterReport
+from blackstart.model.snapshots.cluster import ClusterPrimaryRole, MachineClusterReport
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.promotion import exclusive_roles, reason_not_to_start
 from tests.support.states.cluster_views import INVENTORY, keepalived, owned_by, recorded, view
@@ -32,7 +32,7 @@ def test_only_a_primary_with_a_failover_manager_has_an_exclusive_role(kind, case
     (role,) = roles(views, manager)
 
     assert (role.holder.units, role.machines) == ((UNIT,), ("a", "b", "c"))
-    assert ExclusiveRole.model_validate_json(role.model_dump_json()) == role
+    assert ClusterPrimaryRole.model_validate_json(role.model_dump_json()) == role
     assert roles(views, "GlusterFS") == []
     assert roles(views, manager, host="a") == []
     assert roles(views, manager, unit="nginx.service") == []

@@ -11,7 +11,11 @@ import pytest
 
 from blackstart.loader.inventory import load
 from blackstart.model.results.finding import CAME_BACK, Finding, decide
-from blackstart.model.snapshots.cluster import HostClusters, MachineClusterReport, MemberHealth
+from blackstart.model.snapshots.cluster import (
+    ClusterMemberHealth,
+    HostClusters,
+    MachineClusterReport,
+)
 from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds.proxmox import KIND
 from blackstart.observe.clusters.merge import merge
@@ -94,7 +98,11 @@ def test_a_node_without_quorum_blames_only_itself():
     (damage,) = new_damage(outputs("pve3-off") | {"pve3": ALONE})
     assert damage.text.startswith("node pve3 has not rejoined the cluster")
     health = [member.health for member in merged({"pve3": ALONE}).members]
-    assert health == [MemberHealth.UNKNOWN, MemberHealth.UNKNOWN, MemberHealth.UNHEALTHY]
+    assert health == [
+        ClusterMemberHealth.UNKNOWN,
+        ClusterMemberHealth.UNKNOWN,
+        ClusterMemberHealth.UNHEALTHY,
+    ]
 
 
 def test_a_node_that_is_read_alone_and_has_not_rejoined_does_not_blame_its_peers():

@@ -6,10 +6,10 @@ import subprocess
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import Unreachable
 from blackstart.model.site.compare_options import Comparing
-from blackstart.model.snapshots.cluster import MemberHealth
+from blackstart.model.snapshots.cluster import ClusterMemberHealth
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.read import ClusterReportReader
 from blackstart.observe.clusters.rules import MemberLossOutcome, rulings_for
@@ -72,8 +72,8 @@ def test_earlier_member_is_remembered_only_while_its_host_is_unreachable():
     (without_b,) = survey(Runner(a=[output(holds=True)]), earlier)
 
     assert [each.health for each in with_b.members] == [
-        MemberHealth.HEALTHY,
-        MemberHealth.UNHEALTHY,
+        ClusterMemberHealth.HEALTHY,
+        ClusterMemberHealth.UNHEALTHY,
     ]
     assert without_b.hosts == ("a",)
 
@@ -83,7 +83,7 @@ def test_forbidden_requests_are_not_sent_and_are_a_gap(options):
     sections = cluster_sections({"etcd"}, Comparing(**options))
     (section,) = (each for each in sections if each.name == "etcd")
     output = subprocess.check_output(["sh", "-c", section.line], text=True)
-    view = parse_view({"etcd": SectionOutput(tuple(output.splitlines()))})
+    view = parse_view({"etcd": ScriptSectionOutput(tuple(output.splitlines()))})
 
     (ruling,) = rulings_for(merge(INVENTORY, {"a": view}), {"a"})
 

@@ -7,15 +7,19 @@ import pytest
 
 from blackstart.model.snapshots.cluster import (
     ClusterDefect,
+    ClusterMemberHealth,
     ClusterVisibilityGap,
-    MemberHealth,
     OkToStopResult,
 )
 from blackstart.observe.clusters import compare, merge, rules
 from blackstart.observe.clusters.rules import MemberLossOutcome, rulings_for
 from tests.support.states.cluster_views import LEADER, cluster, member
 
-DOWN, BEHIND, UNSEEN = MemberHealth.UNHEALTHY, MemberHealth.RECOVERING, MemberHealth.UNKNOWN
+DOWN, BEHIND, UNSEEN = (
+    ClusterMemberHealth.UNHEALTHY,
+    ClusterMemberHealth.RECOVERING,
+    ClusterMemberHealth.UNKNOWN,
+)
 
 
 def ruling(judged, *hosts, units=()):

@@ -14,7 +14,7 @@ from blackstart.observe.clusters.kinds import md_array, zfs_pool
 from blackstart.observe.clusters.script import cluster_sections
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.read import TOKEN, StateReader
+from blackstart.observe.hoststate.read import TOKEN, HostStateReader
 from tests.support.hosts.local_runner import tool
 
 REBUILD = "[=>....]  recovery =  7.1% (69632000/976630464) finish=98.2min speed=153908K/sec"
@@ -29,7 +29,7 @@ def read_state(**sections):
         parts = (f"@@{TOKEN} begin {n}\n{sections[n]}\n\n@@{TOKEN} end {n} 0\n" for n in names)
         return CommandResult(0, "".join(parts), "")
 
-    return StateReader(SimpleNamespace(run=run), "box", has_python=False).read()
+    return HostStateReader(SimpleNamespace(run=run), "box", has_python=False).read()
 
 
 def changes(section, before, after):

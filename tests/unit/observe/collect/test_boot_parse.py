@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
 from tests.support.checks.host_boots import answers, saying, well
@@ -40,7 +40,9 @@ def test_unexpected_section_output_becomes_an_error(name: str, line: str) -> Non
 
 @pytest.mark.parametrize("name", sorted({*NAMES} - SECOND))
 def test_section_timeout_becomes_an_error_in_its_facts(name: str) -> None:
-    facts = parse_boot_facts("a1", {**answers(), name: SectionOutput(error="no answer within 5 s")})
+    facts = parse_boot_facts(
+        "a1", {**answers(), name: ScriptSectionOutput(error="no answer within 5 s")}
+    )
     lost = [
         field
         for field in HostBootFacts.model_fields
@@ -52,35 +54,41 @@ def test_section_timeout_becomes_an_error_in_its_facts(name: str) -> None:
 
 def test_unreadable_kernel_log_is_no_error_in_a_container() -> None:
     inside = answers() | {
-        "container": SectionOutput(lines=("container lxc",)),
-        "oom": SectionOutput(error="exit 1: no kernel messages"),
+        "container": ScriptSectionOutput(lines=("container lxc",)),
+        "oom": ScriptSectionOutput(error="exit 1: no kernel messages"),
     }
     assert parse_boot_facts("a1", inside).failure_log_lines.value == ()
-    inside["container"] = SectionOutput(lines=("container ",))
+    inside["container"] = ScriptSectionOutput(lines=("container ",))
     assert parse_boot_facts("a1", inside).failure_log_lines.error == "exit 1: no kernel messages"
 
 
 @pytest.mark.parametrize(
     ("count", "lines"),
     [
-        (SectionOutput(lines=("0",)), ()),
+        (ScriptSectionOutput(lines=("0",)), ()),
         (
-            SectionOutput(lines=("1",)),
+            ScriptSectionOutput(lines=("1",)),
             ("out-of-memory kills since boot: 1; the journal no longer names the processes",),
         ),
-        (SectionOutput(lines=("surprise",)), None),
-        (SectionOutput(lines=()), None),
-        (SectionOutput(error="no answer within 5 s"), None),
+        (ScriptSectionOutput(lines=("surprise",)), None),
+        (ScriptSectionOutput(lines=()), None),
+        (ScriptSectionOutput(error="no answer within 5 s"), None),
     ],
 )
 def test_oom_counter_is_used_when_the_kernel_log_is_lost(
-    count: SectionOutput, lines: tuple[str, ...] | None
+    count: ScriptSectionOutput, lines: tuple[str, ...] | None
 ) -> None:
-    cut = parse_boot_facts("a1", {**answers(), "oom": SectionOutput(lines=()), "oom_count": count})
+    cut = parse_boot_facts(
+        "a1", {**answers(), "oom": ScriptSectionOutput(lines=()), "oom_count": count}
+    )
     assert cut.failure_log_lines.value == lines
-    starved = {**answers(), "oom": SectionOutput(lines=("Linux version 6.12",)), "oom_count": count}
+    starved = {
+        **answers(),
+        "oom": ScriptSectionOutput(lines=("Linux version 6.12",)),
+        "oom_count": count,
+    }
     assert parse_boot_facts("a1", starved).failure_log_lines.value == (lines or ())
-    told = parse_boot_facts("a1", {**answers(), "oom_count": SectionOutput(lines=("0",))})
+    told = parse_boot_facts("a1", {**answers(), "oom_count": ScriptSectionOutput(lines=("0",))})
     assert told.failure_log_lines == well().failure_log_lines
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.hosts.manual_changes import IscsiSession, ManualProcess
+from blackstart.model.hosts.manual_changes import IscsiSession, ManuallyStartedProcess
 from blackstart.model.hosts.podman import PodmanContainer
 from blackstart.observe.collect.host.manual_changes import parse_leftover_programs
 from blackstart.observe.collect.host.network import read_ssh_addresses
@@ -100,7 +100,9 @@ echo 'LISTEN 0 64 [::]:2049 [::]:*'""",
     places = {name: tmp_path / name for name in ("sys", "run", "etc", "var")}
     found = asked("by_hand", tools=tools, **places).manual_processes.value
     assert found is not None
-    assert found.left == ((ManualProcess(name="java", address="*:25565", pid=813),) if left else ())
+    assert found.left == (
+        (ManuallyStartedProcess(name="java", address="*:25565", pid=813),) if left else ()
+    )
     assert found.restarters == (("/etc/cron.d/more",) if left else ())
 
 

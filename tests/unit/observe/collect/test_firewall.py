@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from blackstart.checking.unsaved import save_firewall_rules_fixes
-from blackstart.drivers.sections import SectionOutput, run
+from blackstart.drivers.sections import ScriptSectionOutput, run
 from blackstart.observe.collect.host.boot import parse_boot_facts
 from blackstart.observe.collect.host.firewall import FIREWALL, read_firewalls
 from tests.support.checks.host_boots import answers, ask, saying
@@ -153,8 +153,8 @@ def test_edited_file_bans_and_managed_tables_are_not_unsaved_rules(tmp_path, liv
 def test_port_that_a_boot_script_blocks_is_not_reported_as_opening(tmp_path):
     lines = run_script(tmp_path, table(f"tcp dport 22 drop; {BLOCK}; {OPEN}"), table(OPEN))
     output = {
-        "firewall": SectionOutput(lines),
-        "hooks": SectionOutput(("filter /etc/rc.local 22 drop",)),
+        "firewall": ScriptSectionOutput(lines),
+        "hooks": ScriptSectionOutput(("filter /etc/rc.local 22 drop",)),
     }
     (rule,) = parse_boot_facts("a1", answers() | output).unsaved_firewall_rules.value
     assert rule.opens == (f"{SMB} on lan",)

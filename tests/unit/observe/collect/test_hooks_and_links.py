@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.observe.collect.host.boot import parse_boot_facts
 from tests.support.checks.host_boots import answers, ask
 from tests.support.checks.look_files import shown
@@ -39,17 +39,18 @@ def test_scripts_that_name_each_other_are_read_once() -> None:
     )["hooks"]
     assert said.lines.count("sysctl /home/a/net ip_forward") == 1
     facts = parse_boot_facts(
-        "a1", answers() | {"hooks": said, "routing": SectionOutput(("by hand",))}
+        "a1", answers() | {"hooks": said, "routing": ScriptSectionOutput(("by hand",))}
     )
     assert facts.ip_forwarding.value == "written"
 
 
 @pytest.mark.parametrize(
-    "hooks", [SectionOutput(error="no answer within 8 s"), SectionOutput(("a surprise",))]
+    "hooks",
+    [ScriptSectionOutput(error="no answer within 8 s"), ScriptSectionOutput(("a surprise",))],
 )
-def test_nothing_is_called_unwritten_while_hooks_are_unread(hooks: SectionOutput) -> None:
+def test_nothing_is_called_unwritten_while_hooks_are_unread(hooks: ScriptSectionOutput) -> None:
     facts = parse_boot_facts(
-        "a1", answers() | {"hooks": hooks, "routing": SectionOutput(("by hand",))}
+        "a1", answers() | {"hooks": hooks, "routing": ScriptSectionOutput(("by hand",))}
     )
     assert ask("routing_is_written", facts).verdict == "unproven"
     assert ask("settings_are_written", facts).verdict == "pass"

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.sections import SectionOutput, run
+from blackstart.drivers.sections import ScriptSectionOutput, run
 from blackstart.errors import TimedOut, Unreachable
 from blackstart.model.hosts.mount_probe import MISSING
 from blackstart.observe.collect.host.state import (
@@ -43,7 +43,7 @@ def mounts(tools: Path, table: str) -> dict[str, bool]:
     path.write_text(table)
     (section,) = [item for item in STATE if item.name == "mounts"]
     section = replace(section, line=section.line.replace("/proc/self/mounts", str(path)))
-    answers = dict.fromkeys((item.name for item in STATE), SectionOutput(error="not asked"))
+    answers = dict.fromkeys((item.name for item in STATE), ScriptSectionOutput(error="not asked"))
     answers |= run(LocalRunner(tools), "here", [section], timeout_s=60)
     found = parse_host_state("here", answers).facts.mounts
     assert found.value is not None, found.error

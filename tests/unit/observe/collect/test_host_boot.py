@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, SectionOutput, build_script, run
+from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, ScriptSectionOutput, build_script, run
 from blackstart.errors import TimedOut, Unreachable
-from blackstart.model.hosts.boot import EmergencyShell, HostBootFacts
+from blackstart.model.hosts.boot import EmergencyShellFacts, HostBootFacts
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.host import boot
@@ -123,7 +123,7 @@ def test_files_come_over_whole_and_with_their_ends(etc: Path) -> None:
     (wireless,) = facts.ifupdown_interfaces.value or ()
     assert (wireless.auto, wireless.ports) == (True, ("a", "b"))
     assert facts.pinned_interface_names.value == ("lan0",)
-    assert facts.emergency_shell.value == EmergencyShell(root_locked=False, forced=True)
+    assert facts.emergency_shell.value == EmergencyShellFacts(root_locked=False, forced=True)
 
 
 def test_a_file_that_is_not_there_says_nothing(tmp_path: Path) -> None:
@@ -209,7 +209,7 @@ def test_what_is_in_a_mount(tmp_path: Path) -> None:
     )
     section = next(item for item in SECTIONS if item.name == "content")
     section = replace(section, line=section.line.replace("/proc/self/mounts", str(table)))
-    answers = {item.name: SectionOutput(error="not asked") for item in SECTIONS}
+    answers = {item.name: ScriptSectionOutput(error="not asked") for item in SECTIONS}
     answers |= run(LocalRunner(), "here", [section], timeout_s=60)
     assert parse_boot_facts("here", answers).mount_has_content.value == {
         f"{tmp_path}/full": "something",
@@ -257,7 +257,7 @@ def test_how_the_boot_before_ended(tmp_path: Path, down: str, last: str, end: st
     tool(tmp_path, "journalctl", JOURNAL.format(down=down, last=last))
     section = next(item for item in SECTIONS if item.name == "last_end")
     line = section.line.replace("/var/log/journal", f"{tmp_path}/log/journal")
-    answers = {item.name: SectionOutput(error="not asked") for item in SECTIONS}
+    answers = {item.name: ScriptSectionOutput(error="not asked") for item in SECTIONS}
     answers |= run(LocalRunner(tmp_path), "here", [replace(section, line=line)], timeout_s=60)
     assert parse_boot_facts("here", answers).last_shutdown.value == end
 

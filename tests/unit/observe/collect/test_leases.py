@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address
 
-from blackstart.model.network.dhcp_facts import LeaseTestResult
+from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult
 from blackstart.model.site.inventory import DhcpServer
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.leases import try_leases
@@ -17,9 +17,11 @@ class Client:
     def __init__(self) -> None:
         self.asked: list[tuple[str, str]] = []
 
-    def test_lease_cycle(self, interface: str, server: IPv4Address) -> Observed[LeaseTestResult]:
+    def test_lease_cycle(
+        self, interface: str, server: IPv4Address
+    ) -> Observed[DhcpLeaseTestResult]:
         self.asked.append((interface, str(server)))
-        return Observed(source=f"dhcp {interface}", value=LeaseTestResult(address="10.0.0.200"))
+        return Observed(source=f"dhcp {interface}", value=DhcpLeaseTestResult(address="10.0.0.200"))
 
 
 def server(last: int, *, lease: bool) -> DhcpServer:

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.observe.collect.host import services
 
 LDD = Path("/usr/bin/ldd")
-SCRIPT = ShellFile(services.__file__)("ldd")
+SCRIPT = ShellScriptFile(services.__file__)("ldd")
 LOADERS = "".join(re.findall(r"(?m)^RTLDLIST=(.*)", LDD.read_text("latin-1")))
 
 

@@ -15,7 +15,7 @@ import pytest
 import blackstart
 from blackstart.drivers.sections import ScriptSection
 from blackstart.observe.collect.host import boot
-from blackstart.observe.collect.host.subject import FactTopic
+from blackstart.observe.collect.host.subject import HostFactTopic
 from blackstart.predict.upgrades import collect as due
 from tests.support.paths import ROOT, TESTS
 
@@ -115,7 +115,7 @@ def _inline_scripts(value: object) -> Iterator[str]:
     match value:
         case ScriptSection(line=line):
             yield line
-        case FactTopic(sections=items) | (tuple() as items):
+        case HostFactTopic(sections=items) | (tuple() as items):
             for item in items:
                 yield from _inline_scripts(item)
         case str() if re.search(r"\b(echo|printf) ", value):

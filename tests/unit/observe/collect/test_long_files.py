@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.drivers.sections import build_script
 from blackstart.observe.collect.host.files import MOST_ROWS, SHELL_ROWS, files_section
-from blackstart.observe.collect.host.subject import FactTopic, IncompleteFile, read_files
+from blackstart.observe.collect.host.subject import HostFactTopic, IncompleteFile, read_files
 from tests.support.hosts.local_runner import tool
 
 KEPT = (
@@ -31,7 +31,7 @@ def printed(path, shell="sh", awk=None):
             # A fetched BusyBox has a launcher, so a link's name would not select the applet.
             applet = "awk" if awk == "busybox" else ""
             tool(tools, "awk", f'exec "{shutil.which(awk)}" {applet} "$@"')
-    section = files_section([FactTopic(lambda _: {}, files={str(path): "bound"})])
+    section = files_section([HostFactTopic(lambda _: {}, files={str(path): "bound"})])
     script = f"{build_script((), 'T')}PATH={tools}\n{section.line}"
     return subprocess.run([shell, "-c", script], capture_output=True, check=True).stdout
 

@@ -16,7 +16,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.sections import ScriptSection, SectionOutput, run, run_section
+from blackstart.drivers.sections import ScriptSection, ScriptSectionOutput, run, run_section
 from blackstart.errors import Unreachable
 from blackstart.model.snapshots.precondition_facts import JobInterruptionEffect
 from blackstart.observe.collect.maintenance import (
@@ -116,8 +116,8 @@ class TestWork:
 
 
 def test_a_program_that_runs_for_a_moment_is_no_lasting_work() -> None:
-    host = dict.fromkeys(IDLE, SectionOutput()) | {"programs": SectionOutput(("zfs",))}
-    clock = SimpleNamespace(sleep=lambda _: host.update(programs=SectionOutput()))
+    host = dict.fromkeys(IDLE, ScriptSectionOutput()) | {"programs": ScriptSectionOutput(("zfs",))}
+    clock = SimpleNamespace(sleep=lambda _: host.update(programs=ScriptSectionOutput()))
     assert collect_lasting_work(Runner({"nas": host}), "nas", clock).value == ()
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.observe.hoststate.subjects import ports
 from tests.support.common.files import write
 from tests.support.hosts.boot_script import asked
@@ -47,7 +47,7 @@ def test_a_numeric_sysctl_set_by_hand(tmp_path, text, reported):
 
 
 def test_the_ephemeral_port_range_is_read_whole():
-    script = ShellFile(ports.__file__)("ports")
+    script = ShellScriptFile(ports.__file__)("ports")
     done = subprocess.run(["dash", "-c", script], capture_output=True, text=True, check=False)
     low = Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0]
     assert done.stdout.splitlines()[0] == f"range {low}"

@@ -20,11 +20,11 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.incus import host as incus_host
 from blackstart.drivers.libvirt import domains, needs
-from blackstart.drivers.libvirt.needs import DomainResourceReference
-from blackstart.drivers.sections import ScriptSection, ShellFile
+from blackstart.drivers.libvirt.needs import LibvirtResourceReference
+from blackstart.drivers.sections import ScriptSection, ShellScriptFile
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
-from blackstart.model.hosts.open_writes import ServerQuery
+from blackstart.model.hosts.open_writes import FileServerQuery
 from blackstart.model.hypervisors.libvirt_guests import LXC, LibvirtConnection
 from blackstart.observe import collect
 from blackstart.observe.collect import (
@@ -35,7 +35,7 @@ from blackstart.observe.collect import (
     jump_hosts,
 )
 from blackstart.observe.collect.host import automounts, boot, files, paths
-from blackstart.observe.collect.host.subject import FactTopic
+from blackstart.observe.collect.host.subject import HostFactTopic
 from blackstart.observe.collect.precondition_facts import GuardFactsCollector
 from blackstart.observe.collect.writes import client, server
 from blackstart.observe.services import collect as services
@@ -98,8 +98,8 @@ def sections_of(module: str) -> Iterator[ScriptSection]:
         yield configuration_copy.config_backup_section("/srv/backups of mine")
     elif module == "drivers.libvirt.needs":
         named = [
-            DomainResourceReference("path", "/srv/a; rm b", "image"),
-            DomainResourceReference("secret", "$(reboot)", "secret"),
+            LibvirtResourceReference("path", "/srv/a; rm b", "image"),
+            LibvirtResourceReference("secret", "$(reboot)", "secret"),
         ]
         yield from needs.need_sections(named, LXC)
     elif module == "drivers.incus.host":
@@ -111,7 +111,9 @@ def sections_of(module: str) -> Iterator[ScriptSection]:
     elif module == "writes.client":
         yield from client.sections()
     elif module == "writes.server":
-        yield from server.sections(ServerQuery("nas", frozenset({"nfs", "smb"}), needs_paths=True))
+        yield from server.sections(
+            FileServerQuery("nas", frozenset({"nfs", "smb"}), needs_paths=True)
+        )
     elif module == "observe.services.collect":
         yield from services.script()
 
@@ -119,7 +121,7 @@ def sections_of(module: str) -> Iterator[ScriptSection]:
 def _within(value: object) -> Iterator[ScriptSection]:
     if isinstance(value, ScriptSection):
         yield value
-    elif isinstance(value, FactTopic):
+    elif isinstance(value, HostFactTopic):
         yield from value.sections
     elif isinstance(value, dict):
         for item in value.values():
@@ -142,7 +144,7 @@ def test_every_script_of_a_shell_file_is_in_a_section(path: Path) -> None:
     examined += dhcp_clients.READ_MAAS_BACKENDS  # the next test examines it
     for _ in ("section", "namespace"):
         examined = examined.replace("'\"'\"'", "'")  # as shlex quotes a quote
-    for name, text in ShellFile(str(path)).parts.items():
+    for name, text in ShellScriptFile(str(path)).parts.items():
         for piece in re.split(r"@[A-Z_]+@", text):
             assert piece in examined, name
 

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.sections import SectionOutput, run
+from blackstart.drivers.sections import ScriptSectionOutput, run
 from blackstart.errors import Unreachable
 from blackstart.observe.collect import rescue
 from blackstart.observe.collect.rescue import (
@@ -85,7 +85,7 @@ def test_no_value_of_a_private_key_is_kept(key: str, sign: str, value: str) -> N
     assert redact_config_lines([f"iface {key}{sign}{value}"]) == [f"iface {key} {LEFT_OUT}"]
 
 
-def read(tmp_path: Path, vmids: str) -> dict[str, SectionOutput]:
+def read(tmp_path: Path, vmids: str) -> dict[str, ScriptSectionOutput]:
     """The guests' section in a real shell, on files of the test."""
     (section,) = [item for item in SECTIONS if item.name == "guests"]
     line = section.line.replace("/etc/pve", str(tmp_path)).replace("/etc/libvirt", str(tmp_path))
@@ -100,7 +100,7 @@ def test_configurations_of_the_wanted_guests(tmp_path: Path) -> None:
         (tmp_path / "nodes/a1" / kind / f"{vmid}.conf").write_text(f"name: g{vmid}\n#my note\n")
     lines = read(tmp_path, "100 101")["guests"].lines
     assert [line for line in lines if line.startswith("name")] == ["name: g100", "name: g101"]
-    assert read(tmp_path, "")["guests"] == SectionOutput()
+    assert read(tmp_path, "")["guests"] == ScriptSectionOutput()
     assert "guest 999 is not defined on this host" in str(read(tmp_path, "999")["guests"].error)
 
 
@@ -133,7 +133,7 @@ def test_this_machine_is_written_down() -> None:
 
 
 def test_everything_goes_through_the_filter() -> None:
-    answers = {item.name: SectionOutput(lines=tuple(PRIVATE + KEPT)) for item in SECTIONS}
+    answers = {item.name: ScriptSectionOutput(lines=tuple(PRIVATE + KEPT)) for item in SECTIONS}
     text = format_rescue_notes("a1", answers)
     assert "hunter2" not in text
     assert text.count("UUID=9b1c /srv ext4") == len(SECTIONS)
@@ -143,16 +143,16 @@ def test_everything_goes_through_the_filter() -> None:
 def test_without_what_is_needed_nothing_is_saved(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    answers = {item.name: SectionOutput() for item in SECTIONS} | {
-        name: SectionOutput(error="exit 1")
+    answers = {item.name: ScriptSectionOutput() for item in SECTIONS} | {
+        name: ScriptSectionOutput(error="exit 1")
     }
     monkeypatch.setattr(rescue, "run", lambda *_, **__: answers)
     assert collect_rescue_notes(LocalRunner(), "a1", ()).error == f"{name}: exit 1"
 
 
 def test_what_is_not_needed_says_why_it_is_missing() -> None:
-    answers = {item.name: SectionOutput() for item in SECTIONS}
-    answers["devices"] = SectionOutput(error="exit 127: lsblk: not found")
+    answers = {item.name: ScriptSectionOutput() for item in SECTIONS}
+    answers["devices"] = ScriptSectionOutput(error="exit 127: lsblk: not found")
     assert "could not be read: 'exit 127: lsblk: not found'" in format_rescue_notes("a1", answers)
 
 

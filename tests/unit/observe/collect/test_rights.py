@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.sections import SectionOutput, run
+from blackstart.drivers.sections import ScriptSectionOutput, run
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.results.cause import needs_root_cause, no_systemd_cause
 from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
@@ -55,7 +55,7 @@ def seen(top: Path, *names: str) -> HostBootFacts:
     ]
     said = run(Somebody(), "a1", sections, timeout_s=60)
     return parse_boot_facts(
-        "a1", {**answers(), "container": SectionOutput(("container", "user 1000")), **said}
+        "a1", {**answers(), "container": ScriptSectionOutput(("container", "user 1000")), **said}
     )
 
 
@@ -109,8 +109,8 @@ def test_a_host_without_systemd_has_one_cause_for_all_that_it_does_not_say(
     said: str, kind: str
 ) -> None:
     lost = {
-        "units": SectionOutput(error=said),
-        "container": SectionOutput((f"container {kind}", "user 0")),
+        "units": ScriptSectionOutput(error=said),
+        "container": ScriptSectionOutput((f"container {kind}", "user 0")),
     }
     assert parse_boot_facts("a1", {**answers(), **lost}).units.because == no_systemd_cause(
         "a1", kind

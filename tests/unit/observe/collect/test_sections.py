@@ -11,8 +11,8 @@ import pytest
 
 from blackstart.drivers.sections import (
     ScriptSection,
-    SectionOutput,
-    ShellFile,
+    ScriptSectionOutput,
+    ShellScriptFile,
     build_script,
     builtin_section,
     max_duration_s,
@@ -24,7 +24,9 @@ from blackstart.drivers.sections import (
 TOKEN = "0123abcd"
 
 
-def answers(*sections: ScriptSection, arguments: tuple[str, ...] = ()) -> dict[str, SectionOutput]:
+def answers(
+    *sections: ScriptSection, arguments: tuple[str, ...] = ()
+) -> dict[str, ScriptSectionOutput]:
     """What the sections give when the script comes by standard input, as over ssh."""
     done = subprocess.run(
         ["sh", "-s", "--", *arguments],
@@ -45,7 +47,7 @@ def test_lines_come_as_printed_with_and_without_a_newline_at_the_end() -> None:
     )
     assert seen["two"].lines == ("a", "", " b")
     assert seen["bare"].lines == ("x",)
-    assert seen["none"] == SectionOutput()
+    assert seen["none"] == ScriptSectionOutput()
 
 
 def test_a_hanging_section_costs_its_bound_and_not_the_rest() -> None:
@@ -153,7 +155,7 @@ exit 3
 
 
 def test_a_part_of_a_shell_file_runs_by_itself_and_without_comments(tmp_path: Path) -> None:
-    scripts = ShellFile(str(tmp_path / "subject.py"))
+    scripts = ShellScriptFile(str(tmp_path / "subject.py"))
     (tmp_path / "subject.sh").write_text(SHELL_FILE)  # it is read on first use
     text = scripts("greet", WORD=r"'@WORD@\\1'")
     assert "comment" not in text
@@ -169,7 +171,7 @@ def test_a_part_of_a_shell_file_runs_by_itself_and_without_comments(tmp_path: Pa
 def test_placeholders_and_values_must_match(tmp_path: Path, values: dict[str, str]) -> None:
     (tmp_path / "subject.sh").write_text(SHELL_FILE)
     with pytest.raises(ValueError, match=r"subject\.sh, part greet: missing or unused"):
-        ShellFile(str(tmp_path / "subject.py"))("greet", **values)
+        ShellScriptFile(str(tmp_path / "subject.py"))("greet", **values)
 
 
 def test_loading_the_plugin_reads_no_shell_file() -> None:

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.null_drivers import NoClusterView, NoGuestControl
+from blackstart.drivers.null_drivers import NullClusterReader, NullGuestControl
 from blackstart.errors import Unreachable
 from blackstart.model.network.maas_facts import MaasFacts
 from blackstart.model.site.inventory import DhcpServer, Maas, NfsMount
@@ -161,7 +161,7 @@ def test_without_any_hypervisor_votes_are_unknown() -> None:
     )
 
 
-class Alone(NoClusterView):
+class Alone(NullClusterReader):
     """A node that is in no cluster."""
 
     def is_standalone(self) -> Observed[bool]:
@@ -248,7 +248,7 @@ def test_a_defect_is_raised_and_not_taken_for_a_fact() -> None:
 
 
 def test_a_site_without_an_api_has_unknown_guests_and_no_cluster() -> None:
-    facts = collector(guests=NoGuestControl(INVENTORY.guests), cluster=None)()
+    facts = collector(guests=NullGuestControl(INVENTORY.guests), cluster=None)()
     assert facts.proxmox_cluster is None
     assert not any(known(facts.guests["box"]))
 

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from blackstart.drivers.sections import ShellFile, run, shell_section
+from blackstart.drivers.sections import ShellScriptFile, run, shell_section
 from blackstart.observe.collect.host import ssh_login
 from blackstart.observe.collect.host.unit_settings import for_each_service
 from tests.support.common.privileges import need_namespaces
@@ -41,7 +41,7 @@ def obstacles(top, config, strict="no", **environment):
     )
     shown = "Id=own.service\\nSubState=running\\nMainPID=7\\n"
     tool(top, "systemctl", f"[ $1 = show ] && printf '{shown}'")
-    text = "server=7\n" + for_each_service(ShellFile(ssh_login.__file__)("login"))
+    text = "server=7\n" + for_each_service(ShellScriptFile(ssh_login.__file__)("login"))
     section = shell_section("login", 30, text.replace("/etc/systemd/", f"{top}/systemd/"))
     answers = run(WithEmptyRun(top, CONNECTION | environment), "here", [section], timeout_s=60)
     login = ssh_login.read_login(answers["login"].output())

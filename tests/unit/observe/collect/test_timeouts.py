@@ -8,12 +8,12 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.sections import NOT_REACHED, SectionOutput
+from blackstart.drivers.sections import NOT_REACHED, ScriptSectionOutput
 from blackstart.errors import TimedOut, Unreachable
 from blackstart.observe.collect.host import boot
 from blackstart.predict.power.collect import NEEDED, reread_timed_out
 from blackstart.predict.power.setup import build_power_setup
-from blackstart.predict.power.unknowns import PossibleSetups
+from blackstart.predict.power.unknowns import PowerVariantGenerator
 from blackstart.predict.upgrades import collect as due
 from tests.support.checks import look_upgrades as healthy
 from tests.support.checks.host_boots import answers, well
@@ -74,7 +74,7 @@ def test_a_second_timeout_is_named_with_its_limit(second):
 
 def reread(missing, *attempts):
     first = boot.parse_boot_facts(
-        "a1", answers() | dict.fromkeys(missing, SectionOutput(error=NOT_REACHED))
+        "a1", answers() | dict.fromkeys(missing, ScriptSectionOutput(error=NOT_REACHED))
     )
     host = Host(answers(), *attempts)
     connected = SimpleNamespace(runner=ScriptedRunner({"a1": host}))
@@ -91,7 +91,7 @@ def test_power_names_the_timeout_instead_of_permissions():
     hosts, asked = reread(["power"], {"power": LATE}, {"power": LATE})
     assert asked == [["container", "power"], ["power"]]
     inventory = site(power={"supplies": {"ups": {"host": "a1", "name": "ups", "feeds": ["a1"]}}})
-    facts = PossibleSetups(build_power_setup(inventory, hosts, {})).facts
+    facts = PowerVariantGenerator(build_power_setup(inventory, hosts, {})).facts
     (monitor,) = (it for it in facts if (it.of, it.field) == ("a1", "monitor"))
     assert "timed out (no answer within 20 s)" in monitor.explain_why_unknown
     assert "less busy" in monitor.explain_why_unknown

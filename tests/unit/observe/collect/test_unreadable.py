@@ -14,7 +14,7 @@ from blackstart.drivers.sections import (
     _BLOCKED,
     NO_RIGHT,
     ScriptSection,
-    SectionOutput,
+    ScriptSectionOutput,
     build_script,
     builtin_section,
     only_if_path_exists,
@@ -25,7 +25,7 @@ from blackstart.drivers.sections import (
 from blackstart.model.results.cause import needs_root_cause
 from blackstart.observe.collect.host import access, boot
 from blackstart.observe.collect.host.files import files_section
-from blackstart.observe.collect.host.subject import FactParser, FactTopic, split_unreadable
+from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, split_unreadable
 from blackstart.predict.upgrades import collect as due
 from tests.support.hosts.read_only_commands import objections
 
@@ -47,7 +47,7 @@ def top() -> Iterator[Path]:
         yield top
 
 
-def as_user(*sections: ScriptSection) -> dict[str, SectionOutput]:
+def as_user(*sections: ScriptSection) -> dict[str, ScriptSectionOutput]:
     user = NOBODY if os.geteuid() == 0 else None
     done = subprocess.run(
         ["sh", "-s"],
@@ -82,9 +82,9 @@ def test_a_section_fails_without_access(
 ) -> None:
     section = require_file_access(builtin_section("s", "echo ran"), **{need: [f"{top}/{pattern}"]})
     expected = (
-        SectionOutput(error=f"{NO_RIGHT}{top}/{blocked}")
+        ScriptSectionOutput(error=f"{NO_RIGHT}{top}/{blocked}")
         if blocked
-        else SectionOutput(lines=("ran",))
+        else ScriptSectionOutput(lines=("ran",))
     )
     assert as_user(builtin_section("before", "set -f; IFS=/"), section)["s"] == expected
 
@@ -99,7 +99,7 @@ def test_a_section_is_not_skipped_for_a_path_that_the_login_cannot_see(top: Path
         ),
     )
     assert answers["hidden"].error == f"{NO_RIGHT}{top}/closed/a.conf"
-    assert answers["absent"] == SectionOutput(lines=("no",))
+    assert answers["absent"] == ScriptSectionOutput(lines=("no",))
 
 
 @pytest.mark.parametrize("command", ["grep text {}", "cat {}", "read -r line <{}"])
@@ -112,7 +112,7 @@ def test_a_section_that_goes_on_after_a_denied_read_fails(top: Path, command: st
 
 def test_only_the_facts_that_use_an_unreadable_file_are_unknown(top: Path) -> None:
     paths = [f"{top}/{it}" for it in ("open/a.conf", "secret/a.conf", "closed/*.conf")]
-    section = files_section([FactTopic(lambda _: {}, files=dict.fromkeys(paths, "all"))])
+    section = files_section([HostFactTopic(lambda _: {}, files=dict.fromkeys(paths, "all"))])
     container = builtin_section("container", "echo container; echo user 1000")
     reader = FactParser("a1", [section, container], as_user(section, container))
     assert reader.fact_from_file(paths[0], tuple).value == ((1, "text"),)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.hosts.boot import PasswordPrompt, UnmetUnitCondition, UserUnit
+from blackstart.model.hosts.boot import BootPasswordPrompt, SystemdUserUnit, UnmetUnitCondition
 from blackstart.model.hosts.manual_changes import SETTINGS, UnsavedSetting
 from blackstart.observe.collect.host.runtime_settings import parse_runtime_only_settings
 from tests.support.checks.host_boots import ask, saying
@@ -158,8 +158,8 @@ def test_passwords_that_a_person_types(tmp_path: Path) -> None:
     write(tmp_path, "etc/nginx/nginx.conf", f"http {{\n  ssl_certificate_key {key};\n}}\n")
     found = asked("typed_keys", etc=tmp_path / "etc").password_prompts.value
     assert found == (
-        PasswordPrompt(unit="openvpn@office.service", file="/etc/openvpn/office.conf"),
-        PasswordPrompt(unit="nginx.service", file=str(key)),
+        BootPasswordPrompt(unit="openvpn@office.service", file="/etc/openvpn/office.conf"),
+        BootPasswordPrompt(unit="nginx.service", file=str(key)),
     )
     write(tmp_path, "etc/nginx/conf.d/keys.conf", "ssl_password_file /etc/nginx/words;\n")
     assert len(asked("typed_keys", etc=tmp_path / "etc").password_prompts.value or ()) == 1
@@ -183,7 +183,7 @@ def test_units_of_users(tmp_path: Path) -> None:
     linger = write(tmp_path, "var/lib/systemd/linger/ann")
     write(tmp_path, "run/systemd/sessions/1", "UID=1000\nTYPE=tty\n")
     places = {name: tmp_path / name for name in ("etc", "sys", "var", "run")}
-    bot = UserUnit(user=1000, name="bot.service", lingers=True, starts=False, quadlet=False)
+    bot = SystemdUserUnit(user=1000, name="bot.service", lingers=True, starts=False, quadlet=False)
     web = bot.model_copy(update={"name": "web.service", "starts": True})
     assert asked("user_units", **places).user_units.value == (bot, web)
     linger.unlink()

@@ -11,15 +11,15 @@ from blackstart.model.hypervisors.guest_address import (
     address_of,
     reserved_by_mac,
 )
-from blackstart.model.network.maas_facts import Reservation, ReservationKind
+from blackstart.model.network.maas_facts import MaasIpReservation, ReservationKind
 from blackstart.observe.discover.endpoints import ApiEndpoint, maas_url, parse_proxmox_url
 from tests.support.sites.discovered_guests import CARD, LOST, MAC, SECOND, guest
 
 BOTH = {**CARD, "net1": f"virtio={SECOND.upper()},bridge=vmbr1"}
 
 
-def held(ip: str, mac: str | None = MAC, kind: ReservationKind = "reservedip") -> Reservation:
-    return Reservation(ip=ip, kind=kind, mac=mac, hostname=None, subnet=1, source="maas")
+def held(ip: str, mac: str | None = MAC, kind: ReservationKind = "reservedip") -> MaasIpReservation:
+    return MaasIpReservation(ip=ip, kind=kind, mac=mac, hostname=None, subnet=1, source="maas")
 
 
 def test_discover_uses_the_ip_address_that_the_guest_reports() -> None:

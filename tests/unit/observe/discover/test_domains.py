@@ -10,8 +10,8 @@ import pytest
 
 from blackstart.drivers.libvirt.domains import list_domains, survey_domains
 from blackstart.loader.inventory import parse
-from blackstart.model.hosts.survey import DiscoveredDomain, Domains
-from blackstart.model.network.maas_facts import MaasInterface, MaasNode, SubnetLink
+from blackstart.model.hosts.survey import Domains, SshDiscoveredGuest
+from blackstart.model.network.maas_facts import MaasInterface, MaasNode, MaasSubnetLink
 from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.document import DiscoveredMaas, render_maas_inventory
 from blackstart.observe.discover.domains import _unused_guest_name
@@ -108,7 +108,7 @@ def test_nfs_server_is_not_declared_as_a_node_while_it_may_be_an_unidentified_gu
 
 def test_discover_combines_libvirt_hosts_with_the_machines_of_maas(tmp_path: Path) -> None:
     """One host is known to MAAS, the one with libvirt is not."""
-    link = SubnetLink(mode="static", address="192.0.2.21", subnet=None)
+    link = MaasSubnetLink(mode="static", address="192.0.2.21", subnet=None)
     card = MaasInterface(name="eth0", mac=None, links=(link,))
     machine = MaasNode(
         system_id="x", kind="machine", hostname="box", fqdn="box.lab.test", interfaces=(card,)
@@ -122,6 +122,6 @@ def test_discover_combines_libvirt_hosts_with_the_machines_of_maas(tmp_path: Pat
 
 
 def test_duplicate_guest_name_is_made_unique_with_its_node_name_and_then_a_number() -> None:
-    web = DiscoveredDomain.model_construct(name="web")
+    web = SshDiscoveredGuest.model_construct(name="web")
     names = [_unused_guest_name(web, "kvm1", taken) for taken in ((), {"web"}, {"web", "web-kvm1"})]
     assert names == ["web", "web-kvm1", "web-2"]

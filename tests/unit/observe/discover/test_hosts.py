@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from blackstart.cli import discover_hosts
-from blackstart.drivers.names import DnsLookup
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.names import DnsResolver
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import parse
 from blackstart.model.hosts.survey import TcpListener
-from blackstart.model.network.maas_facts import MaasInterface, MaasNode, SubnetLink
+from blackstart.model.network.maas_facts import MaasInterface, MaasNode, MaasSubnetLink
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.survey import parse_survey, read_listeners
@@ -80,7 +80,7 @@ def test_discover_writes_an_inventory_for_a_nas_a_docker_host_and_a_dns_server(
         assert (server, kind) == (THREE, "A")
         return Observed(source="dns", value=(known[name],) if name in known else ())
 
-    monkeypatch.setattr(DnsLookup, "ask", ask)
+    monkeypatch.setattr(DnsResolver, "ask", ask)
     with site(tmp_path, {ONE: nas, TWO: docker, THREE: pihole}) as home:
         done = home.all()
     found = written(done)
@@ -116,7 +116,7 @@ def test_discover_writes_an_inventory_for_a_nas_a_docker_host_and_a_dns_server(
 def discovered(daemons):
     answers = plain("box", ONE, daemons=daemons)
     seen = parse_survey(
-        "box", {key: SectionOutput(tuple(it.split("\n"))) for key, it in answers.items()}
+        "box", {key: ScriptSectionOutput(tuple(it.split("\n"))) for key, it in answers.items()}
     )
     return render_hosts_inventory(
         DiscoveredHosts((DiscoveredHost("box", ONE, SshAccess(), seen),)), "today"
@@ -149,7 +149,7 @@ def test_unresponsive_dns_server_is_not_declared(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     silent = Observed[tuple[str, ...]](source="dns", error="timeout")
-    monkeypatch.setattr(DnsLookup, "ask", lambda *_: silent)
+    monkeypatch.setattr(DnsResolver, "ask", lambda *_: silent)
     with site(tmp_path, {ONE: plain("a", ONE, listeners="00000000:0035")}) as home:
         done = home.all()
         (tmp_path / "host0" / "said" / "files").write_text("file /etc/resolv.conf\n1:search a..b|")
@@ -409,7 +409,7 @@ def test_host_found_by_both_the_proxmox_api_and_ssh_is_declared_once(tmp_path: P
 
 def test_maas_machine_that_was_not_read_over_ssh_is_declared_without_a_login() -> None:
     def machine(name: str, address: str) -> MaasNode:
-        link = SubnetLink(mode="static", address=address, subnet=None)
+        link = MaasSubnetLink(mode="static", address=address, subnet=None)
         card = MaasInterface(name="eth0", mac=None, links=(link,))
         fqdn = f"{name}.lab.test"
         return MaasNode(
@@ -417,7 +417,8 @@ def test_maas_machine_that_was_not_read_over_ssh_is_declared_without_a_login() -
         )
 
     said = {
-        name: SectionOutput(tuple(text.split("\n"))) for name, text in plain("other", TWO).items()
+        name: ScriptSectionOutput(tuple(text.split("\n")))
+        for name, text in plain("other", TWO).items()
     }
     access = SshAccess(user="root")
     read = DiscoveredHosts((DiscoveredHost("box1", TWO, access, parse_survey("box1", said)),))

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.loader.inventory import parse
 from blackstart.model.site.inventory import SshAccess
 from blackstart.observe.collect.host.automounts import AUTOMOUNTS, read_automounts
@@ -37,7 +37,7 @@ Type=cifs"""
 def host(name: str, address: str, **answers: str) -> DiscoveredHost:
     sections = plain(name, address, **answers).items()
     survey = parse_survey(
-        name, {key: SectionOutput(tuple(text.split("\n"))) for key, text in sections}
+        name, {key: ScriptSectionOutput(tuple(text.split("\n"))) for key, text in sections}
     )
     return DiscoveredHost(name, address, SshAccess(), survey)
 

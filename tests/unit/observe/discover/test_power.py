@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.loader.inventory import parse
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.observe.collect.host.survey import parse_survey
@@ -21,7 +21,8 @@ def host(name: str, number: int, monitor: str = "") -> DiscoveredHost:
     files = dict(look_power.SETUPS["nut installed"])
     files["/etc/nut/upsmon.conf"] += f"MONITOR {monitor}\n" if monitor else ""
     said = {
-        key: SectionOutput(tuple(text.splitlines())) for key, text in plain(name, address).items()
+        key: ScriptSectionOutput(tuple(text.splitlines()))
+        for key, text in plain(name, address).items()
     }
     said |= look_power.shown(files, {})
     return DiscoveredHost(address, address, SshAccess(), parse_survey(name, said))

@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.maas.api import MaasApi, MaasApiKey
-from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
+from blackstart.drivers.maas.api import MaasApiClient, MaasApiKey
+from blackstart.drivers.proxmox.api import ProxmoxApiClient, parse_token
 from blackstart.drivers.proxmox.driver import examine_node, examine_token
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState, verdict_of
@@ -49,10 +49,12 @@ class TestProxmox:
     @contextmanager
     def asking(
         self, port: int, ca: Path | None, **changes: Any
-    ) -> Iterator[tuple[Inventory, ProxmoxApi]]:
+    ) -> Iterator[tuple[Inventory, ProxmoxApiClient]]:
         token = parse_token(TOKEN)
         pins: Mapping[str, str] = changes.get("fingerprints", {})
-        api = ProxmoxApi({"pve1": "127.0.0.1"}, token=token, ca=ca, port=port, fingerprints=pins)
+        api = ProxmoxApiClient(
+            {"pve1": "127.0.0.1"}, token=token, ca=ca, port=port, fingerprints=pins
+        )
         guest = {"vmid": 100, "kind": "qemu", "node": "pve1", "address": "192.0.2.100"}
         guest["mac"] = "bc:24:11:00:00:01"
         access = {"token": "env:PVE_TOKEN", "port": port}
@@ -74,7 +76,7 @@ class TestProxmox:
 
     def test_nodes_that_stand_alone_are_told(self, node: Server, authority: Authority) -> None:
         nodes = {"pve1": "127.0.0.1", "pve2": "127.0.0.1"}
-        api = ProxmoxApi(nodes, token=parse_token(TOKEN), ca=authority.ca, port=node.port)
+        api = ProxmoxApiClient(nodes, token=parse_token(TOKEN), ca=authority.ca, port=node.port)
         found = only(examine_token(declared(), api))
         api.close()
         assert found.state is ConnectivityState.WRONG
@@ -193,7 +195,7 @@ def test_maas(reply: Reply, state: ConnectivityState, said: str, tmp_path: Path)
     with serving(authority.issue(tmp_path, "127.0.0.1")) as made:
         made.answers["GET /MAAS/api/2.0/users/"] = reply
         url = f"https://127.0.0.1:{made.port}/MAAS"
-        api = MaasApi(url, key=MaasApiKey("c", "t0k3n", "s3cr3t"), ca=authority.ca)
+        api = MaasApiClient(url, key=MaasApiKey("c", "t0k3n", "s3cr3t"), ca=authority.ca)
         found = only(run.check_maas(declared(maas={"url": url, "key": "env:K"}), api))
         api.close()
     assert (found.state, said in found.said) == (state, True)

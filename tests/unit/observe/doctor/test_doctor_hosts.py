@@ -13,7 +13,7 @@ import pytest
 from blackstart.drivers.libvirt import domains
 from blackstart.drivers.sections import shell_section
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.drivers.sudo import Privilege
+from blackstart.drivers.sudo import RootAccessMode
 from blackstart.model.hypervisors.libvirt_guests import QEMU
 from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
 from blackstart.observe.doctor import run
@@ -104,7 +104,7 @@ def test_missing_sudo_password_is_named_instead_of_the_unreadable_journal(tmp_pa
     tool(tmp_path, "id", "echo 1000")
     tool(tmp_path, "journalctl", "exit 1")
     known = contacts(declared(ssh={"user": "drill"}), LocalRunner(tmp_path))
-    known = replace(known, privilege=lambda _: Privilege.NEEDS_PASSWORD)
+    known = replace(known, privilege=lambda _: RootAccessMode.NEEDS_PASSWORD)
     result = only(run.check_host(known, "pve1"))
     assert (result.state, result.said) == (
         ConnectivityState.WRONG,

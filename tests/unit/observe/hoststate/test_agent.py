@@ -17,12 +17,16 @@ from blackstart.observe.hoststate.agent.disks import DiskIndex
 from blackstart.observe.hoststate.agent.jobs import AT_ONCE, TIMED_OUT
 from blackstart.observe.hoststate.agent.listeners import _zone_records
 from blackstart.observe.hoststate.agent.mounts import resolve
-from blackstart.observe.hoststate.agent.protocols import DirectTransport, ask
+from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport, ask
 from blackstart.observe.hoststate.agent.request_plan import send_in_turn
 from blackstart.observe.hoststate.agent.walk import MOST_ENTRIES, count_files
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import RequestAndReply, ServiceReply, ServiceRequest
-from blackstart.observe.hoststate.outside import ExternalAccess
+from blackstart.observe.hoststate.model import (
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
+)
+from blackstart.observe.hoststate.outside import ExternalHostConnector
 from tests.support.servers.agent_targets import questions, server
 from tests.support.states.host_states import state
 
@@ -58,7 +62,7 @@ def test_http_redirect_to_a_setup_page_is_recorded_without_its_query_string(serv
         "/start?token=abc": (200, "<title>Setup</title>"),
     }
     question = {"protocol": "http", "address": "127.0.0.1", "port": server.server_port}
-    answer = ask(question, DirectTransport(), 60)
+    answer = ask(question, DirectSocketTransport(), 60)
     assert (answer["status"], answer["redirect"], answer["page"]) == (
         302,
         "/start",
@@ -69,8 +73,8 @@ def test_http_redirect_to_a_setup_page_is_recorded_without_its_query_string(serv
 def test_http_probing_of_a_port_stops_after_its_first_401_response(server):
     server.pages = {"/": (401, "")}
     place = {"protocol": "http", "endpoint": "e", "owner": "o", "address": "127.0.0.1"}
-    asked = [ServiceRequest(id=it, port=server.server_port, **place) for it in "abc"]
-    found = ExternalAccess(DirectTransport(), "127.0.0.1").send(asked, (), 60)
+    asked = [ServiceProbeRequest(id=it, port=server.server_port, **place) for it in "abc"]
+    found = ExternalHostConnector(DirectSocketTransport(), "127.0.0.1").send(asked, (), 60)
     assert server.seen == ["/"]
     assert [bool(it.answer.skipped) for it in found.values()] == [False, True, True]
 
@@ -176,11 +180,13 @@ def test_http_503_is_not_a_regression_on_an_nginx_site_limited_to_one_request_pe
         "server { listen 81; location / { limit_req zone=slow; } } }"
     )
     (asked,) = questions("nginx", [f"nginx -c {file}"], f"{port}/tcp")
-    question = ServiceRequest(id="q", endpoint="", owner="nginx.service", port=port, **asked)
+    question = ServiceProbeRequest(id="q", endpoint="", owner="nginx.service", port=port, **asked)
     before, after = (
         state(
             answers={
-                "q": RequestAndReply(question=question, answer=ServiceReply(status=it, final=it))
+                "q": ServiceProbeExchange(
+                    question=question, answer=ServiceProbeReply(status=it, final=it)
+                )
             }
         )
         for it in (200, 503)

@@ -11,12 +11,12 @@ from blackstart.observe.hoststate import logs
 from blackstart.observe.hoststate.assessment import EVIDENCE_LINES, assess
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.compare import compare, without_variation
-from blackstart.observe.hoststate.comparison import StateChangesBuilder, rules_for
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, rules_for
 from blackstart.observe.hoststate.model import (
     NO_SYSTEMD,
     UNAVAILABLE,
     HostState,
-    Listener,
+    ListeningPort,
     ListeningPorts,
 )
 from blackstart.observe.hoststate.tolerances import find_tolerance
@@ -202,7 +202,7 @@ def test_summary_counts_the_units_and_ports_without_a_problem_as_recovered(after
     ],
 )
 def test_reboot_is_recognised_by_the_boot_id_or_the_start_of_systemd(before, after, rebooted):
-    assert StateChangesBuilder(state(**before), state(**after)).rebooted is rebooted
+    assert HostStateChangesBuilder(state(**before), state(**after)).rebooted is rebooted
 
 
 @pytest.mark.parametrize(
@@ -218,7 +218,7 @@ def test_reboot_is_recognised_by_the_boot_id_or_the_start_of_systemd(before, aft
 def test_suggested_log_command_uses_the_latest_known_name_of_the_container(owner, command):
     before = state(**engines(both={"name": "old"}, gone={"name": "old"}))
     after = state(**engines(both={"name": "new", "engine": "podman"}))
-    assert StateChangesBuilder(before, after).log_command(owner) == command
+    assert HostStateChangesBuilder(before, after).log_command(owner) == command
 
 
 @pytest.mark.parametrize("host", ["a1", "nas", "box"])
@@ -281,7 +281,7 @@ def test_service_that_is_still_starting_fails_the_host_verdict_by_default():
 
 def test_journalctl_command_for_a_user_unit_filters_on_the_systemd_user_unit_field():
     before = state(**units({"user@1000.service": unit()}))
-    command = StateChangesBuilder(before, before).log_command("wiki.service")
+    command = HostStateChangesBuilder(before, before).log_command("wiki.service")
     assert command == "journalctl -n 50 _SYSTEMD_USER_UNIT=wiki.service"
 
 
@@ -331,7 +331,7 @@ def test_loss_quotes_a_logged_command_without_its_password(line):
 def listening(boot_id, owners):
     """Return a host whose units all run, and that has a listener for each port of ``owners``."""
     listeners = {
-        port: Listener(program=name, unit=f"{name}.service", addresses=("192.0.2.10",))
+        port: ListeningPort(program=name, unit=f"{name}.service", addresses=("192.0.2.10",))
         for port, name in owners.items()
     }
     running = units({"dnsmasq.service": unit(), "unbound.service": unit()})

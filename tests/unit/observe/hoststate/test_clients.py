@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.observe.hoststate.agent.actions import ACTION
 from blackstart.observe.hoststate.agent.processes import HostProcess
-from blackstart.observe.hoststate.agent.protocols import DirectTransport, ask
+from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport, ask
 from blackstart.observe.hoststate.agent.request_plan import (
     AT_LAN_ADDRESS,
     _questions,
@@ -16,8 +16,12 @@ from blackstart.observe.hoststate.agent.request_plan import (
 from blackstart.observe.hoststate.agent.services import ServiceEndpoint
 from blackstart.observe.hoststate.causes import group_by_cause
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import RequestAndReply, ServiceReply, ServiceRequest
-from blackstart.observe.hoststate.outside import MOST_REFUSALS, MOST_TIMEOUTS, ExternalAccess
+from blackstart.observe.hoststate.model import (
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
+)
+from blackstart.observe.hoststate.outside import MOST_REFUSALS, MOST_TIMEOUTS, ExternalHostConnector
 from blackstart.observe.hoststate.subjects.firewall import blocked_ports
 from tests.support.servers.agent_targets import (
     questions,
@@ -125,7 +129,7 @@ def test_http_redirect_that_now_points_to_another_port_is_reported_as_a_regressi
     def redirect(port):
         server.pages = {"/": (302, f"http://a.lan:{port}/")}
         question = {"protocol": "http", "address": "127.0.0.1", "port": server.server_port}
-        return state(**page(302, redirect=ask(question, DirectTransport(), 60)["redirect"]))
+        return state(**page(302, redirect=ask(question, DirectSocketTransport(), 60)["redirect"]))
 
     (loss,) = compare(redirect(8443), redirect(8444)).lost
     assert "302 to http://a.lan:8443/, and now 302 to http://a.lan:8444/" in loss.text
@@ -142,7 +146,7 @@ def test_dns_probes_for_dnsmasq_query_the_mx_and_srv_records_in_its_config(tmp_p
 
 def question(key, **fields):
     usual = {"protocol": "http", "endpoint": key, "owner": "nginx.service", "port": 80}
-    return ServiceRequest(id=key, **usual | fields)
+    return ServiceProbeRequest(id=key, **usual | fields)
 
 
 @pytest.mark.parametrize(("verdict", "count"), [("ACCEPT", 1), ("DROP", 0)])
@@ -150,8 +154,10 @@ def test_port_that_the_host_firewall_drops_is_not_probed_from_the_network(verdic
     parts = rules(f"-A INPUT -p tcp --dport 80 -j {verdict}")
     blocked = blocked_ports(state(**parts, routes={"default via 192.0.2.1": "eth0"}))
     asked = question("q", listens_on=("0.0.0.0",))
-    inside = {"q": RequestAndReply(question=asked, answer=ServiceReply(status=200, final=200))}
-    assert len(ExternalAccess(DirectTransport(), LAN).choose(inside, blocked)) == count
+    inside = {
+        "q": ServiceProbeExchange(question=asked, answer=ServiceProbeReply(status=200, final=200))
+    }
+    assert len(ExternalHostConnector(DirectSocketTransport(), LAN).choose(inside, blocked)) == count
 
 
 def test_probing_from_the_network_stops_after_a_few_connection_timeouts():
@@ -161,7 +167,7 @@ def test_probing_from_the_network_stops_after_a_few_connection_timeouts():
         tried.append(arguments)
         raise TimeoutError("timed out")
 
-    ExternalAccess(SimpleNamespace(connect=connect), LAN).send(
+    ExternalHostConnector(SimpleNamespace(connect=connect), LAN).send(
         [question(str(it), address=LAN) for it in range(50)], (), 1
     )
     assert MOST_TIMEOUTS <= len(tried) < MOST_TIMEOUTS + MOST_REFUSALS
@@ -171,7 +177,9 @@ def test_url_that_answered_before_is_still_probed_when_another_url_refuses_reque
     server.pages = {"/open": (200, "hello")}
     place = {"endpoint": "e", "address": "127.0.0.1", "port": server.server_port}
     asked = [question(it, path=it, **place) for it in ("/closed", "/open", "/new")]
-    ExternalAccess(DirectTransport(), "127.0.0.1").send(asked, ["/closed"], 60, answered=["/open"])
+    ExternalHostConnector(DirectSocketTransport(), "127.0.0.1").send(
+        asked, ["/closed"], 60, answered=["/open"]
+    )
     assert server.seen == ["/open"]
 
 
@@ -179,8 +187,8 @@ def test_virtual_hosts_are_grouped_in_one_finding_only_if_they_return_the_same_e
     def sites(**statuses):
         return state(
             answers={
-                key: RequestAndReply(
-                    question=question(key), answer=ServiceReply(status=it, final=it)
+                key: ServiceProbeExchange(
+                    question=question(key), answer=ServiceProbeReply(status=it, final=it)
                 )
                 for key, it in statuses.items()
             }

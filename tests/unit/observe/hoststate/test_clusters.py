@@ -6,18 +6,18 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.cluster import (
     ClusterDefect,
     ClusterMember,
+    ClusterMemberHealth,
     MachineClusterReport,
-    MemberHealth,
 )
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.gaps import gaps_of
-from blackstart.observe.hoststate.recovery import PendingReason
+from blackstart.observe.hoststate.recovery import RecoveryPendingReason
 from blackstart.predict.upgrades.comparison import comparison_findings
 from blackstart.reports.questions import RecoveryMeasurements
 from tests.support.states.cluster_states import compare_site, host
 from tests.support.states.cluster_views import FLOATING, cluster, keepalived, member
 
-DOWN = MemberHealth.UNHEALTHY
+DOWN = ClusterMemberHealth.UNHEALTHY
 
 
 def losses(before, after):
@@ -111,17 +111,17 @@ def test_member_that_has_left_its_cluster_is_a_loss():
 
 
 def test_member_that_is_catching_up_is_awaited_and_then_unproven():
-    after = everywhere(cluster("a", "b", member("c", MemberHealth.RECOVERING)))
+    after = everywhere(cluster("a", "b", member("c", ClusterMemberHealth.RECOVERING)))
 
     (item,) = compare_site(everywhere(cluster("a", "b", "c")), after)["c"].results()
 
-    assert (item.status, item.verdict) == (PendingReason.RECOVERING, Verdict.UNPROVEN)
+    assert (item.status, item.verdict) == (RecoveryPendingReason.RECOVERING, Verdict.UNPROVEN)
     assert item.reason == "etcd member c is 7 s behind"
 
 
 def test_cluster_whose_status_times_out_is_unproven():
     silent = cluster(
-        ClusterMember(is_local=True, health=MemberHealth.UNKNOWN), id="", error="timed out"
+        ClusterMember(is_local=True, health=ClusterMemberHealth.UNKNOWN), id="", error="timed out"
     )
 
     results = compare_site(everywhere(cluster("a", "b", "c")), everywhere(silent))
@@ -138,7 +138,9 @@ def test_loss_in_an_upgrade_has_its_own_check_so_that_no_older_acceptance_hides_
     assert failed == ["clusters_survive_the_upgrade"]
 
 
-@pytest.mark.parametrize(("health", "gaps"), [(MemberHealth.HEALTHY, 0), (MemberHealth.UNKNOWN, 1)])
+@pytest.mark.parametrize(
+    ("health", "gaps"), [(ClusterMemberHealth.HEALTHY, 0), (ClusterMemberHealth.UNKNOWN, 1)]
+)
 def test_port_of_a_member_is_no_gap_if_its_cluster_reports_its_health(health, gaps):
     own = ClusterMember(is_local=True, health=health, units=("ceph-osd@0.service",))
     unasked = {"ceph-osd@0.service: the answer of port 6800/tcp": "no harmless request is known"}
@@ -151,7 +153,10 @@ def test_port_of_a_member_is_no_gap_if_its_cluster_reports_its_health(health, ga
 
 @pytest.mark.parametrize(
     ("health", "text"),
-    [(MemberHealth.HEALTHY, "1 of 1; etcd is redundant again"), (DOWN, "0 of 1; failed: etcd")],
+    [
+        (ClusterMemberHealth.HEALTHY, "1 of 1; etcd is redundant again"),
+        (DOWN, "0 of 1; failed: etcd"),
+    ],
 )
 def test_row_counts_a_cluster_once_and_says_whether_it_is_redundant(health, text):
     after = everywhere(cluster("a", member("b", health), "c"), rebooted="a")

@@ -11,9 +11,9 @@ from blackstart.observe.hoststate.compare import compare, without_variation
 from blackstart.observe.hoststate.logs import messages
 from blackstart.observe.hoststate.model import (
     DaemonResource,
-    EngineContainer,
     HostState,
     MountedFilesystemState,
+    RunningContainer,
 )
 from tests.support.states.comparison_context import SITE, TODAY
 from tests.support.states.host_states import (
@@ -40,8 +40,8 @@ def judge(before, after, site=SITE, **record):
 def linked(address):
     """Return a container at an address, and another one that names 172.17.0.5."""
     usual = {"engine": "docker", "image": "web"}
-    api = EngineContainer(name="api", addresses=(address,), **usual)
-    dash = EngineContainer(name="dash", peers=("172.17.0.5",), **usual)
+    api = RunningContainer(name="api", addresses=(address,), **usual)
+    dash = RunningContainer(name="dash", peers=("172.17.0.5",), **usual)
     return {"engines": {"api": api, "dash": dash}}
 
 

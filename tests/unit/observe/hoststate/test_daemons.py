@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.observe.hoststate.agent.behaviour_processes import ProcessDescriptors
+from blackstart.observe.hoststate.agent.behaviour_processes import ProcessFileDescriptors
 from blackstart.observe.hoststate.agent.daemons import _read_haproxy, _read_unbound, read_programs
 from blackstart.observe.hoststate.agent.databases import _read_redis
 from blackstart.observe.hoststate.agent.processes import HostProcess
@@ -103,7 +103,7 @@ def test_program_of_cron_is_recorded_unless_it_is_a_scheduled_job(
     monkeypatch, daemon_s, job_s, is_recorded
 ):
     ages = {-1: daemon_s, -2: job_s}
-    monkeypatch.setattr(ProcessDescriptors, "age_s", property(lambda holder: ages[holder.pid]))
+    monkeypatch.setattr(ProcessFileDescriptors, "age_s", property(lambda holder: ages[holder.pid]))
     names = ("cron", "cron", "restic")
     jobs = [HostProcess(-number - 1, -number, name, "", "") for number, name in enumerate(names)]
     assert bool(read_programs(SimpleNamespace(owners={"cron.service": jobs}))) is is_recorded

@@ -7,7 +7,7 @@ from blackstart.linux.systemd import parse_properties
 from blackstart.observe.hoststate.agent import crontabs, deferred
 from blackstart.observe.hoststate.agent.disks import DiskIndex
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.comparison import ComparisonOptions
+from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.model import (
     MountedFilesystemState,
     ScheduledJobFiles,
@@ -32,7 +32,7 @@ def shown(kind, line, ignore="no"):
 
 def jobs(line, name="backup.timer"):
     job = ScheduledJobFiles(
-        **deferred.examine(deferred.TriggeredJob(deferred.needs_of_command(line)), AWAKE)
+        **deferred.examine(deferred.CronOrSystemdJob(deferred.needs_of_command(line)), AWAKE)
     )
     return state(jobs={name: job})
 
@@ -226,7 +226,7 @@ def test_new_job_script_on_an_absent_network_mount_is_a_warning():
 
 def test_missing_cron_job_script_is_only_a_warning_in_a_backup_older_than_the_baseline():
     before, after = (jobs(it, "/etc/crontab") for it in ("/bin/sh", "/opt/gone"))
-    changes = compare(before, after, ComparisonOptions(older=True))
+    changes = compare(before, after, StateComparisonOptions(older=True))
     assert changes.lost == ()
     assert changes.warnings[0].text.startswith("a job in /etc/crontab needs /opt/gone")
 

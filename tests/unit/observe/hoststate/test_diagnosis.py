@@ -15,14 +15,14 @@ from blackstart.observe.hoststate.logs import messages
 from blackstart.observe.hoststate.model import (
     ContainerState,
     FailedCheck,
-    Firewall,
+    FirewallState,
     KernelModule,
     KernelModules,
-    Listener,
+    ListeningPort,
     ListeningPorts,
-    RequestAndReply,
-    ServiceReply,
-    ServiceRequest,
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
 )
 from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter
@@ -57,7 +57,7 @@ def diagnose(had, has, *log, checks=(), owner=APP):
 
 
 def port_of(name):
-    return {"ports": ListeningPorts(listeners={"80/tcp": Listener(program="web", unit=name)})}
+    return {"ports": ListeningPorts(listeners={"80/tcp": ListeningPort(program="web", unit=name)})}
 
 
 def podman(**fields):
@@ -153,7 +153,9 @@ def test_command_that_a_boot_would_undo_is_no_fix():
 def test_flush_is_blamed_on_a_firewall_unit_only_if_that_ran_after_docker(age_s, has_fix):
     loader = unit(sub="exited", type="oneshot", age_s=age_s)
     now = units({APP: unit(), "docker.service": unit(age_s=50), "nftables.service": loader})
-    loss = diagnose({"firewall": Firewall(nat_of=("Docker",))}, {"firewall": Firewall()} | now)
+    loss = diagnose(
+        {"firewall": FirewallState(nat_of=("Docker",))}, {"firewall": FirewallState()} | now
+    )
     assert is_repair(loss.problem.fix) is ("nftables.service" in loss.reason) is has_fix
 
 
@@ -176,11 +178,13 @@ def test_heading_in_a_containers_log_is_quoted_with_the_lines_below_it():
 
 def test_forwarder_without_an_upstream_has_its_log_line_and_the_edited_file():
     def root(result):
-        query = ServiceRequest(
+        query = ServiceProbeRequest(
             id="q", protocol="dns", endpoint="53/udp", owner=APP, port=53, name="."
         )
         return {
-            "answers": {"q": RequestAndReply(question=query, answer=ServiceReply(result=result))}
+            "answers": {
+                "q": ServiceProbeExchange(question=query, answer=ServiceProbeReply(result=result))
+            }
         }
 
     line = "dnsmasq: ignoring nameserver 192.0.2.10 - local interface"
@@ -217,8 +221,10 @@ def test_edits_of_a_compose_file_change_only_the_restart_policies(tmp_path):
 
 def test_flush_of_dockers_rules_is_its_own_cause_and_is_not_awaited():
     had, has = podman()
-    before = host({}, firewall=Firewall(nat_of=("Docker",)), **had)
-    after = host({}, "second", more={"upcoming": {"next_job_s": 3600}}, firewall=Firewall(), **has)
+    before = host({}, firewall=FirewallState(nat_of=("Docker",)), **had)
+    after = host(
+        {}, "second", more={"upcoming": {"next_job_s": 3600}}, firewall=FirewallState(), **has
+    )
     sample = assess("nas", before, after).sample(0, 0, has_retried=False)
     assert sample.idle_s == {"podman/web": 3600, "firewall/Docker": 3600}
 

@@ -7,9 +7,9 @@ import pytest
 
 from blackstart.observe.hoststate.agent.dialogues import DIALOGUES
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
-from blackstart.observe.hoststate.agent.protocols import DirectTransport, ask
+from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport, ask
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import RequestAndReply, ServiceRequest
+from blackstart.observe.hoststate.model import ServiceProbeExchange, ServiceProbeRequest
 from blackstart.observe.hoststate.subjects.answers import parse_answer
 from tests.support.servers.tls_server import Authority
 from tests.support.states.host_states import state
@@ -50,7 +50,7 @@ def greet(tmp_path_factory):
 
 
 def send(protocol, port, timeout_s, *, tls=False):
-    question = ServiceRequest(
+    question = ServiceProbeRequest(
         id="q",
         protocol=protocol,
         endpoint="25/tcp",
@@ -60,8 +60,8 @@ def send(protocol, port, timeout_s, *, tls=False):
         tls=tls,
         name="tinyproxy.stats" if protocol == "proxy" else "",
     )
-    answer = parse_answer(ask(question.model_dump(), DirectTransport(), timeout_s))
-    return RequestAndReply(question=question, answer=answer)
+    answer = parse_answer(ask(question.model_dump(), DirectSocketTransport(), timeout_s))
+    return ServiceProbeExchange(question=question, answer=answer)
 
 
 def changes(before, after):

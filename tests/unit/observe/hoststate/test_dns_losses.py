@@ -7,14 +7,14 @@ import pytest
 from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_hosts
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.clients.model import (
+    ClientConnectivity,
+    DnsResolverSettings,
+    HostConnectivityState,
     NameLookupResult,
-    NetworkClient,
-    NetworkClients,
-    ResolverSettings,
 )
 from blackstart.observe.hoststate.dns_losses import dns_losses
 from blackstart.observe.hoststate.machines import site_peers
-from blackstart.observe.hoststate.model import AddressInterface
+from blackstart.observe.hoststate.model import AddressInterfaceInfo
 from blackstart.reports.questions import RecoveryMeasurements
 from blackstart.verify.verification.losses import loss_findings
 from blackstart.verify.verification.neighbours import without_repeated_losses
@@ -34,14 +34,14 @@ def lookups(result, server):
         if result == "NOERROR"
         else NameLookupResult(error=result)
     )
-    client = NetworkClient(
-        settings=ResolverSettings(servers=(server,)),
+    client = ClientConnectivity(
+        settings=DnsResolverSettings(servers=(server,)),
         lookups={"nas.lab.test": lookup},
         replies={server: {"nas.lab.test": result}},
     )
     return {
-        "clients": NetworkClients(clients={"host": client}),
-        "addresses": {"192.0.2.10/24": AddressInterface(name="vmbr0")},
+        "clients": HostConnectivityState(clients={"host": client}),
+        "addresses": {"192.0.2.10/24": AddressInterfaceInfo(name="vmbr0")},
     }
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.previous_boot import EDIT_TIMES, EDITED
@@ -23,7 +23,7 @@ CONFIG, UNIT_FILE = "/etc/app/app conf", "/etc/systemd/system/app.service"
     ],
 )
 def test_edit_is_named_only_if_the_service_had_not_loaded_it(path, edited_at, boot_id, is_named):
-    output = HostScriptOutput({"edited": SectionOutput((f"{edited_at} {path}",))})
+    output = HostScriptOutput({"edited": ScriptSectionOutput((f"{edited_at} {path}",))})
     edits = {"edited": EDITED.parse(output), "edit_times": EDIT_TIMES.parse(output)}
     before = state(**boot(), **units({"app.service": unit(age_s=100)}), **edits)
     after = state(**boot(boot_id), **units({"app.service": unit("failed")}))

@@ -7,9 +7,9 @@ import pytest
 from blackstart.observe.hoststate.agent import skipped_listeners
 from blackstart.observe.hoststate.agent.listeners import questions_for
 from blackstart.observe.hoststate.agent.processes import HostProcess
-from blackstart.observe.hoststate.agent.protocols import DirectTransport
+from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.outside import ExternalAccess
+from blackstart.observe.hoststate.outside import ExternalHostConnector
 from tests.support.hosts.fake_processes import BRIDGE, HOST, Program, read_host
 from tests.support.states.host_states import state
 
@@ -137,7 +137,7 @@ def test_greeting_is_not_repeated_from_another_address(network):
     (exchange,) = host.answers.value.values()
     assert [question["address"] for question in sent] == ([] if network else ["127.0.0.1"])
     working = exchange.model_copy(update={"answer": type(exchange.answer)(result="accepted")})
-    assert ExternalAccess(DirectTransport(), HOST).choose({"q": working}) == []
+    assert ExternalHostConnector(DirectSocketTransport(), HOST).choose({"q": working}) == []
 
 
 @pytest.mark.parametrize(

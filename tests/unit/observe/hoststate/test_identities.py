@@ -4,18 +4,18 @@ import json
 
 import pytest
 
-from blackstart.drivers.sections import SectionOutput as Printed
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import (
     DatabaseContents,
     DatabaseServer,
-    EngineContainer,
     HostState,
-    RequestAndReply,
-    ServiceDirectory,
-    ServiceReply,
-    ServiceRequest,
+    RunningContainer,
+    ServiceDirectoryState,
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
     SystemdState,
     SystemdUnit,
 )
@@ -41,7 +41,7 @@ def running(**fields):
 
 
 def podman(name, key, **fields):
-    details = EngineContainer(engine="podman", name=name, image="web", **fields)
+    details = RunningContainer(engine="podman", name=name, image="web", **fields)
     return {"podman": {name: ""}, "engines": {key: details}}
 
 
@@ -60,7 +60,9 @@ def test_stopped_podman_container_is_a_regression_unless_it_is_one_off_or_on_dem
 def test_auto_removed_docker_container_is_identified_by_its_image_not_its_random_name(policy, key):
     row = ["/brave_pike", "own/web:1", "sha256:1", "running", "", 0, False, policy, *[""] * 7]
     assert [
-        *CONTAINERS.parse(HostScriptOutput({"containers": Printed(("0", json.dumps(row)))}))
+        *CONTAINERS.parse(
+            HostScriptOutput({"containers": ScriptSectionOutput(("0", json.dumps(row)))})
+        )
     ] == [key]
 
 
@@ -88,11 +90,11 @@ def test_fix_for_a_stopped_systemd_user_unit_enables_it_as_that_user():
 
 def sites(**digests):
     def exchange(port, digest):
-        question = ServiceRequest(
+        question = ServiceProbeRequest(
             id=str(port), protocol="http", endpoint=f"{port}/tcp", owner="a.service", port=port
         )
-        return RequestAndReply(
-            question=question, answer=ServiceReply(status=200, final=200, digest=digest)
+        return ServiceProbeExchange(
+            question=question, answer=ServiceProbeReply(status=200, final=200, digest=digest)
         )
 
     return {"answers": {key: exchange(int(key[1:]), it) for key, it in digests.items()}}
@@ -113,7 +115,9 @@ def test_server_on_an_ephemeral_port_may_change_port_but_must_still_listen():
 def directory(path, **fields):
     role = f"open files in {path}"
     return {
-        role: ServiceDirectory(owner="a.service", role=role, path=path, kind="directory", **fields)
+        role: ServiceDirectoryState(
+            owner="a.service", role=role, path=path, kind="directory", **fields
+        )
     }
 
 
@@ -189,4 +193,9 @@ def test_lingering_systemd_user_without_services_is_parsed_as_an_empty_unit_list
     target = ("Id=default.target", "LoadState=loaded", "ActiveState=active", "SubState=active")
     lines = ("User=media", "Now=1", "SystemState=running", "", *target)
     assert "default.target" in section.line
-    assert USER_UNITS.parse(HostScriptOutput({"user_units": Printed(lines)}))["media"].units == {}
+    assert (
+        USER_UNITS.parse(HostScriptOutput({"user_units": ScriptSectionOutput(lines)}))[
+            "media"
+        ].units
+        == {}
+    )

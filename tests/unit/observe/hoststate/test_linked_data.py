@@ -11,7 +11,7 @@ from blackstart.observe.hoststate.agent.directories import _linked_paths, used_p
 from blackstart.observe.hoststate.agent.disks import DiskIndex
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import ServiceDirectory
+from blackstart.observe.hoststate.model import ServiceDirectoryState
 from tests.support.states.host_states import state, volume
 
 
@@ -30,7 +30,7 @@ def read(tmp_path, monkeypatch):
 
     def read_state():
         found = data.read_directories(services)
-        return state(directories={key: ServiceDirectory(**it) for key, it in found.items()})
+        return state(directories={key: ServiceDirectoryState(**it) for key, it in found.items()})
 
     return read_state
 

@@ -5,9 +5,14 @@ from itertools import permutations
 import pytest
 
 from blackstart.observe.hoststate import outside
-from blackstart.observe.hoststate.agent.protocols import DirectTransport
-from blackstart.observe.hoststate.compare import ComparisonOptions, compare
-from blackstart.observe.hoststate.model import Listener, ListeningPorts, SystemdState, SystemdUnit
+from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
+from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.model import (
+    ListeningPort,
+    ListeningPorts,
+    SystemdState,
+    SystemdUnit,
+)
 from tests.support.hosts.fake_processes import HOST, Program, read_host
 from tests.support.states.host_states import database, page, state
 
@@ -94,7 +99,7 @@ def test_coverage_gap_names_only_the_unprobed_port_when_a_programs_other_port_is
 
 
 def test_saved_coverage_gap_for_a_socket_activated_port_is_dropped_if_its_database_is_compared():
-    ports = ListeningPorts(listeners={"3306/tcp": Listener(unit="db.service")})
+    ports = ListeningPorts(listeners={"3306/tcp": ListeningPort(unit="db.service")})
     stored = {"gaps": {"the answer of port 3306/tcp (systemd)": "it starts on demand"}}
     host = state(ports=ports, **database()).model_copy(update=stored)
     assert compare(host, host).uncompared == ()
@@ -121,7 +126,7 @@ def test_idle_activation_socket_is_listed_as_not_compared_under_its_service():
 
 
 def test_skipped_comparisons_stored_in_the_legacy_format_are_reported_grouped_by_service():
-    ports = ListeningPorts(listeners={"81/tcp": Listener(unit="nginx.service")})
+    ports = ListeningPorts(listeners={"81/tcp": ListeningPort(unit="nginx.service")})
     stored = {"gaps": {"the answer of port 81/tcp (worker)": "unknown"}, "varying": ("answers/q",)}
     host = state(ports=ports, **page()).model_copy(update=stored)
     assert compare(host, host).uncompared == (
@@ -150,7 +155,7 @@ def test_macvlan_container_is_probed_from_the_machine_that_runs_blackstart(monke
         inside = read_host(program, baseline=baseline)[0].answers.value
         servers = {address: {"result": result}}
         monkeypatch.setattr(outside, "ask", lambda question, *_: servers[question["address"]])
-        way = outside.ExternalAccess(DirectTransport(), HOST)
+        way = outside.ExternalHostConnector(DirectSocketTransport(), HOST)
         questions = way.follow(baseline.answers.value, inside) if baseline else way.choose(inside)
         return state(answers=inside | way.send(questions, (), 1))
 
@@ -159,7 +164,7 @@ def test_macvlan_container_is_probed_from_the_machine_that_runs_blackstart(monke
     assert (healthy.lost, healthy.uncompared, healthy.compared) == ((), (), {"answer": 1})
     broken = read("192.0.2.53", "SERVFAIL", before)
     assert [loss.owner for loss in compare(before, broken).lost] == ["container coredns"]
-    copy = compare(before, broken, ComparisonOptions(isolated=True))
+    copy = compare(before, broken, StateComparisonOptions(isolated=True))
     assert (len(copy.lost), len(copy.uncompared)) == (0, 1)
 
 
@@ -171,4 +176,7 @@ def test_macvlan_address_is_not_probed_over_a_vpn_on_an_excluded_port_or_with_re
     address, options
 ):
     host, _ = read_host(ON_MACVLAN, **options)
-    assert outside.ExternalAccess(DirectTransport(), address).choose(host.answers.value) == []
+    assert (
+        outside.ExternalHostConnector(DirectSocketTransport(), address).choose(host.answers.value)
+        == []
+    )

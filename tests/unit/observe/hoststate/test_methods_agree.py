@@ -14,7 +14,11 @@ from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.model.results.verdict import worst
 from blackstart.model.site.inventory import Guest, Inventory
-from blackstart.model.snapshots.cluster import HostClusters, MemberHealth, ReportingMachine
+from blackstart.model.snapshots.cluster import (
+    ClusterMemberHealth,
+    ClusterReportOrigin,
+    HostClusters,
+)
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.assessment import assess_in_place
 from blackstart.observe.hoststate.model import OsVersion, SystemdState, SystemdUnit
@@ -145,14 +149,14 @@ def after_upgrade(host, _monkeypatch):
 
 
 def rehearsal(host, monkeypatch):
-    monkeypatch.setattr(copy_state, "StateReader", lambda *_: host)
+    monkeypatch.setattr(copy_state, "HostStateReader", lambda *_: host)
     guest = Guest.model_construct(budget=BUDGET_S, address="192.0.2.10", node="a", mac="")
     host.inventory = INVENTORY.model_copy(update={"guests": {"nas": guest}})
     point = SimpleNamespace(guest="nas", made_at=0, left_out=())
     shell = SimpleNamespace(
         copy=SimpleNamespace(point=point, tool="pct"), guest_runner=host, run=host.run
     )
-    comparison = copy_state.OriginalComparison(host, shell)
+    comparison = copy_state.RestoredGuestComparer(host, shell)
     while not comparison.is_done:
         comparison.poll("")
         host.sleep(1)
@@ -250,12 +254,12 @@ class ClusterHost(Host):
 
 
 def with_cluster(state, merged):
-    merged = merged.model_copy(update={"viewers": (ReportingMachine(name="nas"),)})
+    merged = merged.model_copy(update={"viewers": (ClusterReportOrigin(name="nas"),)})
     value = HostClusters(machines=("nas",), clusters=(merged,))
     return state.model_copy(update={"clusters": Observed(source="test", value=value)})
 
 
-def pair(*leaders, health=MemberHealth.HEALTHY):
+def pair(*leaders, health=ClusterMemberHealth.HEALTHY):
     nas, other = ({"holds": ("leader",) * (name in leaders)} for name in ("nas", "other"))
     return cluster(member("nas", health, **nas), member("other", **other), resources=(LEADER,))
 
@@ -268,11 +272,12 @@ def pair(*leaders, health=MemberHealth.HEALTHY):
         (lambda _: pair("nas", "other"), "fail"),
         (
             lambda at: pair(
-                "other", health=MemberHealth.RECOVERING if at < 150 else MemberHealth.HEALTHY
+                "other",
+                health=ClusterMemberHealth.RECOVERING if at < 150 else ClusterMemberHealth.HEALTHY,
             ),
             "pass",
         ),
-        (lambda _: pair("other", health=MemberHealth.RECOVERING), "unproven"),
+        (lambda _: pair("other", health=ClusterMemberHealth.RECOVERING), "unproven"),
     ],
     ids=["failover", "split brain", "replica catches up", "replica never catches up"],
 )

@@ -3,14 +3,14 @@
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import ComparisonOptions
+from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.model import ContainerState
 from tests.support.states.host_states import state
 
 DRILL, MAINTENANCE = (
-    ComparisonOptions(fault=FaultWindow(0, 1)),
-    ComparisonOptions(allows_stops=True),
+    StateComparisonOptions(fault=FaultWindow(0, 1)),
+    StateComparisonOptions(allows_stops=True),
 )
 
 

@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.behaviour.model import HostBehaviour, ServiceBehaviour
+from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour, ServiceBehaviour
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.guests.model import GuestActivity, GuestState, HypervisorState
-from blackstart.observe.hoststate.model import EngineContainer, SystemdState
+from blackstart.observe.hoststate.model import RunningContainer, SystemdState
 from blackstart.observe.hoststate.outages import TimedHostRead, time_boot, time_fault
 from tests.support.states.host_states import state
 from tests.support.states.outage_states import BEFORE, FAULT_AT, READ_S, host
@@ -170,8 +170,10 @@ def test_podman_container_is_timed_by_the_start_of_its_process():
         services = {"container wiki": ServiceBehaviour(start=1000 + started_s)}
         return state(
             units=base.units.value,
-            engines={"wiki": EngineContainer(engine="podman", name="wiki", image="wiki")},
-            behaviour=HostBehaviour(services=services, now=1002 + now_s, taken_at=7002 + now_s),
+            engines={"wiki": RunningContainer(engine="podman", name="wiki", image="wiki")},
+            behaviour=HostServiceBehaviour(
+                services=services, now=1002 + now_s, taken_at=7002 + now_s
+            ),
         ).model_copy(update={"taken_at": 7000 + now_s})
 
     result = assess("box", with_wiki(BEFORE, 0, -400), with_wiki(host(40), 40, 25))

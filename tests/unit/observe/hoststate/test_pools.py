@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.linux.mounts import NETWORK_TYPES, is_remote, parse_mountinfo
 from blackstart.model.hosts.fstab import DISK
 from blackstart.observe.hoststate.agent import pools
@@ -32,7 +32,7 @@ MOUNTS = parse_mountinfo(
 
 
 def parse_mount(line):
-    return MOUNTS_SUBJECT.parse(HostScriptOutput({"mounts": SectionOutput((line,))}))
+    return MOUNTS_SUBJECT.parse(HostScriptOutput({"mounts": ScriptSectionOutput((line,))}))
 
 
 @pytest.fixture

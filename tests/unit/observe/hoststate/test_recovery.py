@@ -6,11 +6,11 @@ import pytest
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.recovery import (
-    PendingReason,
-    PollAgain,
+    PollAgainDecision,
+    RecoveryPendingReason,
     RecoverySample,
     RecoveryWaitPolicy,
-    WaitFinished,
+    StopPollingDecision,
     next_step,
 )
 
@@ -19,8 +19,8 @@ POLICY = RecoveryWaitPolicy(deadline=300, hold_s=60, settle_s=30)
 
 def wait(timeline, start=0, **policy):
     """Return the samples and the result. ``timeline`` gives the fields of a sample at a time."""
-    samples, step = [], PollAgain(start, start)
-    while isinstance(step, PollAgain):
+    samples, step = [], PollAgainDecision(start, start)
+    while isinstance(step, PollAgainDecision):
         samples.append(
             RecoverySample(step.at, step.at, has_retried=step.retries, **timeline(step.at))
         )
@@ -40,7 +40,7 @@ def test_stability_period_counts_from_the_start_of_the_most_recently_started_ser
 
 def test_service_whose_start_time_is_in_the_future_is_held_from_its_first_read():
     samples, result = wait(lambda now: {"ages": {"a": now - 3600}})
-    assert ([sample.at for sample in samples], result) == ([0, 60], WaitFinished())
+    assert ([sample.at for sample in samples], result) == ([0, 60], StopPollingDecision())
 
 
 def test_hold_begins_again_if_a_service_with_a_start_time_in_the_future_restarts():
@@ -56,7 +56,8 @@ def test_recovery_wait_monitors_a_started_service_for_60_seconds_even_past_the_d
 
 
 @pytest.mark.parametrize(
-    ("status", "reads"), [(PendingReason.MISSING, [0, 3, 63]), (PendingReason.UNREAD, [0, 3])]
+    ("status", "reads"),
+    [(RecoveryPendingReason.MISSING, [0, 3, 63]), (RecoveryPendingReason.UNREAD, [0, 3])],
 )
 def test_recovery_wait_is_extended_after_a_transient_outage_but_not_after_a_read_error(
     status, reads
@@ -67,13 +68,13 @@ def test_recovery_wait_is_extended_after_a_transient_outage_but_not_after_a_read
 @pytest.mark.parametrize(
     ("status", "policy", "ends_at"),
     [
-        (PendingReason.FINAL, {}, 30),
-        (PendingReason.MISSING, {}, 300),
-        (PendingReason.MISSING, {"warm_up_s": 100}, 100),
-        (PendingReason.MISSING, {"deadline": -100}, 30),
-        (PendingReason.UNREAD, {"warm_up_s": 100}, 100),
-        (PendingReason.STARTING, {"warm_up_s": 100}, 300),
-        (PendingReason.STARTING, {"patience_s": 80}, 80),
+        (RecoveryPendingReason.FINAL, {}, 30),
+        (RecoveryPendingReason.MISSING, {}, 300),
+        (RecoveryPendingReason.MISSING, {"warm_up_s": 100}, 100),
+        (RecoveryPendingReason.MISSING, {"deadline": -100}, 30),
+        (RecoveryPendingReason.UNREAD, {"warm_up_s": 100}, 100),
+        (RecoveryPendingReason.STARTING, {"warm_up_s": 100}, 300),
+        (RecoveryPendingReason.STARTING, {"patience_s": 80}, 80),
     ],
 )
 def test_recovery_polling_ends_with_one_retry_at_a_timeout_that_depends_on_the_problem_status(
@@ -81,15 +82,15 @@ def test_recovery_polling_ends_with_one_retry_at_a_timeout_that_depends_on_the_p
 ):
     samples, result = wait(lambda _: {"problems": {"a": status}}, **policy)
     assert [sample.at for sample in samples if sample.has_retried] == [samples[-1].at] == [ends_at]
-    assert result == WaitFinished()
+    assert result == StopPollingDecision()
 
 
 def test_recovery_polling_interval_grows_from_3_to_15_seconds():
-    reads = times(lambda _: {"problems": {"a": PendingReason.MISSING}})
+    reads = times(lambda _: {"problems": {"a": RecoveryPendingReason.MISSING}})
     assert (reads[:4], reads[-2] - reads[-3]) == ([0, 3, 6, 9], pytest.approx(15))
 
 
-@pytest.mark.parametrize("status", PendingReason)
+@pytest.mark.parametrize("status", RecoveryPendingReason)
 def test_recovery_polling_schedule_does_not_depend_on_the_origin_of_the_clock(status):
     from_zero, shifted = (
         times(
@@ -101,29 +102,33 @@ def test_recovery_polling_schedule_does_not_depend_on_the_origin_of_the_clock(st
 
 
 def test_recovery_wait_lasts_until_a_healthy_service_is_stable_even_if_another_failed_for_good():
-    assert times(lambda now: {"problems": {"a": PendingReason.FINAL}, "ages": {"b": now}})[-1] == 60
+    assert (
+        times(lambda now: {"problems": {"a": RecoveryPendingReason.FINAL}, "ages": {"b": now}})[-1]
+        == 60
+    )
 
 
 def test_recovery_wait_runs_past_the_deadline_until_a_services_expected_start_time():
-    starting = {"problems": {"a": PendingReason.STARTING}, "due_s": {"a": 100}}
+    starting = {"problems": {"a": RecoveryPendingReason.STARTING}, "due_s": {"a": 100}}
     assert times(lambda _: starting, deadline=0)[-1] == 100
 
 
 def test_missing_item_is_awaited_until_its_next_attempt_after_the_deadline():
-    missing = {"problems": {"a": PendingReason.MISSING}, "due_s": {"a": 60}}
+    missing = {"problems": {"a": RecoveryPendingReason.MISSING}, "due_s": {"a": 60}}
     assert times(lambda _: missing, deadline=40)[-1] == pytest.approx(100, abs=4)
 
 
 def test_recovery_polling_is_not_extended_when_a_problem_recurs_after_the_deadline():
     reads = times(
-        lambda now: {"problems": {} if now == 3 else {"a": PendingReason.MISSING}}, deadline=10
+        lambda now: {"problems": {} if now == 3 else {"a": RecoveryPendingReason.MISSING}},
+        deadline=10,
     )
     assert reads == [0, 3, 63, 63]
 
 
 def test_service_that_never_stays_up_for_the_stability_period_is_reported_as_a_restart_loop():
     samples, result = wait(lambda now: {"ages": {"a": now % 45, "b": now}})
-    assert (result, samples[-1].at) == (WaitFinished(("a",)), 330)
+    assert (result, samples[-1].at) == (StopPollingDecision(("a",)), 330)
 
 
 @pytest.mark.parametrize(
@@ -136,23 +141,25 @@ def test_young_service_is_in_a_restart_loop_only_if_its_start_time_moved_twice(a
         RecoverySample(at, at, ages={"a": age_s})
         for at, age_s in zip((300, 310, 320), ages, strict=True)
     ]
-    assert (next_step(samples, POLICY) == WaitFinished(("a",))) is is_loop
+    assert (next_step(samples, POLICY) == StopPollingDecision(("a",))) is is_loop
 
 
 def test_stability_period_starts_again_for_a_service_that_restarts_once_after_the_deadline():
     samples, result = wait(lambda now: {"ages": {"a": now - 45 if now else 0}}, deadline=0)
-    assert (result, samples[-1].at) == (WaitFinished(), 105)
+    assert (result, samples[-1].at) == (StopPollingDecision(), 105)
 
 
 def test_host_does_not_pass_if_different_services_keep_restarting_in_turn():
     samples, result = wait(lambda now: {"ages": {f"{now:.0f}": 0, "old": 900 + now}})
-    assert (samples[-1].at, result) == (780, WaitFinished(("780",)))
+    assert (samples[-1].at, result) == (780, StopPollingDecision(("780",)))
 
 
 def test_verdict_at_recovery_timeout_is_configurable_only_for_the_starting_status():
-    unproven = {status for status in PendingReason if status.verdict(Verdict.FAIL) != "fail"}
-    assert unproven == {PendingReason.UNREAD, PendingReason.RECOVERING}
-    assert PendingReason.STARTING.verdict(Verdict.UNPROVEN) is Verdict.UNPROVEN
+    unproven = {
+        status for status in RecoveryPendingReason if status.verdict(Verdict.FAIL) != "fail"
+    }
+    assert unproven == {RecoveryPendingReason.UNREAD, RecoveryPendingReason.RECOVERING}
+    assert RecoveryPendingReason.STARTING.verdict(Verdict.UNPROVEN) is Verdict.UNPROVEN
 
 
 @pytest.mark.parametrize(
@@ -165,13 +172,13 @@ def test_verdict_at_recovery_timeout_is_configurable_only_for_the_starting_statu
     ids=["nothing left to do", "timer before the deadline", "script that ends"],
 )
 def test_missing_item_has_only_the_settle_time_once_nothing_can_restore_it(idle_s, ends_at):
-    missing = {"problems": {"a": PendingReason.MISSING}}
+    missing = {"problems": {"a": RecoveryPendingReason.MISSING}}
     assert times(lambda now: missing | {"idle_s": {"a": idle_s(now)}})[-1] == ends_at
 
 
 def test_idle_host_is_awaited_while_another_service_is_starting():
     def timeline(now):
-        starting = {"b": PendingReason.STARTING} if now < 12 else {}
-        return {"problems": {"a": PendingReason.MISSING, **starting}, "idle_s": {"a": 900}}
+        starting = {"b": RecoveryPendingReason.STARTING} if now < 12 else {}
+        return {"problems": {"a": RecoveryPendingReason.MISSING, **starting}, "idle_s": {"a": 900}}
 
     assert times(timeline, hold_s=0)[-1] == 42

@@ -17,7 +17,7 @@ from blackstart.observe.hoststate import assessment, categories
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.subject import StateTopicGroup
+from blackstart.observe.hoststate.subject import HostStateTopicGroup
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.predict.upgrades import comparison as upgrade_comparison
 from blackstart.verify.verification.losses import loss_findings
@@ -172,15 +172,15 @@ def test_twin_and_upgrade_check_names_are_unchanged_from_earlier_releases(
 def test_every_host_state_category_maps_to_a_check_that_has_a_description():
     assert {*upgrade_comparison.CHECKS.values()} == {*upgrade_comparison.CLAIMS}
     assert {*twin_comparison.CHECKS.values()} <= {*CLAIMS}
-    assert {*StateTopicGroup} - {*twin_comparison.CHECKS} == {
-        StateTopicGroup.PACKAGES,
-        StateTopicGroup.FILES,
+    assert {*HostStateTopicGroup} - {*twin_comparison.CHECKS} == {
+        HostStateTopicGroup.PACKAGES,
+        HostStateTopicGroup.FILES,
     }
 
 
 def test_failure_from_a_state_collector_in_the_mounts_category_maps_to_the_twin_mount_check(
     monkeypatch,
 ):
-    quotas = replace(SUBJECTS[0], name="quotas", category=StateTopicGroup.MOUNTS)
+    quotas = replace(SUBJECTS[0], name="quotas", category=HostStateTopicGroup.MOUNTS)
     monkeypatch.setattr(categories, "SUBJECTS", (*SUBJECTS, quotas))
     assert twin_comparison.check_of(StateRegression(part="quotas", text="")) == "twin_has_mounts"

@@ -4,8 +4,8 @@ import pytest
 
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.model import (
-    Firewall,
-    Listener,
+    FirewallState,
+    ListeningPort,
     ListeningPorts,
     MountedFilesystemState,
 )
@@ -85,12 +85,12 @@ def test_mount_that_a_daemon_may_make_is_awaited(mount):
     [("iptables nat POSTROUTING", HOUR), ("iptables nat VPN-out", 0), ("ip bouncer out", 0)],
 )
 def test_rule_is_awaited_if_a_program_has_yet_to_create_its_chain(chain, expected):
-    had = {"firewall": Firewall(chains={chain: ("-j MASQUERADE",)})}
-    assert idle_s(had, {"firewall": Firewall()}) == expected
+    had = {"firewall": FirewallState(chains={chain: ("-j MASQUERADE",)})}
+    assert idle_s(had, {"firewall": FirewallState()}) == expected
 
 
 def ports(*numbers, address="0.0.0.0", owner=APP):
-    listener = Listener(
+    listener = ListeningPort(
         program="app", unit=owner, addresses=(address,), loopback=address == "127.0.0.1"
     )
     return {"ports": ListeningPorts(listeners={f"{number}/tcp": listener for number in numbers})}

@@ -14,7 +14,7 @@ from blackstart.observe.hoststate.agent import sockets
 from blackstart.observe.hoststate.agent.disks import DiskIndex
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import Packages, UnixSocket
+from blackstart.observe.hoststate.model import InstalledPackageState, UnixSocket
 from tests.support.states.host_states import state
 
 
@@ -67,7 +67,7 @@ def test_wider_socket_permissions_are_not_a_regression(now):
 
 
 def test_socket_that_becomes_root_only_after_an_upgrade_is_a_warning_not_a_regression():
-    old, new = (Packages(versions={"a": it}) for it in "12")
+    old, new = (InstalledPackageState(versions={"a": it}) for it in "12")
     changes = compare(open_to("everyone", packages=old), open_to(packages=new))
     assert changes.lost == ()
     assert changes.warnings[0].text.endswith("now only to root")
@@ -81,7 +81,10 @@ def test_restricted_socket_with_unchanged_permissions_is_not_a_regression(client
 def test_restricted_socket_is_a_regression_if_packages_and_other_sockets_are_unchanged():
     public, private = (UnixSocket(owner="a.service", clients=own) for own in (("everyone",), ()))
     before, after = (
-        state(sockets={"/run/a": public, "/run/b": second}, packages=Packages(versions={"a": "1"}))
+        state(
+            sockets={"/run/a": public, "/run/b": second},
+            packages=InstalledPackageState(versions={"a": "1"}),
+        )
         for second in (public, private)
     )
     assert [loss.subject for loss in compare(before, after).lost] == ["/run/b"]

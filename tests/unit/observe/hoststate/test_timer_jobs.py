@@ -3,7 +3,7 @@
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import ComparisonOptions
+from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from tests.support.states.behaviour_states import outcome
 from tests.support.states.host_states import state
@@ -21,6 +21,6 @@ def test_failed_timer_job_is_a_loss_if_it_ran_after_the_fault(started_at, local,
     job = unit("failed", "failed", "static", attempt_s=1000 - started_at, local=local)
     after = state(**units(TIMER | {"backup.service": job})).model_copy(update={"taken_at": 1000})
     result = assess(
-        "home", state(**units(TIMER)), after, ComparisonOptions(fault=FaultWindow(700, 820))
+        "home", state(**units(TIMER)), after, StateComparisonOptions(fault=FaultWindow(700, 820))
     )
     assert outcome(result) == expected

@@ -11,7 +11,11 @@ from blackstart.linux.mounts import parse_mountinfo
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.agent.directories import volume_paths
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import HostState, MountedFilesystemState, ServiceDirectory
+from blackstart.observe.hoststate.model import (
+    HostState,
+    MountedFilesystemState,
+    ServiceDirectoryState,
+)
 
 RESTART = "docker restart player"
 READ = """
@@ -60,7 +64,7 @@ class Host:
         command = [*self._enter, sys.executable, "-c", READ]
         found = json.loads(subprocess.check_output(command, input=request, text=True, timeout=120))
         self._earlier = self._earlier or {it["role"]: it["path"] for it in found.values()}
-        return state(directories={key: ServiceDirectory(**it) for key, it in found.items()})
+        return state(directories={key: ServiceDirectoryState(**it) for key, it in found.items()})
 
 
 def state(**parts):
@@ -154,7 +158,9 @@ def share(**fields):
     usual = {"kind": "directory", "file_system": "nfs nas:/media", "is_remote": True}
     place = {"role": "volume /films", "path": "/films", "source": "/mnt/nas/films"}
     return state(
-        directories={"d": ServiceDirectory(owner="container player", **place | usual | fields)},
+        directories={
+            "d": ServiceDirectoryState(owner="container player", **place | usual | fields)
+        },
         mounts={"/mnt/nas": MountedFilesystemState(source="nas:/media", type="nfs4")},
     )
 

@@ -15,7 +15,7 @@ import pytest
 from blackstart.errors import ProbeBroken
 from blackstart.observe.probes import icmp
 from blackstart.observe.probes.base import NotAsked, ProbeResult
-from blackstart.observe.probes.icmp import EchoSocket, IcmpProbe
+from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe
 
 NAMESPACE = ["unshare", "--net", "--map-root-user"]
 PREPARE = "ip link set lo up; "
@@ -25,11 +25,11 @@ from itertools import pairwise
 from pathlib import Path
 from blackstart.drivers.time import SystemClock
 from blackstart.model.outages.samples import longest_silence_s, outages
-from blackstart.observe.probes.icmp import EchoSocket, IcmpProbe
+from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe
 from blackstart.observe.probes.runner import ProbeRunner
 
 ignore = Path("/proc/sys/net/ipv4/icmp_echo_ignore_all")
-sockets, clock = EchoSocket(), SystemClock()
+sockets, clock = IcmpEchoSocket(), SystemClock()
 probes = [IcmpProbe(f"icmp {a}", f"guest/{a}", a, 0.5, sockets) for a in ("127.0.0.1", "127.0.0.2")]
 lost = IcmpProbe("icmp lost", "guest/lost", "198.51.100.1", 0.5, sockets)
 runner = ProbeRunner([*probes, lost], clock, 20.0)
@@ -97,14 +97,14 @@ def test_missing_local_route_is_a_probe_error_rather_than_an_outage(
 def test_missing_icmp_permission_raises_probe_broken_with_a_fix() -> None:
     asking = (
         "import asyncio; from blackstart.observe.probes.icmp import *;"
-        "asyncio.run(IcmpProbe('icmp a','guest/a','127.0.0.1',1.0,EchoSocket()).probe_once())"
+        "asyncio.run(IcmpProbe('icmp a','guest/a','127.0.0.1',1.0,IcmpEchoSocket()).probe_once())"
     )
     done = run_in_namespace("setpriv", "--bounding-set=-net_raw", sys.executable, "-c", asking)
     assert "ProbeBroken: no permission to send ICMP; run as root" in done.stderr
 
 
 async def test_ping_to_loopback_succeeds() -> None:
-    sockets = EchoSocket()
+    sockets = IcmpEchoSocket()
     asking = IcmpProbe("icmp a", "guest/a", "127.0.0.1", 1.0, sockets)
     try:
         answer = await asking.probe_once()
@@ -131,7 +131,7 @@ async def test_ping_without_a_reply_fails_at_the_timeout(monkeypatch: pytest.Mon
             return 1
 
     sends_by(monkeypatch, Lost)
-    asking = IcmpProbe("icmp a", "guest/a", "127.0.0.1", 0.1, EchoSocket())
+    asking = IcmpProbe("icmp a", "guest/a", "127.0.0.1", 0.1, IcmpEchoSocket())
     assert await asking.probe_once() == ProbeResult(False, "no ping reply within 0.1 s")
     await asking.close()
 
@@ -146,7 +146,7 @@ async def test_full_send_buffer_skips_the_ping_instead_of_reporting_an_outage(
             raise BlockingIOError
 
     sends_by(monkeypatch, Full)
-    asking = IcmpProbe("icmp a", "guest/a", "127.0.0.1", 1.0, EchoSocket())
+    asking = IcmpProbe("icmp a", "guest/a", "127.0.0.1", 1.0, IcmpEchoSocket())
     with pytest.raises(NotAsked):
         await asking.probe_once()
     await asking.close()

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.errors import Rejected, Unreachable
 from blackstart.observe.probes.base import ProbeResult
-from blackstart.observe.probes.maas import MaasRequest
+from blackstart.observe.probes.maas import MaasHealthRequest
 from tests.support.sites.maas_site import rack
 
 
@@ -24,7 +24,7 @@ from tests.support.sites.maas_site import rack
 )
 def test_maas_probe_fails_until_the_service_runs_again(later: object, detail: str) -> None:
     read = Mock(side_effect=[[rack("running")], later, [rack("running")]])
-    request = MaasRequest(read, lambda _: False)
+    request = MaasHealthRequest(read, lambda _: False)
     assert [request() for _ in range(3)] == [
         ProbeResult(True),
         ProbeResult(False, detail),
@@ -38,5 +38,5 @@ def test_maas_probe_fails_until_the_service_runs_again(later: object, detail: st
 def test_maas_probe_ignores_a_dead_service_that_was_off_before_or_is_allowlisted(
     first: str, tolerated: str
 ) -> None:
-    request = MaasRequest(Mock(side_effect=[[rack(first)], [rack("dead")]]), tolerated.__eq__)
+    request = MaasHealthRequest(Mock(side_effect=[[rack(first)], [rack("dead")]]), tolerated.__eq__)
     assert [request().ok, request().ok] == [True, True]

@@ -9,7 +9,7 @@ from itertools import count, pairwise
 
 import pytest
 
-from blackstart.drivers.base import ProbeSession
+from blackstart.drivers.base import ProbeRunnerProtocol
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import ProbeBroken, UsageError
 from blackstart.model.outages.samples import (
@@ -57,7 +57,7 @@ async def test_measured_outage_range_contains_the_real_downtime_of_a_tcp_server(
     server = TcpServer()
     await server.start()
     probe = TcpProbe("tcp web", "service/web", LOOPBACK, server.port, 0.5)
-    runner: ProbeSession = (concrete := ProbeRunner([probe], CLOCK, 20.0))
+    runner: ProbeRunnerProtocol = (concrete := ProbeRunner([probe], CLOCK, 20.0))
     runner.start()
     await until(lambda: (runner.held("service/web") or 0.0) >= 0.3, bound_s=60.0)
     assert not runner.was_down_since("service/web", CLOCK.monotonic())

@@ -12,14 +12,14 @@ from datetime import UTC, datetime
 import pytest
 
 from blackstart.drills.engine import DrillFailed, DrillUnproven
-from blackstart.drills.engine.last_reads import PreviousDrillReads
+from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Refusal
-from blackstart.observe.suites.model import Suite
+from blackstart.observe.suites.model import PytestSuite
 from blackstart.observe.suites.run import run_suite
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.allure_live import AllureObserver
 from blackstart.reports.findings.store import load_current_findings
 from blackstart.verify.verification import open_failures
@@ -44,12 +44,12 @@ def test_gpu(host):
 
 @pytest.fixture
 def harness(tmp_path):
-    return Harness(tmp_path, World(shared_site()))
+    return Harness(tmp_path, SimulatedSiteState(shared_site()))
 
 
 @pytest.fixture
 def last_reads():
-    return PreviousDrillReads(is_exclusive=True)
+    return PreviousDrillFactsCache(is_exclusive=True)
 
 
 @pytest.fixture
@@ -61,7 +61,7 @@ def run_drill(harness, sshd, tmp_path, monkeypatch, last_reads):
         lambda _, *args, **kw: run_suite(runner, *args, **kw),
     )
     file.write_text(SUITE.format(states=tmp_path / "states"))
-    suite = Suite((file,), selected_by=(f"--testinfra={file}",))
+    suite = PytestSuite((file,), selected_by=(f"--testinfra={file}",))
 
     def drill_with(*states, name="one", suites=(suite,), observer=None, **terms):
         (tmp_path / "states").write_text("".join(f"{it}\n" for it in states))

@@ -6,7 +6,12 @@ import pytest
 
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.suites.judge import judge_recovery, steady_state_problems
-from blackstart.observe.suites.model import SuiteHosts, SuiteRun, SuiteTestOutcome, SuiteTestResult
+from blackstart.observe.suites.model import (
+    PytestSuiteHosts,
+    PytestSuiteResult,
+    SuiteTestOutcome,
+    SuiteTestResult,
+)
 
 
 def run_of(*outcomes, error=""):
@@ -15,7 +20,7 @@ def run_of(*outcomes, error=""):
         for n, it in enumerate(outcomes)
         if it
     )
-    return SuiteRun("tests", tuple(results), error)
+    return PytestSuiteResult("tests", tuple(results), error)
 
 
 @pytest.mark.parametrize(
@@ -78,7 +83,7 @@ def test_hosts_with_a_login_are_known_by_name_and_address():
         "nas": {"address": "192.0.2.3", "role": "nas", "ssh": "none"},
     }
     inventory = Inventory.model_validate({"site": "home", "domain": "home.arpa", "nodes": nodes})
-    hosts = SuiteHosts.from_inventory(inventory, ["b", "nas"])
+    hosts = PytestSuiteHosts.from_inventory(inventory, ["b", "nas"])
     assert hosts.defaults == ("b",)
     assert {hosts.aliases[it] for it in ("b", "b.home.arpa", "192.0.2.2", "192.0.2.2:2222")} == {
         "b"

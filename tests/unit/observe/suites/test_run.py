@@ -10,11 +10,11 @@ from textwrap import dedent
 import pytest
 
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.observe.suites.model import Suite, SuiteHosts
+from blackstart.observe.suites.model import PytestSuite, PytestSuiteHosts
 from blackstart.observe.suites.run import run_suite
 from tests.support.servers.sshd import make_key
 
-HOSTS = SuiteHosts({"box": "box", "box.home.arpa": "box", "192.0.2.9:2222": "box"}, ("box",))
+HOSTS = PytestSuiteHosts({"box": "box", "box.home.arpa": "box", "192.0.2.9:2222": "box"}, ("box",))
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def run(sshd, tmp_path):
         (tmp_path / "infra").mkdir(exist_ok=True)
         for name, text in files.items():
             (tmp_path / "infra" / name).write_text(dedent(text))
-        return run_suite(runner, Suite((tmp_path / "infra",), options), hosts, **kwargs)
+        return run_suite(runner, PytestSuite((tmp_path / "infra",), options), hosts, **kwargs)
 
     yield write_and_run
     runner.close()
@@ -146,7 +146,7 @@ def test_suite_that_cannot_be_collected_reports_the_cause(run, sshd, files, erro
 
 
 def test_target_without_a_login_needs_the_hosts_option(run):
-    files, hosts = {"test_it.py": "def test_it(host): pass"}, SuiteHosts(HOSTS.aliases, ())
+    files, hosts = {"test_it.py": "def test_it(host): pass"}, PytestSuiteHosts(HOSTS.aliases, ())
     assert "name hosts with --hosts" in run(files, hosts).error
     assert outcomes(run(files, hosts, ("--hosts=box",))) == {"test_it[paramiko://box]": "passed"}
 

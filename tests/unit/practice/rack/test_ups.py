@@ -16,7 +16,7 @@ from blackstart.model.outages.power_history import (
 )
 from blackstart.practice.rack import ups
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.ups import EmulatedOutage, EmulatedUps
+from blackstart.practice.rack.ups import EmulatedPowerOutage, EmulatedUps
 from blackstart.practice.rack.ups_ports import MinimalNutServer
 from tests.support.rack.fake_machine import RecordedMachine
 from tests.support.rack.ups_commands import order
@@ -44,7 +44,7 @@ class Bench:
             console.write(f"[  1.0] noise {ups.MARK}{word}{end}")
 
     def outage(self, history, **traits):
-        return EmulatedOutage(order(history, **traits), self.machines, self.consoles)
+        return EmulatedPowerOutage(order(history, **traits), self.machines, self.consoles)
 
     async def until(self, outage, second):
         for self.now in range(self.now, second + 1):  # noqa: B020

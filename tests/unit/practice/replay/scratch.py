@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hosts.network import ResolvedHostname
 from blackstart.model.hosts.storage import BlockDevice, MountedFilesystem
@@ -22,8 +22,8 @@ from blackstart.model.hypervisors.proxmox_facts import (
     NodeMemory,
     ProxmoxFacts,
     ProxmoxGuest,
-    StorageDefinition,
-    Volume,
+    ProxmoxStorageConfig,
+    ProxmoxVolume,
 )
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import (
@@ -144,7 +144,7 @@ class Rack:
             lines.append(f"file {path}")
             text = (self.root / machine.name / path.lstrip("/")).read_text().splitlines()
             lines += (f"{number}:{line}|" for number, line in enumerate(text, 1))
-        answers["files"] = SectionOutput(lines=tuple(lines))
+        answers["files"] = ScriptSectionOutput(lines=tuple(lines))
         facts = parse_boot_facts(machine.name, answers)
         hosts = facts.hosts_file.value or ()
         own = tuple(line.address for line in hosts if machine.name in line.names)
@@ -246,9 +246,9 @@ class Rack:
             token_privileges=rights,
         )
 
-    def _stores(self) -> Iterable[StorageDefinition]:
+    def _stores(self) -> Iterable[ProxmoxStorageConfig]:
         for section in read_sections(self.root / "pve/storage.cfg"):
-            yield StorageDefinition(
+            yield ProxmoxStorageConfig(
                 name=section.name,
                 kind=section.kind,
                 content=section.get_list("content"),
@@ -257,7 +257,7 @@ class Rack:
                 mountpoint=section.settings["is_mountpoint"],
             )
 
-    def _volumes(self, host: str, store: StorageDefinition) -> Iterable[Volume]:
+    def _volumes(self, host: str, store: ProxmoxStorageConfig) -> Iterable[ProxmoxVolume]:
         images = self.root / host / str(store.path).lstrip("/") / "images"
         for path in sorted(images.glob("*/*")):
             volid = f"{store.name}:{path.parent.name}/{path.name}"

@@ -18,7 +18,7 @@ from blackstart.errors import Found, Unproven
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.redundancy import declared_guest_clusters
-from blackstart.practice.replay.loading import ReplayCase
+from blackstart.practice.replay.loading import IncidentReplayCase
 from blackstart.practice.replay.rack_control import inventory_with_changes
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.paths import ROOT
@@ -102,7 +102,7 @@ def test_without_a_drift_all_of_it_holds(rack: Rack) -> None:
 
 @pytest.mark.parametrize("case", ON_FILES, ids=lambda case: case.id)
 def test_a_drift_turns_red_what_it_names_and_nothing_else(
-    case: ReplayCase, rack: Rack, tmp_path: Path
+    case: IncidentReplayCase, rack: Rack, tmp_path: Path
 ) -> None:
     file = ROOT / "inventory/rack.yaml"
     inventory = load(inventory_with_changes(file, case.drift.declares, tmp_path / "declared"))
@@ -128,7 +128,7 @@ def test_most_drifts_are_shown_here_already() -> None:
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.id)
-def test_every_script_is_one_of_a_plain_shell(case: ReplayCase) -> None:
+def test_every_script_is_one_of_a_plain_shell(case: IncidentReplayCase) -> None:
     for step in (*case.drift.apply, *case.drift.fix):
         done = subprocess.run(
             ["sh", "-n"], input=step.run, text=True, capture_output=True, timeout=10, check=False

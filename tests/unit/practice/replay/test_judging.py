@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.practice.replay.judging import ReplayOutcome, evaluate_replay
+from blackstart.practice.replay.judging import IncidentReplayOutcome, evaluate_replay
 from tests.support.rack import incident_drifts
 from tests.support.rack.incident_drifts import (
     EFI,
@@ -26,7 +26,7 @@ from tests.support.rack.incident_drifts import (
 UNREAD = Verdict.UNPROVEN
 
 
-def judged(drift: dict[str, Any] | None = None, **changes: Any) -> ReplayOutcome:
+def judged(drift: dict[str, Any] | None = None, **changes: Any) -> IncidentReplayOutcome:
     return evaluate_replay(incident_drifts.case(**(drift or {})), record(**changes), WELL, RACK)
 
 

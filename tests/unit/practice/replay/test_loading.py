@@ -12,7 +12,7 @@ import pytest
 from blackstart.errors import IncidentError, UsageError
 from blackstart.loader.inventory import load as load_inventory
 from blackstart.model.outages.operation import parse_act
-from blackstart.practice.replay.loading import ReplayCase, load, load_all, select_cases
+from blackstart.practice.replay.loading import IncidentReplayCase, load, load_all, select_cases
 from blackstart.practice.replay.rack_control import inventory_with_changes
 from tests.support.checks.check_runner import CHECKS, checks_in
 from tests.support.paths import ROOT
@@ -179,7 +179,7 @@ def test_the_set_has_drills_compound_ills_and_harmless_changes() -> None:
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.id)
-def test_what_a_drift_declares_is_an_inventory(case: ReplayCase, tmp_path: Path) -> None:
+def test_what_a_drift_declares_is_an_inventory(case: IncidentReplayCase, tmp_path: Path) -> None:
     drill = case.drift.drill
     values = {**case.drift.declares, **(drill.declares if drill else {})}
     file = ROOT / "inventory/rack.yaml"
@@ -206,7 +206,7 @@ def test_one_is_chosen_by_name() -> None:
 @pytest.mark.parametrize(
     "case", [it for it in CASES if it.drift.decision == "no-go"], ids=lambda it: it.id
 )
-def test_what_forbids_an_act_harms_it(case: ReplayCase) -> None:
+def test_what_forbids_an_act_harms_it(case: IncidentReplayCase) -> None:
     """Otherwise the replay says go, which shows only after minutes on a rack."""
     act = parse_act(case.drift.before, RACK)
     forbidding = {

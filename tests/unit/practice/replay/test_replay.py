@@ -19,7 +19,7 @@ from blackstart.practice.replay.records import (
     ReplayVerifyResult,
     digest,
 )
-from blackstart.practice.replay.run import ReplayRunner
+from blackstart.practice.replay.run import IncidentReplayRunner
 from tests.support.rack import incident_drifts
 from tests.support.rack.incident_drifts import EFI, FELL, HARMLESS, ONBOOT, finding, verified
 
@@ -74,8 +74,8 @@ def records(tmp_path: Path) -> ReplayRecordStore:
     return ReplayRecordStore(tmp_path / "records", "code")
 
 
-def replay(rack: Rack, records: ReplayRecordStore) -> ReplayRunner:
-    return ReplayRunner(rack, records, lambda _: None)
+def replay(rack: Rack, records: ReplayRecordStore) -> IncidentReplayRunner:
+    return IncidentReplayRunner(rack, records, lambda _: None)
 
 
 def test_the_order(records: ReplayRecordStore) -> None:
@@ -149,7 +149,7 @@ def test_a_terminal_that_is_gone_leaves_no_drift(records: ReplayRecordStore, whe
 
     rack = Rack()
     with pytest.raises(BrokenPipeError):
-        ReplayRunner(rack, records, say).replay_case(incident_drifts.case())
+        IncidentReplayRunner(rack, records, say).replay_case(incident_drifts.case())
     assert rack.said[-1] == "reset"
     assert records.applied_drift() is None
 

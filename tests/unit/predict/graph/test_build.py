@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.hosts.boot import HostBootFacts, HostsLine
-from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.hosts.boot import EtcHostsLine, HostBootFacts
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig
 from blackstart.model.outages.boot_graph import BootDependency, BootDependencyKind, BootGraph
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_record
@@ -174,7 +174,7 @@ def test_dependency_on_an_undeclared_dns_server_is_reported_as_unknown() -> None
 
 def test_proxmox_nfs_storage_depends_on_its_server_and_on_resolving_its_name() -> None:
     given = with_guest(inputs(), "docker1", scsi0="nas-nfs:102/x.qcow2")
-    store = StorageDefinition(
+    store = ProxmoxStorageConfig(
         name="nas-nfs", kind="nfs", path="/mnt/pve/nas-nfs", servers=("nas1.lab.test",)
     )
     graph = graph_sites.graph(
@@ -237,7 +237,7 @@ def test_compose_project_that_runs_directly_on_a_node_depends_on_that_node() -> 
 
 def test_hostname_listed_twice_in_etc_hosts_is_attributed_to_its_first_line() -> None:
     lines = tuple(
-        HostsLine(file="/etc/hosts", line=number, address="10.0.0.20", names=("NAS1.lab.test",))
+        EtcHostsLine(file="/etc/hosts", line=number, address="10.0.0.20", names=("NAS1.lab.test",))
         for number in (3, 9)
     )
     boot = unknown_record(HostBootFacts, "ssh pve1", "closed").model_copy(

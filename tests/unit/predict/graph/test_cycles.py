@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.precondition_facts import HaManagedGuest, HaManagerState
 from blackstart.predict.graph.builder import BootGraphInputs
@@ -111,7 +111,7 @@ def test_boot_deadlock_is_found_when_a_host_requires_an_nfs_mount_from_its_own_g
 
 
 def on_a_store_by_name(name: str, **changes: str) -> BootGraphInputs:
-    store = StorageDefinition(name="nfs", kind="nfs", path="/mnt/pve/nfs", servers=(NAS_NAME,))
+    store = ProxmoxStorageConfig(name="nfs", kind="nfs", path="/mnt/pve/nfs", servers=(NAS_NAME,))
     given = only_its_own(with_guest(inputs(7), name, scsi0="nfs:1/disk.raw", **changes))
     return replace(given, stores=seen((store, *graph_sites.STORES), "api GET storage"))
 

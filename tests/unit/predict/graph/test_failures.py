@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig
 from blackstart.model.site.redundancy import declared_guest_clusters
 from blackstart.predict.graph.builder import BootGraphInputs
 from blackstart.predict.graph.failures import (
@@ -73,7 +73,7 @@ def test_single_point_of_failure_is_the_node_when_both_dns_guests_use_its_local_
     disk = graph_sites.fstab(
         graph_sites.NOFAIL, graph_sites.NAS, ("UUID=2", "/srv/local", "ext4", "defaults")
     )
-    store = StorageDefinition(name="local", kind="dir", path="/srv/local")
+    store = ProxmoxStorageConfig(name="local", kind="dir", path="/srv/local")
     given = replace(with_fstab(inputs(3), pve1=disk), stores=seen((store,), "api GET storage"))
     given = with_guest(given, "dns2", node=seen("pve1", "api"))
     assert "store/local on pve1" in graph_sites.graph(given).behind("start/maas")

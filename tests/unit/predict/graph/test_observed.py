@@ -3,7 +3,7 @@
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from blackstart.model.hosts.races import StartupRace, SurvivedDelays
+from blackstart.model.hosts.races import StartupRace, ToleratedBootDelays
 from blackstart.model.results.verdict import Verdict
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.observed import ObservedServices
@@ -18,7 +18,7 @@ GIVEN = inputs()
 OBSERVED = ObservedServices(
     {"pve1": server(), "dns2": host({APP: service(**connected(6379, "192.0.2.10"))})},
     {"pve1": ordering({APP: DISK})},
-    {"pve1": SurvivedDelays(at=datetime(2026, 1, 2, tzinfo=UTC), services={REDIS: (APP,)})},
+    {"pve1": ToleratedBootDelays(at=datetime(2026, 1, 2, tzinfo=UTC), services={REDIS: (APP,)})},
 )
 RACES = [("pve1", StartupRace(consumer=APP, provider=VPN, delay_s=45))]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from blackstart.model.hosts.boot import FstabLine
-from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig
 from blackstart.model.outages.boot_graph import BootDependencyKind
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.facts import ProxmoxClusterFacts, SiteFacts
@@ -61,8 +61,8 @@ def inputs() -> BootGraphInputs:
         names={host: HostNameResolution(table=seen({}), resolvers=seen(())) for host in RACK.nodes},
         stores=seen(
             (
-                StorageDefinition(name="local", kind="dir", path="/srv/local/vz"),
-                StorageDefinition(name="nas-vms", kind="dir", path="/mnt/nas/vms"),
+                ProxmoxStorageConfig(name="local", kind="dir", path="/srv/local/vz"),
+                ProxmoxStorageConfig(name="nas-vms", kind="dir", path="/mnt/nas/vms"),
             )
         ),
         high_availability=seen(HaManagerState(managed=(), maintenance=(), disarmed=False)),

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.values.observed import Observed
 from blackstart.predict.graph.outlook import analyse_boot_graph
 from tests.support.sites import graph_sites
 
 
 def test_boot_analysis_reports_one_ssh_error_once_even_if_it_hides_several_inputs() -> None:
-    cause = Cause("pve1", "the host key of pve1 is unknown", "add pve1 to known_hosts")
+    cause = FindingRootCause("pve1", "the host key of pve1 is unknown", "add pve1 to known_hosts")
     refused = Observed(source="ssh pve1", error="no login", because=cause)
     given = graph_sites.with_fstab(graph_sites.inputs(), pve1=refused, pve2=graph_sites.lost())
     given = graph_sites.with_guest(given, "maas", config=refused)

@@ -19,7 +19,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.connect import wiring
 from blackstart.drivers.reachability import UnreachableEndpoints
-from blackstart.drivers.sections import NOT_REACHED, SectionOutput
+from blackstart.drivers.sections import NOT_REACHED, ScriptSectionOutput
 from blackstart.errors import Found, Unproven, Unreachable
 from blackstart.loader.inventory import load
 from blackstart.model.outages.operation import parse_act
@@ -102,7 +102,7 @@ def test_power_command_retries_a_timed_out_read_of_the_ups_configuration(
     site.of(HEALTHY).hosts = lambda: (
         hosts | {"pve1": hosts["pve1"].model_copy(update={"ups_and_wake_on_lan": late})}
     )
-    printed = {"power": SectionOutput(tuple(HEALTHY._nut("pve1")))}
+    printed = {"power": ScriptSectionOutput(tuple(HEALTHY._nut("pve1")))}
     monkeypatch.setattr("blackstart.predict.power.collect.run_with_retry", lambda *_, **__: printed)
     assert site.power()[0] == 0
 

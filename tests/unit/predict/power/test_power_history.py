@@ -21,7 +21,7 @@ from blackstart.model.outages.power_history import (
     mains_return_event,
 )
 from blackstart.practice.simulation.drivers import simulated_site
-from blackstart.practice.simulation.world import SimulatedFailures, World
+from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, site_for
 from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
@@ -31,11 +31,13 @@ FAMILY = "power-history"
 
 
 @pytest.fixture
-def world() -> World:
-    return World(site_for(FAMILY))
+def world() -> SimulatedSiteState:
+    return SimulatedSiteState(site_for(FAMILY))
 
 
-def test_staged_mains_outage_is_rejected_outside_the_virtual_test_rack(world: World) -> None:
+def test_staged_mains_outage_is_rejected_outside_the_virtual_test_rack(
+    world: SimulatedSiteState,
+) -> None:
     with pytest.raises(Rejected, match="only runs on the rack"):
         fault_of(FAMILY).plan(simulated_site(world))
 
@@ -56,13 +58,15 @@ def test_invalid_outage_sequence_raises_scenario_error(
         play_power_events("lab", *history)
 
 
-def test_outage_step_that_names_an_unknown_machine_is_rejected(world: World) -> None:
+def test_outage_step_that_names_an_unknown_machine_is_rejected(world: SimulatedSiteState) -> None:
     fault = play_power_events("lab", mains_failure_event(), mains_return_event(while_stopping="a9"))
     with pytest.raises(Rejected, match="a machine that this site does not have"):
         fault.plan(site_of(world))
 
 
-def test_staged_mains_outage_is_rejected_until_the_previous_one_is_reverted(world: World) -> None:
+def test_staged_mains_outage_is_rejected_until_the_previous_one_is_reverted(
+    world: SimulatedSiteState,
+) -> None:
     site, fault = site_of(world), fault_of(FAMILY)
     plan = fault.plan(site)
     fault.inject(site, plan)
@@ -72,7 +76,9 @@ def test_staged_mains_outage_is_rejected_until_the_previous_one_is_reverted(worl
     assert fault.plan(site).parameters["lost"] == []
 
 
-def test_staged_mains_outage_is_rejected_when_the_ups_values_are_unknown(world: World) -> None:
+def test_staged_mains_outage_is_rejected_when_the_ups_values_are_unknown(
+    world: SimulatedSiteState,
+) -> None:
     site = site_of(world)
     hosts = {name: facts for name, facts in site.host_boots().items() if name == "box"}
     fault = play_power_events("lab", mains_failure_event(), mains_return_event(after_s=5))
@@ -84,7 +90,8 @@ def test_host_predicted_to_stay_off_is_shown_with_a_fix_before_the_outage_is_inj
     tmp_path: Path,
 ) -> None:
     harness = Harness(
-        tmp_path, World(site_for(FAMILY), SimulatedFailures(restore_policy={"a1": "LastState"}))
+        tmp_path,
+        SimulatedSiteState(site_for(FAMILY), SimulatedFailures(restore_policy={"a1": "LastState"})),
     )
     assert harness.run(fault_of(FAMILY)) == "fail"
     notes = harness.watcher.notes
@@ -104,7 +111,7 @@ def test_host_predicted_to_stay_off_is_shown_with_a_fix_before_the_outage_is_inj
     ids=["orderly", "the monitor slept", "never came to rest", "a hung shutdown is a loss"],
 )
 def test_staged_mains_outage_counts_as_injected_only_if_the_host_began_to_shut_down(
-    world: World, states: str, trouble: str, holds: bool
+    world: SimulatedSiteState, states: str, trouble: str, holds: bool
 ) -> None:
     site, fault = site_of(world), fault_of(FAMILY)
     changes = tuple(
@@ -118,7 +125,7 @@ def test_staged_mains_outage_counts_as_injected_only_if_the_host_began_to_shut_d
 
 
 def test_mains_outage_drill_passes_and_stops_no_machine_when_the_battery_covers_the_outage(
-    tmp_path: Path, world: World
+    tmp_path: Path, world: SimulatedSiteState
 ) -> None:
     fault = play_power_events("lab", mains_failure_event(), mains_return_event(after_s=45))
     assert Harness(tmp_path, world).run(fault) == "pass"
@@ -131,7 +138,10 @@ def test_short_outage_scenario_fails_only_if_a_node_shuts_down(tmp_path: Path) -
 
     def run(name: str) -> None:
         (tmp_path / name).mkdir()
-        scenario(Harness(tmp_path / name, World(site_for(FAMILY))).drill(budget_s=900.0), "lab")
+        scenario(
+            Harness(tmp_path / name, SimulatedSiteState(site_for(FAMILY))).drill(budget_s=900.0),
+            "lab",
+        )
 
     run("bridged")
     scenario.__globals__["play_power_events"] = lambda *_: fault_of(FAMILY)

@@ -10,7 +10,7 @@ from xml.etree import ElementTree
 import pytest
 from rich.console import Console
 
-from blackstart.model.results.cause import Cause, needs_root_cause
+from blackstart.model.results.cause import FindingRootCause, needs_root_cause
 from blackstart.model.values.observed import Observed
 from blackstart.predict.power import page, report
 from blackstart.predict.power.forecast import PowerForecast
@@ -22,7 +22,7 @@ from tests.support.sites.power_sites import HEALTHY, VALUES
 UNRELATED_ADVICE = ("calibrate", "offdelay", "ondelay", "stop_budget", "low_battery_lasts", "lamp")
 RELEASED = ROOT / "tests/released/befa9636/reports/power/rack.json"
 HOST_KEYS = {
-    name: Cause(name, f"the host key of {name} is unknown", f"add {name} to known_hosts")
+    name: FindingRootCause(name, f"the host key of {name} is unknown", f"add {name} to known_hosts")
     for name in ("pve1", "pve2")
 }
 

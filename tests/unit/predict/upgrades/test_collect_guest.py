@@ -23,7 +23,7 @@ from blackstart.model.site.inventory import ComposeProject, Guest, Inventory, No
 from blackstart.predict.upgrades import collect_guest as due_upgrade
 from blackstart.predict.upgrades.collect_guest import read_guest_upgrade
 from blackstart.predict.upgrades.downloads import fetch_package
-from blackstart.predict.upgrades.model import GuestUpgrade
+from blackstart.predict.upgrades.model import PendingGuestUpgrade
 from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 from tests.support.servers.repositories import Registry, Web, isolate, web
 from tests.support.servers.tls_server import Reply
@@ -91,7 +91,9 @@ class Machine:
             "DPKG_ADMINDIR": f"{self.root}/var/lib/dpkg",
         }
 
-    def due(self, *, ssh: bool = True, kind: str | None = None, **more: object) -> GuestUpgrade:
+    def due(
+        self, *, ssh: bool = True, kind: str | None = None, **more: object
+    ) -> PendingGuestUpgrade:
         guest = Guest.model_construct(node="pve", address="127.0.0.1", ssh=ssh, kind=kind, vmid=101)
         inventory = Inventory.model_construct(
             nodes={"pve": Node.model_construct()}, guests={"web": guest}, **more
@@ -99,7 +101,7 @@ class Machine:
         runner = LocalRunner(self.tools, self.environment)
         upgrade = read_guest_upgrade(SimpleNamespace(inventory=inventory, runner=runner), "web")
         assert set(runner.ran) == {"web" if ssh else "pve"}
-        assert GuestUpgrade.model_validate_json(upgrade.model_dump_json()) == upgrade
+        assert PendingGuestUpgrade.model_validate_json(upgrade.model_dump_json()) == upgrade
         return upgrade
 
     def files(self) -> dict[Path, object]:
@@ -140,7 +142,7 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Machine
         yield it
 
 
-def contents(upgrade: GuestUpgrade) -> list[str]:
+def contents(upgrade: PendingGuestUpgrade) -> list[str]:
     texts = []
     for package in upgrade.packages:
         with fetch_package(package) as file:
@@ -354,7 +356,9 @@ class Shop:
     host: str
     insecure: bool = True
 
-    def due(self, keys: str, *, running: str = "{}/app:1", pulled: bool = True) -> GuestUpgrade:
+    def due(
+        self, keys: str, *, running: str = "{}/app:1", pulled: bool = True
+    ) -> PendingGuestUpgrade:
         machine, image_id = self.machine, self.first
         config = {
             "IndexConfigs": {"hub.test": {"Official": True, "Secure": True}},
@@ -385,7 +389,7 @@ class Shop:
 @pytest.fixture
 def shop(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> Shop:
     monkeypatch.setattr(
-        due_upgrade, "read_package_upgrade", lambda _, guest, __: GuestUpgrade(guest=guest)
+        due_upgrade, "read_package_upgrade", lambda _, guest, __: PendingGuestUpgrade(guest=guest)
     )
     tool(machine.tools, "systemctl", ":")
     tool(machine.tools, "docker", DOCKER.format(machine.root))
@@ -393,7 +397,7 @@ def shop(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> Shop:
 
 
 def test_container_image_upgrade_is_pending_when_its_tag_points_to_a_new_digest(shop: Shop) -> None:
-    assert shop.due("image: {}/app:1") == GuestUpgrade(guest="web")
+    assert shop.due("image: {}/app:1") == PendingGuestUpgrade(guest="web")
     shop.registry.image("app", "new", "1")
     (image,) = shop.due("image: {}/app:1").images
     assert (image.project, image.services, image.name) == ("shop", ("web",), f"{shop.host}/app:1")

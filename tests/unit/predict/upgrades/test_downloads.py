@@ -15,11 +15,11 @@ import pytest
 from blackstart.errors import DriverError, Unproven
 from blackstart.predict.upgrades import downloads
 from blackstart.predict.upgrades.downloads import fetch_package
-from blackstart.predict.upgrades.model import ContainerImage, Package
+from blackstart.predict.upgrades.model import ContainerImage, DebianPackage
 from blackstart.predict.upgrades.registry import (
     DockerRegistrySettings,
-    ImageReference,
-    RepositoryClient,
+    OciImageReference,
+    OciRegistryClient,
     fetch_image,
 )
 from tests.support.servers.repositories import (
@@ -58,7 +58,7 @@ def secure(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[tuple[We
 
 
 def fetched(*servers: str, **changes: object) -> bytes:
-    package = Package(
+    package = DebianPackage(
         name="vim",
         version="2",
         architecture="all",
@@ -169,7 +169,7 @@ def test_netrc_credentials_are_sent_only_to_their_own_https_server(
 
 def newest(server: Web, platform: str = AMD64) -> ContainerImage:
     url = f"{server.url}/v2/app"
-    manifest = RepositoryClient(url).fetch_manifest_if_new((), "2", platform)
+    manifest = OciRegistryClient(url).fetch_manifest_if_new((), "2", platform)
     assert manifest is not None
     return ContainerImage(
         project="shop",
@@ -237,7 +237,7 @@ def test_image_counts_as_up_to_date_if_its_index_manifest_or_config_digest_is_lo
     digests = registry.index("app", "2", AMD64)
     for known in (*digests.values(), registry.config_of("app", digests[AMD64])):
         assert (
-            RepositoryClient(f"{server.url}/v2/app").fetch_manifest_if_new({known}, "2", AMD64)
+            OciRegistryClient(f"{server.url}/v2/app").fetch_manifest_if_new({known}, "2", AMD64)
             is None
         )
 
@@ -342,4 +342,4 @@ def test_registry_urls_follow_the_docker_mirror_configuration(reference: str, ur
     engine = DockerRegistrySettings(
         "hub.test", "index.hub.test", mirrors, ["nas:5000"], ["127.0.0.0/8"]
     )
-    assert engine.urls(ImageReference.parse(reference)) == urls.split()
+    assert engine.urls(OciImageReference.parse(reference)) == urls.split()

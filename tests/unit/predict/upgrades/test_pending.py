@@ -18,7 +18,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli import look
-from blackstart.drivers.sections import SectionOutput, run
+from blackstart.drivers.sections import ScriptSectionOutput, run
 from blackstart.errors import Unreachable
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.results.applicability import DUE_CHECKS, apply_not_applicable
@@ -123,7 +123,8 @@ class Debian:
             sections.append(replace(section, line=line))
         answers = run(LocalRunner(None, self._environment), "a1", sections, timeout_s=300)
         return due.parse_pending_upgrade(
-            "a1", {**answers, "due_checker": SectionOutput(), "due_rules": SectionOutput()}
+            "a1",
+            {**answers, "due_checker": ScriptSectionOutput(), "due_rules": ScriptSectionOutput()},
         )
 
     def state(self) -> dict[Path, tuple[int, int]]:

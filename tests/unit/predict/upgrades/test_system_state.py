@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.observe.hoststate.changes import StateChanges
+from blackstart.observe.hoststate.changes import HostStateChanges
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.predict.upgrades import read_rollback as way_back
@@ -39,7 +39,7 @@ from tests.support.states.upgrade_states import (
 SECTIONS = [section for it in SUBJECTS if it.name in PARTS for section in it.sections]
 
 
-def changes(before, after) -> StateChanges:
+def changes(before, after) -> HostStateChanges:
     return compare(state(**before), state(**{"system": system(boot="b"), **after}))
 
 

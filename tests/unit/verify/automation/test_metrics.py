@@ -23,7 +23,12 @@ from blackstart.reports.findings.store import FindingStore, load_current_finding
 from blackstart.reports.history.record import history
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.verify.automation import publish as monitoring
-from blackstart.verify.automation.metrics import Gauge, LatestDecision, metrics, watch_metrics
+from blackstart.verify.automation.metrics import (
+    LatestGoNoGoDecision,
+    PrometheusGauge,
+    metrics,
+    watch_metrics,
+)
 from blackstart.verify.automation.watch.state import WatchState
 from tests.support.paths import ROOT
 from tests.support.reports.drill_directory import WALL, Story, make, nginx_back
@@ -85,7 +90,7 @@ def text(rack: Inventory, tmp_path_factory: pytest.TempPathFactory) -> str:
     past = history(rack, folder / "drills", TODAY)
     ran = datetime(2026, 2, 1, tzinfo=UTC)
     watch = WatchState(site="rack", verdict=Verdict.FAIL, last_run=ran, deadline=ran)
-    decided = LatestDecision("no-go", ran, {"reboot:pve1": "no-go"})
+    decided = LatestGoNoGoDecision("no-go", ran, {"reboot:pve1": "no-go"})
     return metrics(rack, past, book, decided, TODAY) + watch_metrics(watch)
 
 
@@ -146,7 +151,7 @@ def test_promtool_accepts_the_metrics(text: str) -> None:
 
 def test_metric_label_values_are_escaped() -> None:
     odd = 'a "quoted" \\ and\nbroken name'
-    (series,) = parsed(str(Gauge("x", "Odd.", [({"target": odd}, 1.0)])))["x"]
+    (series,) = parsed(str(PrometheusGauge("x", "Odd.", [({"target": odd}, 1.0)])))["x"]
     assert json.loads(series.partition("=")[2]) == odd
 
 

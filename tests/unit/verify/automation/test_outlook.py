@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.site_lock import hold_site_lock, lease_directory
 from blackstart.drivers.time import SystemClock
@@ -66,9 +66,11 @@ def schedule(*words, **fields):
 
 
 def record_drills(scenario, fault, count, failure=None, **strength):
-    plan = FaultPlan(fault, "box", Reversibility.SELF_HEALING, (), (), parameters={KEY: strength})
+    plan = FaultPlan(
+        fault, "box", FaultReversibility.SELF_HEALING, (), (), parameters={KEY: strength}
+    )
     for number in range(count):
-        journal = Journal(Path(f"reports/drills/{number}"), SystemClock())
+        journal = DrillJournal(Path(f"reports/drills/{number}"), SystemClock())
         journal.write(
             "drill.begin",
             site="lab",

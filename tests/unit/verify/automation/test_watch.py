@@ -20,9 +20,9 @@ from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers import mqtt, notify
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import Finding, FindingImpact, Severity, decide
-from blackstart.model.results.schedule_outlook import RunPrecheck, RunRefusalReason
+from blackstart.model.results.schedule_outlook import DrillPrecheckResult, RunRefusalReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import VerifyResult
 from blackstart.reports.findings.store import findings_file, update_under_lock, with_new_runs
@@ -37,7 +37,7 @@ from blackstart.verify.automation.watch.run import WatchOptions, run_watch
 from blackstart.verify.automation.watch.server import serving_status
 from blackstart.verify.automation.watch.state import lock_state, read_state, state_file, write_state
 from blackstart.verify.verification.evidence import VerifyEvidence
-from blackstart.verify.verification.record import SiteRecord
+from blackstart.verify.verification.record import SiteStateStore
 from tests.support.servers.notification_receiver import Receiver
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
@@ -55,7 +55,7 @@ def finding(check, target, verdict=Verdict.FAIL, problem="", **more):
 HEALTHY = [finding("units", host, Verdict.PASS) for host in ("nas", "pve")]
 DISABLED = finding("units", "nas", problem="notes is not enabled", fix="systemctl enable notes")
 WARNING = finding("disk", "nas", problem="/ is 91% full", severity=Severity.WARNING)
-AWAY = Cause("nas", "nas does not respond")
+AWAY = FindingRootCause("nas", "nas does not respond")
 DOWN = [finding(it, "nas", Verdict.UNPROVEN, "timed out", because=AWAY) for it in ("units", "x")]
 
 
@@ -97,7 +97,7 @@ class Site:
                 findings.append(finding("twin_boots", host, verdict, "GRUB finds no kernel"))
         inventory, now = load(file), datetime.now(UTC)
         of_twins = VerifyEvidence(now, [it for it in findings if it.is_of_twin])
-        recorded = SiteRecord(inventory, DRILLS).add(of_twins, {})
+        recorded = SiteStateStore(inventory, DRILLS).add(of_twins, {})
         findings += [it for it in recorded if it.is_of_twin and it.notes]
         return VerifyResult(
             act=None,
@@ -392,7 +392,7 @@ def test_obstacle_to_a_scheduled_drill_is_sent_once_and_again_after_it_returns(s
     monkeypatch.setattr(schedules, "next_drill_time", lambda _: datetime.now(UTC))
 
     def night(*texts, error=None):
-        outlook = RunPrecheck(
+        outlook = DrillPrecheckResult(
             obstacles=[RunRefusalReason(key="consent", text=text) for text in texts]
         )
         monkeypatch.setattr(

@@ -18,10 +18,10 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.cli.report import read_report_status
-from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
+from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
 from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
-from blackstart.drills.safety.guards.blockers import NoKnownBlocker
-from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.guards.blockers import NoKnownBlockerGuard
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.loader.inventory import load, parse
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.results import host_comparison
@@ -35,7 +35,7 @@ from blackstart.reports.findings.store import load_current_findings
 from blackstart.reports.history.record import history
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation import publish
-from blackstart.verify.verification.record import SiteRecord
+from blackstart.verify.verification.record import SiteStateStore
 from tests.support.verify.scripted_host import Home, scripted_home
 
 LINKS = {"links": {"host": "nas", "tcp": "127.0.0.8:9"}}
@@ -98,7 +98,7 @@ class DrilledHome(Home):
         site = self.site(load(self.file))
         blockers = partial(known_state.open_blockers, site, self.path / DRILLS, may_verify=True)
         terms = SimpleNamespace(blockers=blockers, refuse_blockers=True)
-        return NoKnownBlocker().refuse(SimpleNamespace(terms=terms, plan=_plan("reboot")))
+        return NoKnownBlockerGuard().refuse(SimpleNamespace(terms=terms, plan=_plan("reboot")))
 
     def drill(self, scenario="test_node_reboot[nas]", fault="reboot", ending="recorded"):
         """Run a drill, and return the lost units.
@@ -108,9 +108,9 @@ class DrilledHome(Home):
         """
         Calendar.advance(seconds=2)
         inventory, named = load(self.file), {"fault": fault, "target": "nas"}
-        record = SiteRecord(inventory, self.path / DRILLS)
+        record = SiteStateStore(inventory, self.path / DRILLS)
         directory = record.drills / f"{Calendar.now(UTC):%Y%m%d-%H%M%S}-{fault}"
-        journal = Journal(directory, Calendar)
+        journal = DrillJournal(directory, Calendar)
         subjects = [subject.model_dump() for subject in subjects_of(inventory)]
         about = {"scenario": scenario, "site": inventory.site, "subjects": subjects}
         about["inventory"] = str(self.file)
@@ -177,7 +177,7 @@ class DrilledHome(Home):
 
 
 def _plan(fault):
-    return FaultPlan(fault, "nas", Reversibility.SELF_HEALING, ("nas",), ())
+    return FaultPlan(fault, "nas", FaultReversibility.SELF_HEALING, ("nas",), ())
 
 
 @contextmanager

@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 
 from blackstart.loader.inventory import load
-from blackstart.model.snapshots.cluster import MemberHealth
+from blackstart.model.snapshots.cluster import ClusterMemberHealth
 from blackstart.verify.automation import publish
 from tests.support.states.cluster_views import cluster, member
 from tests.support.verify.scripted_host import DRILLS
@@ -36,7 +36,7 @@ def test_status_page_and_json_say_which_hosts_a_cluster_can_lose(home):
     home.run("verify")
     assert cluster_row(home) == ("pass", ["etcd", "Can lose: nas and b"])
 
-    home.clusters = (cluster("nas", member("b", MemberHealth.UNHEALTHY), "c"),)
+    home.clusters = (cluster("nas", member("b", ClusterMemberHealth.UNHEALTHY), "c"),)
     home.run("verify --json out.json")
 
     verdict, (_, can, cannot) = cluster_row(home)

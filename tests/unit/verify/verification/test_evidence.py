@@ -2,7 +2,12 @@
 
 import pytest
 
-from blackstart.model.hosts.races import ConfirmedRace, RaceTestResult, StartupRace, SurvivedDelays
+from blackstart.model.hosts.races import (
+    ConfirmedStartupRace,
+    RaceTestResult,
+    StartupRace,
+    ToleratedBootDelays,
+)
 from blackstart.model.results.finding import CAME_BACK, SERVICE_ANSWERS, Severity
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.model import ContainerState, MountedFilesystemState
@@ -258,7 +263,9 @@ def test_finding_that_is_no_longer_reported_is_closed_by_a_full_run_but_not_a_pa
     assert bool(book.findings[0].closed) is is_closed
 
 
-LOST_RACE = ConfirmedRace(race=StartupRace(consumer=A, provider="db", delay_s=45), fix="order them")
+LOST_RACE = ConfirmedStartupRace(
+    race=StartupRace(consumer=A, provider="db", delay_s=45), fix="order them"
+)
 
 
 @pytest.mark.parametrize(
@@ -273,6 +280,6 @@ def test_recorded_survivors_of_boot_races_are_replaced_only_by_a_test_with_a_res
     result, survivors
 ):
     test = RaceTestResult(host="nas", **result)
-    earlier = {"nas": SurvivedDelays(at=day(0), services={"db": (A,)})}
+    earlier = {"nas": ToleratedBootDelays(at=day(0), services={"db": (A,)})}
     book = recorded(run(*race_findings(test), races={"nas": test}), survived=earlier)
     assert book.survived["nas"].services == survivors

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.drivers.sections import NOT_REACHED, SectionOutput
+from blackstart.drivers.sections import NOT_REACHED, ScriptSectionOutput
 from blackstart.errors import TimedOut
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
@@ -44,11 +44,13 @@ def test_verify_groups_ssh_timeouts_of_one_host_and_suggests_longer_timeouts(hom
     on_host.host = "nas"
     facts = {
         "a": unknown_fact("ssh nas", TimedOut("any wording")),
-        "b": SectionOutput(error=NOT_REACHED).unknown_fact("ssh nas: lsblk"),
+        "b": ScriptSectionOutput(error=NOT_REACHED).unknown_fact("ssh nas: lsblk"),
         "c": unknown_fact("api GET cluster/status", on_host),
         "e": unknown_fact("ssh other: df", TimedOut("late")),
         "f": unknown_fact("api GET nodes", "no answer within 4 s"),
-        "d": SectionOutput(error="exit 1: the command timed out").unknown_fact("ssh nas: lsblk"),
+        "d": ScriptSectionOutput(error="exit 1: the command timed out").unknown_fact(
+            "ssh nas: lsblk"
+        ),
     }
     home.more = [
         finding(check, Verdict.UNPROVEN, fact.error, because=fact.because)

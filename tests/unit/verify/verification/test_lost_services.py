@@ -8,10 +8,10 @@ import pytest
 
 from blackstart.cli import verify_reboot
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.model import Listener, ListeningPorts
+from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
-from blackstart.practice.simulation.world import World
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.verify.verification.previous_boot import CurrentBoot
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -22,7 +22,7 @@ PORT = 8101
 
 class PhotoServer(Home):
     def state(self):
-        listener = Listener(program="photos", unit=PHOTOS, addresses=("0.0.0.0",))
+        listener = ListeningPort(program="photos", unit=PHOTOS, addresses=("0.0.0.0",))
         ports = ListeningPorts(
             listeners={f"{PORT}/tcp": listener} if PHOTOS in self.running else {}
         )
@@ -61,5 +61,5 @@ def test_login_is_not_awaited_for_a_guest_that_the_boot_left_stopped(
     boot = CurrentBoot("1", datetime.now(UTC) - timedelta(seconds=uptime_s))
     monkeypatch.setattr(verify_reboot, "read_boot", lambda *_: boot)
     guests = SimpleNamespace(has_finished_autostart=lambda *_: True, status=lambda _: status)
-    site = replace(site_of(World(small_site())), guests=guests)
+    site = replace(site_of(SimulatedSiteState(small_site())), guests=guests)
     assert verify_reboot._may_return(site, site.inventory.guests["box"].node, "box") is is_awaited

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 from ruamel.yaml import YAML
 
-from blackstart.model.results.monitor_results import INVARIANT, STEP, MonitorResults
+from blackstart.model.results.monitor_results import INVARIANT, STEP, MonitoringComparison
 from blackstart.model.results.verdict import Judgement
 from blackstart.observe.monitors.reader import MonitorReader
 from tests.support.vendors.monitor_responses import Rule, Stack, Target, declared
@@ -115,7 +115,7 @@ def test_drills_finding_closes_only_on_a_retest_in_which_the_probe_was_green(hom
             result = Judgement(
                 name=INVARIANT, target="nas", verdict=verdict, reason="red", evidence=evidence
             )
-            journal.write(STEP, **MonitorResults(untested=untested).model_dump(mode="json"))
+            journal.write(STEP, **MonitoringComparison(untested=untested).model_dump(mode="json"))
             journal.write("judgement", **result.model_dump(mode="json"))
             judge_hosts(journal, *more)
 

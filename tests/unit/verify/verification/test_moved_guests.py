@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.verify.verification import stops
 from blackstart.verify.verification.previous_boot import PreviousBoot
 from tests.support.states.guest_cases import BROKEN, SERVING
@@ -27,9 +27,9 @@ def place(home, monkeypatch):
         parts = {name: getattr(guests, name) for name in GUEST_PARTS}
         return home.read_state(reader.host).model_copy(update=parts)
 
-    monkeypatch.setattr(StateReader, "read", read)
+    monkeypatch.setattr(HostStateReader, "read", read)
     monkeypatch.setattr(stops, "read_previous_boot", lambda *_: PreviousBoot())
-    monkeypatch.setattr(StateReader, "_read_again", lambda reader, _: read(reader))
+    monkeypatch.setattr(HostStateReader, "_read_again", lambda reader, _: read(reader))
     return lambda host, inside=SERVING: placed.update(host=host, inside=inside)
 
 

@@ -9,7 +9,7 @@ import pytest
 from blackstart.observe.hoststate.model import HostState, SystemdUnit
 from blackstart.verify.verification.losses import local_time
 from blackstart.verify.verification.neighbours import NeighbourHosts
-from blackstart.verify.verification.observation import HostObservation, ObservationRequest
+from blackstart.verify.verification.observation import HostObservation, HostObservationRequest
 from blackstart.verify.verification.previous_boot import PreviousBoot
 from blackstart.verify.verification.stored_states import (
     PLAN_LASTS,
@@ -177,7 +177,7 @@ def read_at(at):
 
 
 def neighbourhood(unreachable=(), **memories):
-    return NeighbourHosts(ObservationRequest(memories=memories, began=day(2)), {}, unreachable)
+    return NeighbourHosts(HostObservationRequest(memories=memories, began=day(2)), {}, unreachable)
 
 
 @pytest.mark.parametrize(

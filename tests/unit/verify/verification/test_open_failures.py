@@ -30,7 +30,11 @@ from blackstart.reports.findings.tracked_finding import NEWLY_HIDDEN, OWNER
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.verify.verification import open_failures
 from blackstart.verify.verification.evidence import VerifyEvidence
-from blackstart.verify.verification.record import HOST_FINDINGS, SiteRecord, findings_file_of_host
+from blackstart.verify.verification.record import (
+    HOST_FINDINGS,
+    SiteStateStore,
+    findings_file_of_host,
+)
 from blackstart.verify.verification.status import read_site_status, result_file
 from blackstart.verify.verification.stored_states import (
     NeighbourReboot,
@@ -174,9 +178,9 @@ def test_old_baseline_is_discarded_once_the_owner_has_closed_the_related_finding
     home, item, judged_at, is_kept
 ):
     memory = StoredHostRecord(good=[PreRebootBaseline(snapshot=snapshot(), judged_at=judged_at)])
-    SiteRecord(INVENTORY, DRILLS).add(VerifyEvidence(day(0), []), {"nas": memory})
+    SiteStateStore(INVENTORY, DRILLS).add(VerifyEvidence(day(0), []), {"nas": memory})
     store(findings_file(DRILLS, "rack"), item)
-    assert len(SiteRecord(INVENTORY, DRILLS).read_memories()["nas"].good) == is_kept
+    assert len(SiteStateStore(INVENTORY, DRILLS).read_memories()["nas"].good) == is_kept
 
 
 def test_closing_a_finding_accepts_only_the_reported_losses_of_the_hosts_own_reboot(home):
@@ -188,7 +192,7 @@ def test_closing_a_finding_accepts_only_the_reported_losses_of_the_hosts_own_reb
         lost("units/client", 1, beside=NeighbourReboot(host="app", at=day(1))),
         lost("units/own", 1, confirm_at=day(4)),
     ]
-    record = SiteRecord(INVENTORY, DRILLS)
+    record = SiteStateStore(INVENTORY, DRILLS)
     record.add(VerifyEvidence(day(0), []), {"nas": StoredHostRecord(good=good, boot=boot())})
     store(findings_file(DRILLS, "rack"), closed(LOSS, 2))
     memory = record.read_memories()["nas"]
@@ -204,7 +208,7 @@ def test_damaged_state_of_one_host_does_not_hide_that_of_the_next(home):
     inventory = load(home.file)
     memory_file(inventory, "nas").parent.mkdir(parents=True)
     memory_file(inventory, "nas").write_text("damaged")
-    assert [*SiteRecord(inventory, DRILLS).read_memories()] == ["next"]
+    assert [*SiteStateStore(inventory, DRILLS).read_memories()] == ["next"]
 
 
 @pytest.mark.parametrize(
@@ -214,7 +218,7 @@ def test_concurrent_verify_runs_keep_the_host_state_that_was_read_last(home, fir
     for name, number in (("first", first), ("second", second)):
         plan = PlannedReboot(at=day(9), boot_id="plan") if name == "first" else None
         memory = StoredHostRecord(at=day(number), latest=snapshot(boot_id=name), planned=plan)
-        SiteRecord(INVENTORY, DRILLS).add(VerifyEvidence(day(0), []), {"nas": memory})
+        SiteStateStore(INVENTORY, DRILLS).add(VerifyEvidence(day(0), []), {"nas": memory})
     found = read_memory(memory_file(INVENTORY, "nas"))
     assert (found.latest.boot_id, found.planned.boot_id) == (kept, "plan")
 
@@ -226,7 +230,7 @@ def test_per_host_findings_file_stores_only_the_reboot_and_twin_failures_of_that
         failure(check=CAME_BACK),
         failure(check=TWIN, target="x"),
     ]
-    SiteRecord(INVENTORY, DRILLS, "nas").add(VerifyEvidence(day(0), found), {})
+    SiteStateStore(INVENTORY, DRILLS, "nas").add(VerifyEvidence(day(0), found), {})
     book = read(findings_file_of_host("nas", ""))
     assert [it.key[1:] for it in book.findings] == [(TWIN, "nas"), (CAME_BACK, "nas")]
 
@@ -251,7 +255,7 @@ def test_merging_host_findings_into_site_findings_keeps_the_newer_record_of_a_tw
 ):
     store(findings_file(DRILLS, "rack"), *(it.model_copy(update={"problem": "own"}) for it in own))
     store(named_file(), named.model_copy(update={"problem": "named"}))
-    SiteRecord(INVENTORY, DRILLS).add(VerifyEvidence(day(2), []), {"nas": StoredHostRecord()})
+    SiteStateStore(INVENTORY, DRILLS).add(VerifyEvidence(day(2), []), {"nas": StoredHostRecord()})
     found = read(findings_file(DRILLS, "rack")).findings
     assert [it.problem for it in found] == ([problem] if problem else [])
 
@@ -259,7 +263,7 @@ def test_merging_host_findings_into_site_findings_keeps_the_newer_record_of_a_tw
 def test_unwritable_findings_file_of_a_host_gives_a_warning(home):
     named_hosts_directory().parent.mkdir(parents=True, exist_ok=True)
     named_hosts_directory().touch()
-    record = SiteRecord(INVENTORY, DRILLS)
+    record = SiteStateStore(INVENTORY, DRILLS)
     record.add(VerifyEvidence(day(0), [failure(check=TWIN)]), {"nas": StoredHostRecord()})
     assert record.warnings == [Ending("could not be saved: ...")]
 
@@ -364,5 +368,5 @@ def test_host_state_is_not_replaced_while_the_findings_cannot_be_saved(home, mon
         raise OSError("disk full")
 
     monkeypatch.setattr("blackstart.verify.verification.record.update_under_lock", refuse)
-    SiteRecord(INVENTORY, DRILLS).add(VerifyEvidence(day(0), []), {"nas": StoredHostRecord()})
+    SiteStateStore(INVENTORY, DRILLS).add(VerifyEvidence(day(0), []), {"nas": StoredHostRecord()})
     assert not memory_file(INVENTORY, "nas").exists()

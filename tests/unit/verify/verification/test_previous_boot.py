@@ -12,13 +12,13 @@ from blackstart.verify.verification.previous_boot import (
     STARTED,
     STOPPED,
     SUCCEEDED,
-    LostItems,
+    LostUnitsAndContainers,
     parse_previous_boot,
 )
 
 WEB = ContainerState(name="web", image="", image_id="", status="running", id="a" * 12)
 SCOPE, OTHER_SCOPE = (f"docker-{digit * 64}.scope" for digit in "ab")
-ITEMS = LostItems(10, 400, {"app": ("db",)}, [WEB])
+ITEMS = LostUnitsAndContainers(10, 400, {"app": ("db",)}, [WEB])
 
 
 def entry(at, message="", unit="app"):
@@ -109,14 +109,16 @@ def test_missing_container_counts_as_deliberately_removed_only_with_evidence_of_
 def test_missing_container_counts_as_deliberately_deleted_unless_it_has_auto_remove(
     restart, is_deliberate
 ):
-    items = LostItems(400, 400, {}, [WEB.model_copy(update={"restart": restart})])
+    items = LostUnitsAndContainers(400, 400, {}, [WEB.model_copy(update={"restart": restart})])
     previous = parsed(items, shutdown=[entry(110)], docker=["directory 1 500 0"])
     assert bool(previous.containers) is is_deliberate
 
 
 def test_stop_of_a_user_unit_is_not_attributed_to_the_system_unit_of_the_same_name():
     stop = entry(50, STOPPED).replace('"UNIT"', '"USER_UNIT"')
-    previous = parsed(LostItems(10, 400, {"app": (), "user:app": ()}, []), units=[stop])
+    previous = parsed(
+        LostUnitsAndContainers(10, 400, {"app": (), "user:app": ()}, []), units=[stop]
+    )
     problems = [
         StateRegression(part="user_units", text="", subject="media/app", owner="app"),
         StateRegression(part="podman", text="", subject="wiki", needs=("app",)),

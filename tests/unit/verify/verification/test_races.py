@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.cli.graph import with_recorded_races
 from blackstart.loader.inventory import load
-from blackstart.model.hosts.races import RACES, ConfirmedRace, RaceTestResult, StartupRace
+from blackstart.model.hosts.races import RACES, ConfirmedStartupRace, RaceTestResult, StartupRace
 from blackstart.model.outages.operation import parse_act
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
@@ -27,7 +27,7 @@ REBOOT, COLD_START = "verify --before reboot:nas", "verify --before cold-start"
 
 def run_races(home, *lost, survived=(), command=REBOOT, named=False, **fields):
     races = (StartupRace(consumer=name, provider=REDIS, delay_s=45, margin_s=4) for name in lost)
-    confirmed = tuple(ConfirmedRace(race=race, fix="on nas: order them") for race in races)
+    confirmed = tuple(ConfirmedStartupRace(race=race, fix="on nas: order them") for race in races)
     test = RaceTestResult(host="nas", confirmed=confirmed, survived={REDIS: survived}, **fields)
     twins = replace(home.boot_twins(options=True), races=(test,))
     with pytest.MonkeyPatch.context() as patch:

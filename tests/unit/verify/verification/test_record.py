@@ -24,7 +24,7 @@ from blackstart.reports.verify import acceptance_entries
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation.watch.state import read_state
 from blackstart.verify.verification.evidence import VerifyEvidence
-from blackstart.verify.verification.record import SiteRecord
+from blackstart.verify.verification.record import SiteStateStore
 from tests.support.reports.drill_directory import Story, make
 from tests.support.verify.scripted_host import ENABLED, NGINX, PHOTOS, finding
 
@@ -172,7 +172,7 @@ def test_slow_verify_run_does_not_close_a_finding_that_a_newer_run_opened(home):
     slow = VerifyEvidence(datetime.now(UTC), [finding(ENABLED)], {"nas": home.state()})
     home.disabled.add(NGINX)
     home.run("verify")
-    (result,) = SiteRecord(load(home.file), DRILLS).add(slow, {})
+    (result,) = SiteStateStore(load(home.file), DRILLS).add(slow, {})
     assert (result.verdict, decisions(home)) == (Verdict.FAIL, {"no-go"})
 
 

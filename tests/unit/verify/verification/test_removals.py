@@ -9,7 +9,7 @@ import pytest
 from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.model import Listener, ListeningPorts
+from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from blackstart.verify.verification.previous_boot import PreviousBoot
 from blackstart.verify.verification.removals import PackageRemoval, find_removals, removal_scripts
 from tests.support.states.host_states import state
@@ -98,7 +98,7 @@ def test_plugin_takes_only_the_ports_of_its_protocol(tmp_path):
 
 
 def test_tolerated_port_does_not_cover_another_port_of_its_service():
-    listeners = dict.fromkeys(("110/tcp", "993/tcp"), Listener(unit="mail.service"))
+    listeners = dict.fromkeys(("110/tcp", "993/tcp"), ListeningPort(unit="mail.service"))
     before, after = (
         state(ports=ListeningPorts(listeners=listeners)),
         state(ports=ListeningPorts(listeners={})),

@@ -6,7 +6,7 @@ from blackstart.loader.inventory import parse
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.comparison import ComparisonOptions
+from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
 from blackstart.observe.hoststate.model import ContainerState, OsVersion
 from blackstart.observe.hoststate.tolerances import path_of
@@ -61,7 +61,9 @@ def reading(*parts, boots="122", **changes):
     finding = TrackedFinding.model_construct(
         claim="came-back", target="nas", item=path
     ).with_details(paths=(path,))
-    result = judge_item(finding, before, after, now.model_copy(update=changes), ComparisonOptions())
+    result = judge_item(
+        finding, before, after, now.model_copy(update=changes), StateComparisonOptions()
+    )
     return result and (result.works, result.is_cause_gone)
 
 
@@ -146,6 +148,8 @@ def test_each_side_effect_of_a_service_fault_is_a_finding_that_is_read_again(tmp
     site.break_service("service-restart", "docker", extra=tuple(effects))
     before, now = state(**NO_POLICY[0]), state(**container("running", "always"), **service(DOWN))
     findings = load_current_findings(site.drills, "home").findings
-    readings = (judge_item(finding, before, None, now, ComparisonOptions()) for finding in findings)
+    readings = (
+        judge_item(finding, before, None, now, StateComparisonOptions()) for finding in findings
+    )
     assert [(own.works, own.is_cause_gone) for own in readings] == [(True, True), (False, False)]
-    assert not judge_item(findings[0], now, None, now, ComparisonOptions()).is_cause_gone
+    assert not judge_item(findings[0], now, None, now, StateComparisonOptions()).is_cause_gone

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.loader.inventory import load
 from blackstart.model.outages.operation import parse_act
-from blackstart.model.results.cause import Cause
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import CAME_BACK, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import NotApplicable
@@ -327,7 +327,7 @@ def test_checks_are_repeated_only_if_they_timed_out_while_a_twin_was_running(
         home.more = [finding("slow")]
         return TwinResults(booted=booted)
 
-    cause = Cause("nas", "no answer", timed_out=timed_out)
+    cause = FindingRootCause("nas", "no answer", timed_out=timed_out)
     home.more = [finding("slow", Verdict.UNPROVEN, "no answer", because=cause)]
     findings = verify(home, boot_twins=boot_twins, **options).result.findings
     (slow,) = (item for item in findings if item.check == "slow")

@@ -27,7 +27,7 @@ _MAC = re.compile(r"(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}")
 _FIRMWARE_DRIVES = re.compile("flash|efidisk|tpmstate")
 
 
-class TaskLogEntry(NamedTuple):
+class ProxmoxTaskLogEntry(NamedTuple):
     """An entry of the task log; ``ended`` is infinite while it runs."""
 
     began: int
@@ -74,7 +74,12 @@ def _container_pids(host: HypervisorProbeContext) -> dict[str, str]:
 
 
 def _read_guest(
-    host: HypervisorProbeContext, vmid: str, pid: str, tasks: list[TaskLogEntry], *, is_vm: bool
+    host: HypervisorProbeContext,
+    vmid: str,
+    pid: str,
+    tasks: list[ProxmoxTaskLogEntry],
+    *,
+    is_vm: bool,
 ) -> Report:
     file = f"{'qemu-server' if is_vm else 'lxc'}/{vmid}.conf"
     guest: Report = {"id": vmid, "is_vm": is_vm, "event": _latest_event(host, vmid, tasks)}
@@ -189,7 +194,7 @@ def proxmox_screen(host: HypervisorProbeContext, vmid: str) -> bytes:
         return Path(path).read_bytes()
 
 
-def _read_tasks(host: HypervisorProbeContext) -> list[TaskLogEntry]:
+def _read_tasks(host: HypervisorProbeContext) -> list[ProxmoxTaskLogEntry]:
     tasks = {}
     for name in ("active", "index.1", "index"):
         for match in _TASK.finditer(host.text(f"/var/log/pve/tasks/{name}")):
@@ -201,11 +206,13 @@ def _read_tasks(host: HypervisorProbeContext) -> list[TaskLogEntry]:
                 status = "".join(re.findall(r"^TASK (?:ERROR: )?(.*)\n\Z", log, re.MULTILINE))
             if int(began, 16) < host.booted_at:
                 end = min(end, host.booted_at)
-            tasks[upid] = TaskLogEntry(int(began, 16), end, kind, guest, user, status, log_file)
+            tasks[upid] = ProxmoxTaskLogEntry(
+                int(began, 16), end, kind, guest, user, status, log_file
+            )
     return sorted(task for task in tasks.values() if task.began >= host.since)
 
 
-def _logged_cause(host: HypervisorProbeContext, task: TaskLogEntry) -> str:
+def _logged_cause(host: HypervisorProbeContext, task: ProxmoxTaskLogEntry) -> str:
     """Return the first error that a task logged before its result, or else its last line."""
     lines = [line for line in host.text(task.log_file).splitlines() if line.strip()][:-1]
     errors = (line for line in lines if re.search("(?i)error|fail|no such|cannot|unable", line))
@@ -213,7 +220,7 @@ def _logged_cause(host: HypervisorProbeContext, task: TaskLogEntry) -> str:
 
 
 def _latest_event(
-    host: HypervisorProbeContext, vmid: str, tasks: list[TaskLogEntry]
+    host: HypervisorProbeContext, vmid: str, tasks: list[ProxmoxTaskLogEntry]
 ) -> Report | None:
     """Return the latest start or stop. A stop by the host's shutdown or a backup is no event."""
     for task in (task for task in reversed(tasks) if task.guest == vmid):

@@ -18,7 +18,7 @@ PAGE_SIZE = 500
 _NAMES_ONLY = "application/json;as=Table;g=meta.k8s.io;v=v1"
 
 
-class Distribution(NamedTuple):
+class KubernetesDistribution(NamedTuple):
     """The documented paths of a distribution's kubeconfigs, and its kubectl for root."""
 
     name: str
@@ -28,26 +28,28 @@ class Distribution(NamedTuple):
 
 
 DISTRIBUTIONS = (
-    Distribution(
+    KubernetesDistribution(
         "k3s",
         "/etc/rancher/k3s/k3s.yaml",
         "/var/lib/rancher/k3s/agent/kubelet.kubeconfig",
         "k3s kubectl",
     ),
-    Distribution(
+    KubernetesDistribution(
         "RKE2",
         "/etc/rancher/rke2/rke2.yaml",
         "/var/lib/rancher/rke2/agent/kubelet.kubeconfig",
         "/var/lib/rancher/rke2/bin/kubectl --kubeconfig /etc/rancher/rke2/rke2.yaml",
     ),
-    Distribution("k0s", "/var/lib/k0s/pki/admin.conf", "/var/lib/k0s/kubelet.conf", "k0s kubectl"),
-    Distribution(
+    KubernetesDistribution(
+        "k0s", "/var/lib/k0s/pki/admin.conf", "/var/lib/k0s/kubelet.conf", "k0s kubectl"
+    ),
+    KubernetesDistribution(
         "MicroK8s",
         "/var/snap/microk8s/current/credentials/client.config",
         "/var/snap/microk8s/current/credentials/kubelet.config",
         "microk8s kubectl",
     ),
-    Distribution(
+    KubernetesDistribution(
         "kubeadm",
         "/etc/kubernetes/admin.conf",
         "/etc/kubernetes/kubelet.conf",
@@ -99,7 +101,7 @@ class Kubeconfig:
         return der[start : start + der[start - 1]].decode()[12:] if start > 0 else ""
 
 
-class ApiServerConnection:
+class KubernetesApiConnection:
     """One connection to the API server. All methods raise ``OSError``."""
 
     def __init__(self, config: Kubeconfig, timeout_s: float) -> None:

@@ -10,10 +10,10 @@ from contextlib import closing, suppress
 
 from blackstart.observe.hoststate.kubernetes.probe.api import (
     DISTRIBUTIONS,
-    ApiServerConnection,
-    Distribution,
     Json,
     Kubeconfig,
+    KubernetesApiConnection,
+    KubernetesDistribution,
     Rejected,
 )
 from blackstart.observe.hoststate.kubernetes.probe.manifests import find_edits
@@ -30,7 +30,7 @@ from blackstart.observe.hoststate.kubernetes.probe.pods import (
     workload_of,
 )
 from blackstart.observe.hoststate.kubernetes.probe.references import (
-    ReferencedObjects,
+    PodReferenceReader,
     missing_on_node,
 )
 from blackstart.observe.hoststate.kubernetes.probe.services import (
@@ -65,10 +65,10 @@ def read(request: Json) -> Json:
     errors = []
     for path in paths:
         try:
-            with closing(ApiServerConnection(Kubeconfig(path), request["timeout_s"])) as api:
-                return _ClusterReader(api, distribution, is_server=path == distribution.admin).read(
-                    with_risks=request["risks"]
-                )
+            with closing(KubernetesApiConnection(Kubeconfig(path), request["timeout_s"])) as api:
+                return _KubernetesClusterReader(
+                    api, distribution, is_server=path == distribution.admin
+                ).read(with_risks=request["risks"])
         except PermissionError:
             return {"unavailable": "reading the kubeconfig requires root"}
         except (Rejected, ssl.SSLError) as error:  # a worker may have unusable admin credentials
@@ -78,11 +78,11 @@ def read(request: Json) -> Json:
     return {"failed": errors[0]}
 
 
-class _ClusterReader:
+class _KubernetesClusterReader:
     """Reads the whole cluster as an administrator, or one node's pods as its kubelet."""
 
     def __init__(
-        self, api: ApiServerConnection, distribution: Distribution, *, is_server: bool
+        self, api: KubernetesApiConnection, distribution: KubernetesDistribution, *, is_server: bool
     ) -> None:
         self.api, self.distribution, self.is_server = api, distribution, is_server
         self.processes = read_processes()
@@ -246,13 +246,13 @@ class _ClusterReader:
         if self.is_server:
             return
         unready = [pod for pod in self.pods if not pods[pod["metadata"]["uid"]]["is_ready"]]
-        objects = ReferencedObjects(self.api, unready, is_server=False)
+        objects = PodReferenceReader(self.api, unready, is_server=False)
         for pod in unready:
             pods[pod["metadata"]["uid"]]["missing"] = [*objects.missing_for(pod)]
 
     def _add_risks(self, pods: Json) -> list[Json]:
         """Give each pod what it lacks for another start, and return the edits that k3s undoes."""
-        objects = ReferencedObjects(self.api, self.pods, is_server=self.is_server)
+        objects = PodReferenceReader(self.api, self.pods, is_server=self.is_server)
         for pod in (pod for pod in self.pods if pod["spec"].get("nodeName") in self.nodes):
             node, described = self.nodes[pod["spec"]["nodeName"]], pods[pod["metadata"]["uid"]]
             volumes = [*objects.volumes_of(pod)]

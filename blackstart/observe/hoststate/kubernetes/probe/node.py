@@ -23,7 +23,7 @@ _NAME_SETTING = re.compile(r"(?im)^[^#\n]*(node[-_]name|hostname-override|with-n
 LOG_BYTES = 4096
 
 
-class NodeProcesses(NamedTuple):
+class KubernetesNodeProcesses(NamedTuple):
     """The ids of the running containers, and the directories in /proc of the kubelet's programs."""
 
     containers: set[str]
@@ -52,9 +52,9 @@ class NodeProcesses(NamedTuple):
         return any(_NAME_SETTING.search(read_file(path).replace("\0", "\n")) for path in files)
 
 
-def read_processes() -> NodeProcesses:
+def read_processes() -> KubernetesNodeProcesses:
     """Find the kubelet and the pods' containers, but not those of a cluster in a guest."""
-    processes = NodeProcesses(set(), [])
+    processes = KubernetesNodeProcesses(set(), [])
     own_namespace = os.readlink("/proc/self/ns/pid")
     for process in sorted(glob.glob("/proc/[0-9]*"), key=lambda path: int(path[6:])):
         processes.containers.update(re.findall(r"[0-9a-f]{64}", read_file(f"{process}/cgroup")))

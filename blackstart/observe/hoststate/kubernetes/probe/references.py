@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from blackstart.observe.hoststate.kubernetes.probe.api import ApiServerConnection, Json, Rejected
+from blackstart.observe.hoststate.kubernetes.probe.api import (
+    Json,
+    KubernetesApiConnection,
+    Rejected,
+)
 from blackstart.observe.hoststate.kubernetes.probe.node import is_missing
 from blackstart.observe.hoststate.kubernetes.probe.services import full_name
 
@@ -19,13 +23,15 @@ _RESOURCES = {
 _MUST_EXIST = ("Directory", "File", "Socket", "CharDevice", "BlockDevice")
 
 
-class ReferencedObjects:
+class PodReferenceReader:
     """The objects to which some pods refer. Of Secrets it reads only the names.
 
     An administrator lists each kind. A kubelet may only request its own pods' objects by name.
     """
 
-    def __init__(self, api: ApiServerConnection, pods: Sequence[Json], *, is_server: bool) -> None:
+    def __init__(
+        self, api: KubernetesApiConnection, pods: Sequence[Json], *, is_server: bool
+    ) -> None:
         self.by_kind: dict[str, dict[str, Json]] = {kind: {} for kind in (*_RESOURCES, "Secret")}
         self.volumes: dict[str, Json] = {}
         self._forbidden_kinds: set[str] = set()
@@ -41,7 +47,7 @@ class ReferencedObjects:
             if kind not in self._forbidden_kinds:
                 self._get_one(api, kind, namespace, name)
 
-    def _list_all(self, api: ApiServerConnection, secret_namespaces: set[str]) -> None:
+    def _list_all(self, api: KubernetesApiConnection, secret_namespaces: set[str]) -> None:
         for kind, resource in _RESOURCES.items():
             items = api.items(f"/api/v1/{resource}")
             self.by_kind[kind] = {full_name(item): item for item in items}
@@ -50,7 +56,7 @@ class ReferencedObjects:
         for namespace in sorted(secret_namespaces):
             self._list_secrets(api, namespace)
 
-    def _get_one(self, api: ApiServerConnection, kind: str, namespace: str, name: str) -> None:
+    def _get_one(self, api: KubernetesApiConnection, kind: str, namespace: str, name: str) -> None:
         try:
             if kind == "Secret":
                 self._list_secrets(api, namespace, fieldSelector=f"metadata.name={name}")
@@ -59,7 +65,7 @@ class ReferencedObjects:
         except Rejected:
             self._forbidden_kinds.add(kind)
 
-    def _list_secrets(self, api: ApiServerConnection, namespace: str, **query: object) -> None:
+    def _list_secrets(self, api: KubernetesApiConnection, namespace: str, **query: object) -> None:
         # A table has no column for the namespace, and an annotation may hold a Secret's values.
         for name in api.names(f"/api/v1/namespaces/{namespace}/secrets", **query):
             self.by_kind["Secret"][f"{namespace}/{name}"] = {"metadata": {}}

@@ -5,22 +5,22 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from .cluster import K3sServerConfig, NotStarted, await_address
-from .members import MembershipTracker
-from .server import K3sHttpsServer, TokenAccounts
+from .cluster import FakeK3sServerConfig, NotStarted, await_address
+from .members import K3sMembershipTracker
+from .server import FakeK3sHttpsServer, K3sTokenAccounts
 
 
 def main(path: str) -> int:
     """Serve forever, or return 1 with the reason on stderr if this server must not start."""
-    configuration = K3sServerConfig.read(Path(path))
+    configuration = FakeK3sServerConfig.read(Path(path))
     try:
         await_address(configuration)
     except NotStarted as error:
         print(f'level=fatal msg="starting kubernetes: {error}"', file=sys.stderr)
         return 1
-    members = MembershipTracker(configuration)
+    members = K3sMembershipTracker(configuration)
     members.start_polling_peers()
-    with K3sHttpsServer(configuration, members, TokenAccounts.read(configuration)) as server:
+    with FakeK3sHttpsServer(configuration, members, K3sTokenAccounts.read(configuration)) as server:
         server.serve_forever()
     return 0
 

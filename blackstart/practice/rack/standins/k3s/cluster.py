@@ -33,7 +33,7 @@ class NotStarted(Exception):
     """Raised with k3s' own message when this server refuses to start."""
 
 
-class K3sServerConfig(NamedTuple):
+class FakeK3sServerConfig(NamedTuple):
     """The settings of one k3s stand-in server.
 
     ``members`` maps names to addresses, including its own. ``readers`` are the users that may list
@@ -54,7 +54,7 @@ class K3sServerConfig(NamedTuple):
     election_s: float
 
     @classmethod
-    def read(cls, path: Path) -> K3sServerConfig:
+    def read(cls, path: Path) -> FakeK3sServerConfig:
         """Load the configuration from a JSON file.
 
         Optional keys have the same names as in k3s, the kubelet or the controller manager. Times
@@ -98,7 +98,7 @@ def has_local_address(address: str) -> bool:
     return True
 
 
-def await_address(configuration: K3sServerConfig) -> None:
+def await_address(configuration: FakeK3sServerConfig) -> None:
     """Wait until this machine has the address that the member list gives for it.
 
     Raises ``NotStarted`` at once if it has a different address, and after ``ADDRESS_WAIT_S``
@@ -126,7 +126,7 @@ def _local_address_towards(addresses: list[str]) -> str | None:
     return None
 
 
-def _not_a_member_message(configuration: K3sServerConfig, current: str) -> str:
+def _not_a_member_message(configuration: FakeK3sServerConfig, current: str) -> str:
     found = " ".join(
         f"{name}=https://{address}:{PEER_PORT}" for name, address in configuration.members.items()
     )

@@ -13,10 +13,10 @@ import threading
 import time
 from typing import NamedTuple
 
-from .cluster import K3sServerConfig, has_local_address
+from .cluster import FakeK3sServerConfig, has_local_address
 
 
-class NodeStatusView(NamedTuple):
+class K3sNodeStatus(NamedTuple):
     """One k3s node's status, as this server sees it.
 
     ``heard`` is the Unix time of its last heartbeat, and ``since`` that of the last change of
@@ -30,7 +30,7 @@ class NodeStatusView(NamedTuple):
     since: float
 
 
-class Peer:
+class K3sPeerState:
     """The state of another k3s server, updated only by the thread that polls it."""
 
     def __init__(self, name: str, address: str, grace_s: float) -> None:
@@ -53,25 +53,25 @@ class Peer:
             self._last, self._heard = time.monotonic(), now
         self.answers = answers
 
-    def node_status(self) -> NodeStatusView:
+    def node_status(self) -> K3sNodeStatus:
         """Return the peer's node status as the API shows it."""
         ready = self._within_grace()
         lost = not ready and self._last is not None
         since = self._heard + self._grace_s if lost else self._ready_since
-        return NodeStatusView(self.name, self.address, ready, self._heard, since)
+        return K3sNodeStatus(self.name, self.address, ready, self._heard, since)
 
     def _within_grace(self) -> bool:
         return self._last is not None and time.monotonic() - self._last < self._grace_s
 
 
-class MembershipTracker:
+class K3sMembershipTracker:
     """Tracks which servers of the cluster answer, to derive quorum and node readiness."""
 
-    def __init__(self, configuration: K3sServerConfig) -> None:
+    def __init__(self, configuration: FakeK3sServerConfig) -> None:
         self._configuration = configuration
         self._trust = ssl.create_default_context(cafile=str(configuration.authority))
         self._peers = tuple(
-            Peer(name, address, configuration.grace_s)
+            K3sPeerState(name, address, configuration.grace_s)
             for name, address in configuration.peers.items()
         )
         self._began = time.time()
@@ -93,16 +93,16 @@ class MembershipTracker:
         there = 1 + sum(peer.answers for peer in self._peers)
         return there * 2 > len(self._configuration.members)
 
-    def node_statuses(self) -> list[NodeStatusView]:
+    def node_statuses(self) -> list[K3sNodeStatus]:
         """Return every node, in the order of the member list."""
         mine = self._configuration.name
         seen = {peer.name: peer.node_status() for peer in self._peers}
-        seen[mine] = NodeStatusView(
+        seen[mine] = K3sNodeStatus(
             mine, self._configuration.address, True, time.time(), self._began
         )
         return [seen[name] for name in self._configuration.members]
 
-    def _poll_forever(self, peer: Peer) -> None:
+    def _poll_forever(self, peer: K3sPeerState) -> None:
         while True:
             peer.record_check_result(self._peer_answers(peer.address))
             time.sleep(self._configuration.look_every_s)

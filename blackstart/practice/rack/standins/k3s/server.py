@@ -12,8 +12,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, cast
 from urllib.parse import urlsplit
 
-from .cluster import K3sServerConfig
-from .members import MembershipTracker, NodeStatusView
+from .cluster import FakeK3sServerConfig
+from .members import K3sMembershipTracker, K3sNodeStatus
 
 # --- Answers of the API in the form of k3s v1.33: Status, NodeList, version, health checks.
 #
@@ -106,7 +106,7 @@ def readyz_response(*, quorate: bool) -> tuple[int, str]:
     return 500, "\n".join([*lines, "readyz check failed", ""])
 
 
-def node_list_object(views: Iterable[NodeStatusView]) -> dict[str, Any]:
+def node_list_object(views: Iterable[K3sNodeStatus]) -> dict[str, Any]:
     """Return the list of nodes. Its resource version is the time, as there is no datastore."""
     return {
         "kind": "NodeList",
@@ -116,7 +116,7 @@ def node_list_object(views: Iterable[NodeStatusView]) -> dict[str, Any]:
     }
 
 
-def _node_object(view: NodeStatusView) -> dict[str, Any]:
+def _node_object(view: K3sNodeStatus) -> dict[str, Any]:
     roles = ("control-plane", "etcd", "master")
     labels = {f"node-role.kubernetes.io/{role}": "true" for role in roles}
     return {
@@ -147,7 +147,7 @@ def _node_object(view: NodeStatusView) -> dict[str, Any]:
     }
 
 
-def _conditions(view: NodeStatusView) -> list[dict[str, str]]:
+def _conditions(view: K3sNodeStatus) -> list[dict[str, str]]:
     """Return a node's Kubernetes conditions; the kubelet's are ``Unknown`` if it is not ready."""
     voter = (
         "EtcdIsVoter",
@@ -181,7 +181,7 @@ PUBLIC = frozenset({"/readyz", "/version", "/version/"})
 """Exact paths of ``system:public-info-viewer``: ``/readyz/etcd`` is not among them."""
 
 
-class TokenAccounts:
+class K3sTokenAccounts:
     """Users by their tokens, and which of them may list nodes."""
 
     def __init__(self, tokens: Mapping[str, str], readers: Iterable[str]) -> None:
@@ -189,7 +189,7 @@ class TokenAccounts:
         self._readers = frozenset(readers)
 
     @classmethod
-    def read(cls, configuration: K3sServerConfig) -> TokenAccounts:
+    def read(cls, configuration: FakeK3sServerConfig) -> K3sTokenAccounts:
         """Load the accounts from a static token file with one ``TOKEN,USER,UID`` on each line."""
         lines = configuration.tokens.read_text("utf-8").splitlines()
         pairs = ((line.split(",")[0], line.split(",")[1]) for line in lines if line)
@@ -220,19 +220,22 @@ WAITING = 64
 """Connections that may wait: probes open a new one ten times a second."""
 
 
-class K3sHttpsServer(ThreadingHTTPServer):
+class FakeK3sHttpsServer(ThreadingHTTPServer):
     """An HTTPS server that does each TLS handshake in the request's thread, with a timeout."""
 
     daemon_threads = True
     request_queue_size = WAITING
 
     def __init__(
-        self, configuration: K3sServerConfig, members: MembershipTracker, accounts: TokenAccounts
+        self,
+        configuration: FakeK3sServerConfig,
+        members: K3sMembershipTracker,
+        accounts: K3sTokenAccounts,
     ) -> None:
         self.members, self.accounts = members, accounts
         self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self._context.load_cert_chain(configuration.certificate, configuration.key)
-        super().__init__((configuration.bind, configuration.port), K3sRequestHandler)
+        super().__init__((configuration.bind, configuration.port), FakeK3sRequestHandler)
 
     def finish_request(self, request: Any, client_address: Any) -> None:
         """Do the TLS handshake, then answer; a client that disconnects is not logged."""
@@ -246,7 +249,7 @@ class K3sHttpsServer(ThreadingHTTPServer):
             print(f'level=info msg="{client_address[0]}: {error}"', file=sys.stderr)
 
 
-class K3sRequestHandler(BaseHTTPRequestHandler):
+class FakeK3sRequestHandler(BaseHTTPRequestHandler):
     """Handles the API requests of one connection."""
 
     protocol_version = "HTTP/1.1"
@@ -255,7 +258,7 @@ class K3sRequestHandler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         """Answer one request; the name is fixed by `http.server`."""
         asked = urlsplit(self.path)
-        server = cast(K3sHttpsServer, self.server)
+        server = cast(FakeK3sHttpsServer, self.server)
         if asked.path == "/ping":  # k3s' supervisor: needs no token
             self._send_text(200, "pong")
             return
@@ -273,11 +276,11 @@ class K3sRequestHandler(BaseHTTPRequestHandler):
         if endpoint == "version":
             self._send_json(VERSION)
             return
-        quorate = cast(K3sHttpsServer, self.server).members.quorate()
+        quorate = cast(FakeK3sHttpsServer, self.server).members.quorate()
         self._send_text(*readyz_response(quorate=quorate))
 
     def _send_node_list(self) -> None:
-        members = cast(K3sHttpsServer, self.server).members
+        members = cast(FakeK3sHttpsServer, self.server).members
         if not members.quorate():
             self._send_json(error_status_object(500, LOST_QUORUM))
             return

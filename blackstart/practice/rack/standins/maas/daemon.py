@@ -9,14 +9,14 @@ from types import FrameType
 
 from ..pve import notify
 from . import API_PORT, VERSION
-from .dhcpd import DhcpServer
+from .dhcpd import DhcpdController
 from .images import ImageImportRunner
 from .layout import MaasPaths
-from .monitor import ServiceMonitor
+from .monitor import MaasServiceMonitor
 from .oauth import OAuthVerifier
 from .routing import MaasHandlerContext
-from .server import MaasApiDispatcher, MaasHttpsServer
-from .store import DATABASE_LOGIN, MaasDatabase
+from .server import FakeMaasHttpsServer, MaasApiDispatcher
+from .store import DATABASE_LOGIN, FakeMaasDatabase
 from .units import SystemdUnitControl
 
 EVERYWHERE = "0.0.0.0"  # noqa: S104  MAAS listens on every address too
@@ -27,13 +27,13 @@ def main(_arguments: list[str]) -> int:
     layout = MaasPaths()
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(layout.certificate, layout.key)
-    store, units = MaasDatabase(layout.state), SystemdUnitControl()
+    store, units = FakeMaasDatabase(layout.state), SystemdUnitControl()
     maas = MaasHandlerContext(
-        store, units, DhcpServer(layout.dhcpd_conf, units), ImageImportRunner(store, layout)
+        store, units, DhcpdController(layout.dhcpd_conf, units), ImageImportRunner(store, layout)
     )
     has_database = DATABASE_LOGIN in layout.regiond_conf.read_text("utf-8").splitlines()
     api = MaasApiDispatcher(maas, OAuthVerifier(), has_database=has_database)
-    server, stopping = MaasHttpsServer((EVERYWHERE, API_PORT), api, context), threading.Event()
+    server, stopping = FakeMaasHttpsServer((EVERYWHERE, API_PORT), api, context), threading.Event()
 
     def stop(_signal: int, _frame: FrameType | None) -> None:
         # From another thread: shutdown() waits for the loop that this handler interrupts.
@@ -44,7 +44,7 @@ def main(_arguments: list[str]) -> int:
     notify.notify_systemd_ready()
     print(f"regiond: [info] MAAS {VERSION} (stand-in) listens on {API_PORT}", flush=True)
     if has_database:
-        threading.Thread(target=ServiceMonitor(maas).run, args=(stopping,), daemon=True).start()
+        threading.Thread(target=MaasServiceMonitor(maas).run, args=(stopping,), daemon=True).start()
     else:
         print('regiond: [error] password authentication failed for user "maas"', flush=True)
     server.serve_forever()

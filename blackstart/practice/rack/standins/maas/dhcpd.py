@@ -13,8 +13,8 @@ from pathlib import Path
 from ..pve.files import write_atomically
 from . import omapi
 from .client import Refusal
-from .store import MaasDatabase, Record, State, by_id, find, select
-from .units import DHCPD, UnitControl
+from .store import FakeMaasDatabase, Record, State, by_id, find, select
+from .units import DHCPD, SystemdControlProtocol
 
 ALGORITHM = "HMAC-MD5"
 ROOT_ONLY = 0o640
@@ -145,11 +145,14 @@ def _reserved_addresses(state: State, served: set[int]) -> Iterator[tuple[str, s
             yield "", held["mac_address"], held["ip"]
 
 
-class DhcpServer:
+class DhcpdController:
     """The guest's dhcpd: its configuration file, and its unit. Thread-safe."""
 
     def __init__(
-        self, path: Path, units: UnitControl, add_host: Callable[..., None] = omapi.add_host
+        self,
+        path: Path,
+        units: SystemdControlProtocol,
+        add_host: Callable[..., None] = omapi.add_host,
     ) -> None:
         self._path = path
         self._units = units
@@ -161,11 +164,11 @@ class DhcpServer:
         """Whether the configuration file exists; a restart of rackd deletes it."""
         return self._path.exists()
 
-    def _render(self, store: MaasDatabase) -> str:
+    def _render(self, store: FakeMaasDatabase) -> str:
         snippet = self._path.with_name(SNIPPET)
         return render_dhcpd_conf(store.snapshot()) + f'include "{snippet}";\n' * snippet.exists()
 
-    def add_reservation(self, store: MaasDatabase, mac: str, address: str) -> None:
+    def add_reservation(self, store: FakeMaasDatabase, mac: str, address: str) -> None:
         """Add a host to the running dhcpd and to its configuration, without a restart, like MAAS.
 
         If dhcpd refuses the host, it is restarted with the new configuration instead.
@@ -179,7 +182,7 @@ class DhcpServer:
             else:
                 write_atomically(self._path, self._render(store).encode(), ROOT_ONLY)
 
-    def sync_configuration(self, store: MaasDatabase) -> None:
+    def sync_configuration(self, store: FakeMaasDatabase) -> None:
         """Regenerate dhcpd's configuration from the state, and restart dhcpd if it changed.
 
         As in MAAS, a failed restart is only logged, and the API call that caused it still succeeds.

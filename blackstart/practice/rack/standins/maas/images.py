@@ -18,7 +18,7 @@ from typing import IO
 
 from .imagesync import MIB, ImageImportJob, load_parameters
 from .layout import MaasPaths
-from .store import MaasDatabase, Record, State, allocate_id, find
+from .store import FakeMaasDatabase, Record, State, allocate_id, find
 
 STOP_LIMIT_S = 10.0
 SOURCE = "http://images.maas.io/ephemeral-v3/stable/"
@@ -35,7 +35,7 @@ class ImageImportRunner:
     """
 
     def __init__(
-        self, store: MaasDatabase, layout: MaasPaths, importer: Sequence[str] = IMPORTER
+        self, store: FakeMaasDatabase, layout: MaasPaths, importer: Sequence[str] = IMPORTER
     ) -> None:
         self._store = store
         self._layout = layout

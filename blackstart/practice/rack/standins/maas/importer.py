@@ -35,7 +35,7 @@ PRIVATE = mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS
 """Flags for a private mapping; the default, shared memory, would be accounted as file pages."""
 
 
-class GuestMemory:
+class CgroupMemoryReader:
     """Reads the memory limit and usage of the guest that this process runs in, from its cgroup."""
 
     def __init__(self, cgroup: Path = CGROUP) -> None:
@@ -103,7 +103,7 @@ OVERTIME_S = 240
 """Added to the job's duration, as an emulated processor may be busy."""
 
 
-class ImportProgress:
+class ImageImportProgress:
     """Counts the bytes that an import has written, out of its total. Thread-safe."""
 
     def __init__(self, total: int) -> None:
@@ -126,13 +126,13 @@ def main(_arguments: list[str]) -> int:
     """Run one import job, which is read from standard input."""
     job = ImageImportJob.parse(sys.stdin.readline())
     signal.alarm(int(job.parameters.sync_s + job.parameters.hold_s) + OVERTIME_S)
-    run(job, GuestMemory(), MemoryBallast())
+    run(job, CgroupMemoryReader(), MemoryBallast())
     return 0
 
 
-def run(job: ImageImportJob, memory: GuestMemory, ballast: MemoryBallast) -> None:
+def run(job: ImageImportJob, memory: CgroupMemoryReader, ballast: MemoryBallast) -> None:
     """Write the job's image files while using up memory. Raises ``OSError`` if a write fails."""
-    progress = ImportProgress(len(job.files) * job.size)
+    progress = ImageImportProgress(len(job.files) * job.size)
     base = memory.used_bytes()
     room = max(0, int(job.parameters.memory_share * memory.limit_bytes()) - base)
     with ThreadPoolExecutor(job.parameters.concurrency) as pool:
@@ -149,7 +149,9 @@ def run(job: ImageImportJob, memory: GuestMemory, ballast: MemoryBallast) -> Non
     _print_report({"done": True})
 
 
-def _grow_memory_to(ballast: MemoryBallast, memory: GuestMemory, base: int, wanted: int) -> None:
+def _grow_memory_to(
+    ballast: MemoryBallast, memory: CgroupMemoryReader, base: int, wanted: int
+) -> None:
     """Grow the ballast until the guest's memory use is ``wanted`` bytes above ``base``.
 
     Memory that the downloads use counts too, so that the guest stays within its share.
@@ -157,7 +159,7 @@ def _grow_memory_to(ballast: MemoryBallast, memory: GuestMemory, base: int, want
     ballast.allocate_more(wanted - max(ballast.size, memory.used_bytes() - base))
 
 
-def _download(job: ImageImportJob, name: str, progress: ImportProgress) -> None:
+def _download(job: ImageImportJob, name: str, progress: ImageImportProgress) -> None:
     """Simulate a download by slowly writing one image file of random bytes."""
     rounds = -(-len(job.files) // job.parameters.concurrency)
     lasts_s = job.parameters.sync_s / rounds

@@ -13,7 +13,7 @@ PERIOD_S = 15.0
 
 
 @dataclass
-class ServiceMonitor:
+class MaasServiceMonitor:
     """Like MAAS, starts a stopped named again, but leaves a stopped dhcpd alone."""
 
     maas: MaasHandlerContext

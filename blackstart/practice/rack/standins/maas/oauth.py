@@ -28,7 +28,7 @@ _FIELD = re.compile(r'\s*([\w]+)="([^"]*)"')
 
 
 @dataclass(frozen=True, slots=True)
-class User:
+class MaasUser:
     """The MAAS user who owns an API key."""
 
     id: int
@@ -45,7 +45,7 @@ class OAuthVerifier:
         self._lock = threading.Lock()
         self._seen: dict[tuple[str, str, str], float] = {}
 
-    def authenticate(self, header: str | None, state: State) -> User | None:
+    def authenticate(self, header: str | None, state: State) -> MaasUser | None:
         """Return the user who signed a request, or ``None`` if it has no parsable credentials.
 
         Raises ``Refused`` (401) for wrong credentials.
@@ -64,7 +64,7 @@ class OAuthVerifier:
             raise unauthorized(
                 f"'Invalid signature. Expected signature base string: &{key['secret']}'"
             )
-        return User(owner["id"], owner["username"], owner["email"], owner["is_superuser"])
+        return MaasUser(owner["id"], owner["username"], owner["email"], owner["is_superuser"])
 
     def _reject_replay(self, given: Mapping[str, str]) -> None:
         now, then = int(self._clock()), int(given["oauth_timestamp"])

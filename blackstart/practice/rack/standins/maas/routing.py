@@ -9,7 +9,7 @@ from http import HTTPStatus
 from typing import Any
 
 from . import API_ROOT
-from .dhcpd import DhcpServer
+from .dhcpd import DhcpdController
 from .errors import (
     BARE_TEXT,
     HTML,
@@ -20,18 +20,18 @@ from .errors import (
     unknown_operation_error,
 )
 from .images import ImageImportRunner
-from .oauth import User
-from .store import MaasDatabase
-from .units import UnitControl
+from .oauth import MaasUser
+from .store import FakeMaasDatabase
+from .units import SystemdControlProtocol
 
 
 @dataclass(frozen=True, slots=True)
 class MaasHandlerContext:
     """What the request handlers work on: the state, the services and the image import."""
 
-    store: MaasDatabase
-    units: UnitControl
-    dhcp: DhcpServer
+    store: FakeMaasDatabase
+    units: SystemdControlProtocol
+    dhcp: DhcpdController
     images: ImageImportRunner
 
 
@@ -40,12 +40,12 @@ class MaasApiRequest:
     """An API request that has passed all checks; ``values`` has its query and form as text."""
 
     maas: MaasHandlerContext
-    who: User | None
+    who: MaasUser | None
     in_path: Mapping[str, str]
     values: Mapping[str, str]
 
     @property
-    def user(self) -> User:
+    def user(self) -> MaasUser:
         """The calling user. Raises ``Refused`` without one."""
         if self.who is None:
             raise missing_credentials_error()
@@ -58,7 +58,7 @@ class MaasApiRequest:
 
 
 @dataclass(frozen=True, slots=True)
-class EndpointResponse:
+class MaasApiResponse:
     """An HTTP response: ``content`` is sent as JSON, or unchanged if it is text."""
 
     content: Any
@@ -66,7 +66,7 @@ class EndpointResponse:
     kind: str = JSON
 
 
-DELETED = EndpointResponse("", int(HTTPStatus.NO_CONTENT), BARE_TEXT)
+DELETED = MaasApiResponse("", int(HTTPStatus.NO_CONTENT), BARE_TEXT)
 Handler = Callable[[MaasApiRequest], Any]
 
 
@@ -88,13 +88,13 @@ class MaasRoute:
     open_to_all: bool = False
     for_anonymous: bool = False
 
-    def require_permission(self, user: User | None) -> None:
+    def require_permission(self, user: MaasUser | None) -> None:
         """Raise ``Refused`` if the user is not allowed to call this endpoint."""
         if self.admin and not (user and user.is_superuser):
             raise forbidden()
 
 
-class Router:
+class MaasApiRouter:
     """Finds the endpoint for a request's path and operation."""
 
     def __init__(self, endpoints: Sequence[MaasRoute]) -> None:

@@ -17,10 +17,10 @@ from urllib.parse import parse_qsl, urlsplit
 
 from .endpoints import make_router
 from .errors import TEXT, Refused, missing_credentials_error, unknown_operation_error
-from .oauth import OAuthVerifier, User
+from .oauth import MaasUser, OAuthVerifier
 from .routing import (
-    EndpointResponse,
     MaasApiRequest,
+    MaasApiResponse,
     MaasHandlerContext,
     MaasRoute,
     select_endpoint,
@@ -42,20 +42,20 @@ class MaasApiDispatcher:
         self._gatekeeper = gatekeeper
         self._router = make_router()
 
-    def answer(self, method: str, target: str, login: str | None, form: str) -> EndpointResponse:
+    def answer(self, method: str, target: str, login: str | None, form: str) -> MaasApiResponse:
         """Return the answer to one request; never raises."""
         if not self._has_database:  # MAAS's nginx answers while the region controller cannot start
-            return EndpointResponse("502 Bad Gateway", int(HTTPStatus.BAD_GATEWAY), TEXT)
+            return MaasApiResponse("502 Bad Gateway", int(HTTPStatus.BAD_GATEWAY), TEXT)
         try:
             return self._dispatch(method, target, login, form)
         except Refused as refused:
-            return EndpointResponse(refused.text, refused.status, refused.kind)
+            return MaasApiResponse(refused.text, refused.status, refused.kind)
         except Exception as error:
             # After any error the next request must still be answered.
             traceback.print_exc()
-            return EndpointResponse(str(error), int(HTTPStatus.INTERNAL_SERVER_ERROR), TEXT)
+            return MaasApiResponse(str(error), int(HTTPStatus.INTERNAL_SERVER_ERROR), TEXT)
 
-    def _dispatch(self, method: str, target: str, login: str | None, form: str) -> EndpointResponse:
+    def _dispatch(self, method: str, target: str, login: str | None, form: str) -> MaasApiResponse:
         parts = urlsplit(target)
         endpoints, in_path = self._router.match_path(parts.path)
         values = dict(parse_qsl(parts.query, keep_blank_values=True))
@@ -65,11 +65,11 @@ class MaasApiDispatcher:
         endpoint.require_permission(user)
         values |= dict(parse_qsl(form, keep_blank_values=True))
         found = endpoint.handler(MaasApiRequest(self._maas, user, in_path, values))
-        return found if isinstance(found, EndpointResponse) else EndpointResponse(found)
+        return found if isinstance(found, MaasApiResponse) else MaasApiResponse(found)
 
     def _authenticate(
         self, endpoints: list[MaasRoute], method: str, operation: str | None, login: str | None
-    ) -> User | None:
+    ) -> MaasUser | None:
         if any(each.open_to_all and each.method == method for each in endpoints):
             return None
         user = self._gatekeeper.authenticate(login, self._maas.store.snapshot())
@@ -80,10 +80,10 @@ class MaasApiDispatcher:
         return user
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _MaasRequestHandler(BaseHTTPRequestHandler):
     """Handles the HTTP requests of one keep-alive connection."""
 
-    server: MaasHttpsServer
+    server: FakeMaasHttpsServer
     protocol_version = "HTTP/1.1"
     server_version = "TwistedWeb/24.3.0"
     sys_version = ""
@@ -93,7 +93,7 @@ class _Handler(BaseHTTPRequestHandler):
         length = int(self.headers.get("Content-Length") or 0)
         if length > MAX_BODY_BYTES:
             self.close_connection = True
-            self._send(EndpointResponse("", int(HTTPStatus.REQUEST_ENTITY_TOO_LARGE), TEXT))
+            self._send(MaasApiResponse("", int(HTTPStatus.REQUEST_ENTITY_TOO_LARGE), TEXT))
             return
         body = self.rfile.read(length)
         kind = (self.headers.get("Content-Type") or "").partition(";")[0]
@@ -103,7 +103,7 @@ class _Handler(BaseHTTPRequestHandler):
 
     do_GET = do_POST = do_PUT = do_DELETE = _handle_request  # noqa: N815 - http.server's names
 
-    def _send(self, answer: EndpointResponse) -> None:
+    def _send(self, answer: MaasApiResponse) -> None:
         is_text = isinstance(answer.content, str) and "json" not in answer.kind
         refused = answer.status >= HTTPStatus.BAD_REQUEST
         content = answer.content if is_text or refused else json.dumps(answer.content)
@@ -119,7 +119,7 @@ class _Handler(BaseHTTPRequestHandler):
         """Log nothing, because drills send many requests."""
 
 
-class MaasHttpsServer(ThreadingHTTPServer):
+class FakeMaasHttpsServer(ThreadingHTTPServer):
     """An HTTPS server that does each TLS handshake in the connection's thread, with a timeout."""
 
     daemon_threads = True
@@ -127,7 +127,7 @@ class MaasHttpsServer(ThreadingHTTPServer):
     def __init__(
         self, address: tuple[str, int], api: MaasApiDispatcher, context: ssl.SSLContext
     ) -> None:
-        super().__init__(address, _Handler)
+        super().__init__(address, _MaasRequestHandler)
         self.api = api
         self._context = context
 

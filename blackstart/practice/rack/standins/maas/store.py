@@ -19,7 +19,7 @@ Record = dict[str, Any]
 State = dict[str, Any]
 
 
-class MaasDatabase:
+class FakeMaasDatabase:
     """The database of the MAAS stand-in: kept in memory, and saved on each change. Thread-safe.
 
     Each table is a list of records ordered by id, and ``next_id`` has each table's next id.

@@ -17,7 +17,7 @@ RESTART_TIMEOUT_S = 60
 
 
 @dataclass(frozen=True, slots=True)
-class UnitState:
+class SystemdUnitStatus:
     """A unit's state: ``active`` and ``sub`` as in systemd, ``since`` in its time
     format or empty.
     """
@@ -27,10 +27,10 @@ class UnitState:
     since: str = ""
 
 
-class UnitControl(Protocol):
+class SystemdControlProtocol(Protocol):
     """Reads and restarts the guest's services; every call has a timeout."""
 
-    def states(self, *units: str) -> Mapping[str, UnitState]:
+    def states(self, *units: str) -> Mapping[str, SystemdUnitStatus]:
         """Return the states of those units that could be read."""
 
     def is_running(self, unit: str) -> bool:
@@ -43,7 +43,7 @@ class UnitControl(Protocol):
 class SystemdUnitControl:
     """Controls units through the guest's real systemd."""
 
-    def states(self, *units: str) -> Mapping[str, UnitState]:
+    def states(self, *units: str) -> Mapping[str, SystemdUnitStatus]:
         """Read the states of all these units in one call, because calls are slow under
         emulation.
         """
@@ -55,7 +55,7 @@ class SystemdUnitControl:
             shown = {name: value for name, _, value in lines}
             if {"Id", "ActiveState", "SubState"} <= shown.keys():
                 since = shown.get("StateChangeTimestamp", "")
-                state = UnitState(shown["ActiveState"], shown["SubState"], since)
+                state = SystemdUnitStatus(shown["ActiveState"], shown["SubState"], since)
                 found[shown["Id"]] = state
         return found
 

@@ -39,7 +39,7 @@ _TOKEN = re.compile(r"PVEAPIToken[= ](?P<token>[^\s:=]+@[^\s:=!]+![^\s:=]+)=(?P<
 
 
 @dataclass(frozen=True, slots=True)
-class AccessRule:
+class PveAclEntry:
     """One role for one user or token on one path."""
 
     path: str
@@ -49,11 +49,11 @@ class AccessRule:
 
 
 @dataclass(frozen=True, slots=True)
-class Accounts:
+class PveUserConfig:
     """The content of ``user.cfg``."""
 
     tokens: Mapping[str, bool] = field(default_factory=dict)
-    rules: tuple[AccessRule, ...] = ()
+    rules: tuple[PveAclEntry, ...] = ()
     roles: Mapping[str, frozenset[str]] = field(default_factory=lambda: dict(ROLES))
 
     def privileges(self, subject: str, path: str) -> frozenset[str]:
@@ -89,10 +89,10 @@ class Accounts:
         return granted
 
 
-def parse_accounts(text: str) -> Accounts:
+def parse_accounts(text: str) -> PveUserConfig:
     """Read ``user.cfg``; other kinds of lines (users, groups, pools) are ignored."""
     tokens: dict[str, bool] = {}
-    rules: list[AccessRule] = []
+    rules: list[PveAclEntry] = []
     roles = dict(ROLES)
     for line in text.splitlines():
         kind, *fields = line.split(":")
@@ -103,11 +103,11 @@ def parse_accounts(text: str) -> Accounts:
         elif kind == "acl":
             propagate, path, subjects, names = fields[:4]
             rules += [
-                AccessRule(path, subject, name, propagate == "1")
+                PveAclEntry(path, subject, name, propagate == "1")
                 for subject in subjects.split(",")
                 for name in names.split(",")
             ]
-    return Accounts(tokens, tuple(rules), roles)
+    return PveUserConfig(tokens, tuple(rules), roles)
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +115,7 @@ class AuthenticatedToken:
     """An authenticated API token, such as ``root@pam!name``, with its privileges."""
 
     subject: str
-    accounts: Accounts
+    accounts: PveUserConfig
 
     def has_any_privilege(self, path: str, *privileges: str) -> bool:
         """Return whether the token has any of these privileges on a path."""

@@ -6,16 +6,16 @@ from typing import Any
 
 from .errors import Died
 from .guests import GuestId
-from .node import EmulatedNode
+from .node import FakeProxmoxNode
 from .power import vitals_of
-from .runtime import UnfinishedCommand
+from .runtime import UnfinishedGuestCommand
 
 Entry = dict[str, Any]
 _FAMILY = {"inet": "ipv4", "inet6": "ipv6"}
 _COUNTERS = {"bytes": "bytes", "packets": "packets", "errs": "errors", "dropped": "dropped"}
 
 
-def interfaces(node: EmulatedNode, guest: GuestId) -> list[Entry]:
+def interfaces(node: FakeProxmoxNode, guest: GuestId) -> list[Entry]:
     """Answer ``guest-network-get-interfaces`` from ``ip -j -s addr`` in the guest."""
     _require_agent(node, guest)
     return [
@@ -37,12 +37,12 @@ def interfaces(node: EmulatedNode, guest: GuestId) -> list[Entry]:
 
 
 def execute(
-    node: EmulatedNode, guest: GuestId, words: list[str], timeout_s: int, stdin: bytes
+    node: FakeProxmoxNode, guest: GuestId, words: list[str], timeout_s: int, stdin: bytes
 ) -> Entry:
     """Answer ``guest-exec`` with the command's result, or only its pid if it is still running."""
     _require_agent(node, guest)
     ended = node.runtime.execute(guest.vmid, words, timeout_s, stdin)
-    if isinstance(ended, UnfinishedCommand):
+    if isinstance(ended, UnfinishedGuestCommand):
         return {"pid": ended.pid}
     answer: Entry = {"exitcode": ended.exit_code, "exited": 1}
     said = {"out-data": ended.output, "err-data": ended.errors}
@@ -54,7 +54,7 @@ def addresses(link: Entry) -> list[Entry]:
     return [a for a in link.get("addr_info", []) if a.get("family") in _FAMILY and "local" in a]
 
 
-def _require_agent(node: EmulatedNode, guest: GuestId) -> None:
+def _require_agent(node: FakeProxmoxNode, guest: GuestId) -> None:
     if not node.guests.config(guest).has_agent:
         raise Died("No QEMU guest agent configured")
     if not vitals_of(node, guest).running:

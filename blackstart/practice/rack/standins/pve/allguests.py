@@ -14,12 +14,12 @@ from itertools import groupby
 
 from .accounts import ROOT
 from .errors import Died
-from .guestconfig import GuestConfig
+from .guestconfig import PveGuestConfig
 from .guests import GuestId
-from .node import EmulatedNode, this_node
+from .node import FakeProxmoxNode, this_node
 from .power import Work, shutdown, start, task_kind, vitals_of
 from .propertystring import GuestStartupOrder
-from .tasks import OK, Task
+from .tasks import OK, RunningPveTask
 
 LAST = 2**31
 """The position of a guest without an order: after all that have one."""
@@ -39,14 +39,14 @@ def main(arguments: list[str]) -> int:
     return 0 if status == OK else 1
 
 
-def start_all(node: EmulatedNode) -> Work:
+def start_all(node: FakeProxmoxNode) -> Work:
     """Wait indefinitely for quorum, then start every guest that has ``onboot``, in order.
 
     A guest that fails to start does not stop the others or fail this task. The failure is in that
     guest's own task.
     """
 
-    def start_guests_in_order(task: Task) -> None:
+    def start_guests_in_order(task: RunningPveTask) -> None:
         _await_quorum(node, task)
         _remove_backup_locks(node, task)
         wanted = [(g, c) for g, c in node.guests.configs(node.name) if c.on_boot]
@@ -58,10 +58,10 @@ def start_all(node: EmulatedNode) -> Work:
     return start_guests_in_order
 
 
-def stop_all(node: EmulatedNode) -> Work:
+def stop_all(node: FakeProxmoxNode) -> Work:
     """Shut every running guest down in reverse order, those with the same order together."""
 
-    def shut_down_guests_in_reverse_order(task: Task) -> None:
+    def shut_down_guests_in_reverse_order(task: RunningPveTask) -> None:
         guests = sorted(node.guests.configs(node.name), key=_start_order_key, reverse=True)
         for _order, group in groupby(guests, key=lambda pair: _start_order_key(pair)[0]):
             with ThreadPoolExecutor(os.cpu_count() or 1) as workers:
@@ -72,7 +72,7 @@ def stop_all(node: EmulatedNode) -> Work:
     return shut_down_guests_in_reverse_order
 
 
-def _await_quorum(node: EmulatedNode, task: Task) -> None:
+def _await_quorum(node: FakeProxmoxNode, task: RunningPveTask) -> None:
     if node.membership().quorate:
         return
     task.log_line("waiting for quorum ...")
@@ -81,31 +81,34 @@ def _await_quorum(node: EmulatedNode, task: Task) -> None:
     task.log_line("got quorum")
 
 
-def _remove_backup_locks(node: EmulatedNode, task: Task) -> None:
+def _remove_backup_locks(node: FakeProxmoxNode, task: RunningPveTask) -> None:
     """Remove the guests' backup locks, which are stale after a boot."""
     for guest, config in node.guests.configs(node.name):
         if config.values.get("lock") == "backup":
             values = {key: text for key, text in config.values.items() if key != "lock"}
             node.guests.write(
-                guest, GuestConfig(config.kind, values, config.pending, snapshots=config.snapshots)
+                guest,
+                PveGuestConfig(config.kind, values, config.pending, snapshots=config.snapshots),
             )
             task.log_line(f"removed left over backup lock from '{guest.vmid}'!")
 
 
-def _start_order_key(pair: tuple[GuestId, GuestConfig]) -> tuple[int, int]:
+def _start_order_key(pair: tuple[GuestId, PveGuestConfig]) -> tuple[int, int]:
     guest, config = pair
     order = _startup_or_default(config).order
     return (LAST if order is None else order, guest.vmid)
 
 
-def _startup_or_default(config: GuestConfig) -> GuestStartupOrder:
+def _startup_or_default(config: PveGuestConfig) -> GuestStartupOrder:
     try:
         return config.startup
     except Died:
         return GuestStartupOrder()  # an unreadable line sets neither order nor delays
 
 
-def _start_one(node: EmulatedNode, guest: GuestId, config: GuestConfig, task: Task) -> None:
+def _start_one(
+    node: FakeProxmoxNode, guest: GuestId, config: PveGuestConfig, task: RunningPveTask
+) -> None:
     task.log_line(f"Starting {guest.title}")
     kind = task_kind(guest, "start")
     status = node.tasks.run(kind, str(guest.vmid), ROOT, start(node, guest))
@@ -118,7 +121,9 @@ def _start_one(node: EmulatedNode, guest: GuestId, config: GuestConfig, task: Ta
     time.sleep(DEFAULT_UP_S[guest.kind] if up_s is None else up_s)
 
 
-def _stop_one(node: EmulatedNode, guest: GuestId, config: GuestConfig, task: Task) -> None:
+def _stop_one(
+    node: FakeProxmoxNode, guest: GuestId, config: PveGuestConfig, task: RunningPveTask
+) -> None:
     down_s = _startup_or_default(config).down_s
     timeout_s = DEFAULT_DOWN_S if down_s is None else down_s
     task.log_line(f"Stopping {guest.title} (timeout = {timeout_s} seconds)")

@@ -11,23 +11,23 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from .layout import NodePaths
+from .layout import PveNodePaths
 
 if TYPE_CHECKING:
-    from .tasks import TaskManager
+    from .tasks import PveTaskManager
 
 EXPIRES_S = 300
 """Proxmox VE drops a node's values this long after the last update."""
 TASKS_TOLD = 25
 
 
-class StatusBroadcast:
+class ClusterStatusBroadcaster:
     """Status values that the cluster's nodes publish to each other, such as their task lists.
 
     The latest value is kept for each node and key, and expires if it is not refreshed.
     """
 
-    def __init__(self, layout: NodePaths) -> None:
+    def __init__(self, layout: PveNodePaths) -> None:
         self._directory = layout.status
         self._node = layout.node
 
@@ -59,7 +59,7 @@ class StatusBroadcast:
             values[path.name] = (record["at"], record["value"])
         return values
 
-    def announce_tasks(self, tasks: TaskManager) -> None:
+    def announce_tasks(self, tasks: PveTaskManager) -> None:
         """Publish the newest tasks of this node, as ``/cluster/tasks`` shows them."""
         active = [upid.fields() for upid in tasks.active()]
         finished = [

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from .configkeys import GuestKind, require_valid
 from .errors import BadParameters, Died
-from .guestconfig import GuestConfig, parse_config
+from .guestconfig import PveGuestConfig, parse_config
 from .guests import GuestId, require_unlocked
-from .node import EmulatedNode
+from .node import FakeProxmoxNode
 from .power import vitals_of
 
 _AT_ONCE: Mapping[GuestKind, str] = {
@@ -22,7 +22,7 @@ _AT_ONCE: Mapping[GuestKind, str] = {
 
 
 def change_config(
-    node: EmulatedNode, guest: GuestId, values: Mapping[str, str], delete: frozenset[str]
+    node: FakeProxmoxNode, guest: GuestId, values: Mapping[str, str], delete: frozenset[str]
 ) -> None:
     """Set ``values`` and remove the keys in ``delete`` in a guest's configuration.
 
@@ -40,7 +40,7 @@ def change_config(
         node.guests.write(guest, changed)
 
 
-def unlock(node: EmulatedNode, guest: GuestId) -> None:
+def unlock(node: FakeProxmoxNode, guest: GuestId) -> None:
     """Remove the lock from a guest's configuration, whichever operation set it."""
     with node.guests.locked(guest):
         node.guests.write(guest, _with_changes(node.guests.config(guest), {}, frozenset({"lock"})))
@@ -59,8 +59,8 @@ def require_valid_values(kind: GuestKind, values: Mapping[str, str]) -> None:
 
 
 def _apply_or_defer(
-    config: GuestConfig, values: Mapping[str, str], delete: frozenset[str]
-) -> GuestConfig:
+    config: PveGuestConfig, values: Mapping[str, str], delete: frozenset[str]
+) -> PveGuestConfig:
     """Apply the changes that a running guest takes at once, and mark the others as pending."""
     at_once = set(_AT_ONCE[config.kind].split())
     now = {key: text for key, text in values.items() if key in at_once}
@@ -75,8 +75,8 @@ def _apply_or_defer(
 
 
 def _with_changes(
-    config: GuestConfig, values: Mapping[str, str], delete: frozenset[str]
-) -> GuestConfig:
+    config: PveGuestConfig, values: Mapping[str, str], delete: frozenset[str]
+) -> PveGuestConfig:
     kept = {key: text for key, text in config.values.items() if key not in delete}
     replaced = {drive.key: drive.volume for drive in config.drives()}
     after = replace(config, values={**kept, **values})
@@ -92,7 +92,7 @@ def _free_unused_key(values: Mapping[str, str]) -> str:
     return next(f"unused{n}" for n in range(len(values) + 1) if f"unused{n}" not in values)
 
 
-def _require_new_volumes(node: EmulatedNode, guest: GuestId, values: Mapping[str, str]) -> None:
+def _require_new_volumes(node: FakeProxmoxNode, guest: GuestId, values: Mapping[str, str]) -> None:
     raw = "".join(f"{key}: {text}\n" for key, text in values.items())
     for drive in parse_config(guest.kind, raw.encode()).drives():
         if drive.volume.startswith("/"):

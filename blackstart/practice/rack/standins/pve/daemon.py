@@ -16,10 +16,10 @@ from aiohttp import web
 from . import API_PORT, hoststats, notify
 from .errors import Died
 from .guestviews import resource_stats
-from .node import EmulatedNode, this_node
+from .node import FakeProxmoxNode, this_node
 from .pvesh import PveshEmulator, serving
 from .runtime import STOPPED
-from .server import RequestForwarder, make_app
+from .server import PveRequestForwarder, make_app
 
 EVERYWHERE = "0.0.0.0"  # noqa: S104  the vendor listens on every address too
 PERIOD_S = 10
@@ -35,12 +35,12 @@ def main(_arguments: list[str]) -> int:
     return 0
 
 
-async def _serve(node: EmulatedNode, context: ssl.SSLContext) -> None:
+async def _serve(node: FakeProxmoxNode, context: ssl.SSLContext) -> None:
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
-    app = make_app(node, RequestForwarder(node.layout.ca_certificate_file, API_PORT))
+    app = make_app(node, PveRequestForwarder(node.layout.ca_certificate_file, API_PORT))
     runner = web.AppRunner(app, access_log=None, shutdown_timeout=1)
     await runner.setup()
     await web.TCPSite(runner, EVERYWHERE, API_PORT, ssl_context=context).start()
@@ -55,8 +55,8 @@ async def _serve(node: EmulatedNode, context: ssl.SSLContext) -> None:
     collector.cancel()
 
 
-async def _collect_for_ever(node: EmulatedNode) -> None:
-    cpu = hoststats.CpuUsage()
+async def _collect_for_ever(node: FakeProxmoxNode) -> None:
+    cpu = hoststats.CpuUsageSampler()
     while True:
         try:
             await asyncio.to_thread(publish_node_statistics, node, cpu)
@@ -65,7 +65,7 @@ async def _collect_for_ever(node: EmulatedNode) -> None:
         await asyncio.sleep(PERIOD_S)
 
 
-def publish_node_statistics(node: EmulatedNode, cpu: hoststats.CpuUsage) -> None:
+def publish_node_statistics(node: FakeProxmoxNode, cpu: hoststats.CpuUsageSampler) -> None:
     """Measure the node, its guests and its storages once, and publish the figures.
 
     A dead guest or storage raises nothing.
@@ -82,7 +82,7 @@ def publish_node_statistics(node: EmulatedNode, cpu: hoststats.CpuUsage) -> None
     node.broadcast.announce_tasks(node.tasks)
 
 
-def _guest_figures(node: EmulatedNode) -> dict[str, dict[str, Any]]:
+def _guest_figures(node: FakeProxmoxNode) -> dict[str, dict[str, Any]]:
     try:
         vitals = node.runtime.vitals()
     except Died as error:
@@ -94,7 +94,7 @@ def _guest_figures(node: EmulatedNode) -> dict[str, dict[str, Any]]:
     }
 
 
-def _storage_figures(node: EmulatedNode) -> dict[str, dict[str, Any]]:
+def _storage_figures(node: FakeProxmoxNode) -> dict[str, dict[str, Any]]:
     stores = {}
     for section in node.storage.declared_on_this_node():
         usage = node.storage.usage(section)

@@ -21,7 +21,7 @@ _FORCED = "!"  # a pending deletion that also destroys an unused volume
 
 
 @dataclass(frozen=True, slots=True)
-class Drive:
+class PveGuestDrive:
     """A volume that a guest's configuration refers to, with its key, such as ``scsi0``."""
 
     key: str
@@ -40,7 +40,7 @@ class Drive:
 
 
 @dataclass(frozen=True, slots=True)
-class GuestConfig:
+class PveGuestConfig:
     """A parsed configuration; values are the text in the file."""
 
     kind: GuestKind
@@ -80,7 +80,7 @@ class GuestConfig:
         text = parse(self.values.get("memory", "512"), "current").get("current", "512")
         return int(text) * 2**20
 
-    def drives(self) -> Iterator[Drive]:
+    def drives(self) -> Iterator[PveGuestDrive]:
         """Return every volume in use, in the order of the keys; ``none`` is no volume."""
         for key in sorted(self.values):
             if key.rstrip("0123456789") not in _DRIVES:
@@ -88,7 +88,7 @@ class GuestConfig:
             properties = parse(self.values[key], "file")
             volume = properties.pop("file", properties.pop("volume", "none"))
             if volume not in ("none", "cdrom"):
-                yield Drive(key, volume, properties)
+                yield PveGuestDrive(key, volume, properties)
 
     def bridges(self) -> Iterator[str]:
         """Return the bridge of each network device."""
@@ -108,14 +108,14 @@ class GuestConfig:
         except Died:
             return text  # a line edited by hand is shown unchanged
 
-    def with_pending_applied(self) -> GuestConfig:
+    def with_pending_applied(self) -> PveGuestConfig:
         """Return the configuration that the next start will use."""
         kept = {key: text for key, text in self.values.items() if key not in self.pending_deletions}
         changes = {key: text for key, text in self.pending.items() if key != "delete"}
         return replace(self, values={**kept, **changes}, pending={})
 
 
-def parse_config(kind: GuestKind, raw: bytes) -> GuestConfig:
+def parse_config(kind: GuestKind, raw: bytes) -> PveGuestConfig:
     """Read a configuration file."""
     sections: dict[str, dict[str, str]] = {"": {}, PENDING: {}}
     description: list[str] = []
@@ -134,7 +134,7 @@ def parse_config(kind: GuestKind, raw: bytes) -> GuestConfig:
                 sections[section][key] = text.strip()
     if description:
         sections[""]["description"] = "\n".join(description)
-    return GuestConfig(
+    return PveGuestConfig(
         kind=kind,
         values=sections[""],
         pending=sections[PENDING],
@@ -143,7 +143,7 @@ def parse_config(kind: GuestKind, raw: bytes) -> GuestConfig:
     )
 
 
-def format_config(config: GuestConfig) -> bytes:
+def format_config(config: PveGuestConfig) -> bytes:
     """Serialise a configuration in Proxmox VE's order: description, sorted keys, sections."""
     lines = [
         "#" + quote(line, safe=" !\"#$&'()*+,-./;<=>?@[\\]^_`{|}~")

@@ -12,8 +12,8 @@ from pathlib import Path
 from .configkeys import GuestKind
 from .errors import Died
 from .files import may_not_write, sync_directory, write_atomically
-from .guestconfig import GuestConfig, format_config, parse_config
-from .layout import NodePaths
+from .guestconfig import PveGuestConfig, format_config, parse_config
+from .layout import PveNodePaths
 from .members import read_membership
 
 LOCK_TIMEOUT_S = 10
@@ -43,7 +43,7 @@ class GuestId:
 class GuestConfigStore:
     """Reads and writes the configuration files of guests; those of other nodes are read-only."""
 
-    def __init__(self, layout: NodePaths) -> None:
+    def __init__(self, layout: PveNodePaths) -> None:
         self._layout = layout
 
     def guest_on_this_node(self, vmid: int, kind: GuestKind) -> GuestId:
@@ -64,7 +64,7 @@ class GuestConfigStore:
         """Return the nodes that have a directory in ``/etc/pve``, members or not."""
         return sorted(path.name for path in (self._layout.etc_pve / "nodes").glob("*"))
 
-    def config(self, guest: GuestId) -> GuestConfig:
+    def config(self, guest: GuestId) -> PveGuestConfig:
         """Read a configuration; raises ``Died`` as the API does when there is none."""
         try:
             return parse_config(guest.kind, self._config_path(guest).read_bytes())
@@ -73,7 +73,7 @@ class GuestConfigStore:
 
     def configs(
         self, node: str, kind: GuestKind | None = None
-    ) -> Iterator[tuple[GuestId, GuestConfig]]:
+    ) -> Iterator[tuple[GuestId, PveGuestConfig]]:
         """Return every guest of a node with its configuration, except one that was just deleted."""
         for guest in self.of_node(node, kind):
             try:
@@ -81,7 +81,7 @@ class GuestConfigStore:
             except Died:
                 continue
 
-    def write(self, guest: GuestId, config: GuestConfig) -> None:
+    def write(self, guest: GuestId, config: PveGuestConfig) -> None:
         """Replace a guest's configuration. Raises ``Died`` if ``/etc/pve`` is not writable.
 
         Quorum is checked separately, because the file system becomes read-only only a moment after
@@ -120,7 +120,7 @@ class GuestConfigStore:
         return self._layout.etc_pve / guest.config_name
 
 
-def require_unlocked(guest: GuestId, config: GuestConfig) -> None:
+def require_unlocked(guest: GuestId, config: PveGuestConfig) -> None:
     """Raise ``Died`` when a backup or another operation has locked the guest's configuration."""
     lock = config.values.get("lock")
     if lock:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import Any
 
-from .guestconfig import GuestConfig
+from .guestconfig import PveGuestConfig
 from .guests import GuestId
 from .propertystring import parse, size_bytes
 from .runtime import GuestStatus
@@ -15,7 +15,7 @@ _PRESSURE = dict.fromkeys(
 )
 
 
-def guest_list_row(guest: GuestId, config: GuestConfig, vitals: GuestStatus) -> dict[str, Any]:
+def guest_list_row(guest: GuestId, config: PveGuestConfig, vitals: GuestStatus) -> dict[str, Any]:
     """Return a row of ``/nodes/NODE/qemu`` or ``lxc``."""
     view: dict[str, Any] = {
         "vmid": guest.vmid,
@@ -44,7 +44,9 @@ def guest_list_row(guest: GuestId, config: GuestConfig, vitals: GuestStatus) -> 
     return view
 
 
-def current_status_json(guest: GuestId, config: GuestConfig, vitals: GuestStatus) -> dict[str, Any]:
+def current_status_json(
+    guest: GuestId, config: PveGuestConfig, vitals: GuestStatus
+) -> dict[str, Any]:
     """Return a guest's ``status/current``: its list row, plus fields shown only for a
     single guest.
     """
@@ -76,7 +78,7 @@ def cluster_resource_entry(guest: GuestId, stats: dict[str, Any] | None) -> dict
     return view | stats
 
 
-def resource_stats(guest: GuestId, config: GuestConfig, vitals: GuestStatus) -> dict[str, Any]:
+def resource_stats(guest: GuestId, config: PveGuestConfig, vitals: GuestStatus) -> dict[str, Any]:
     """Return the values about a guest that its node publishes every ten seconds."""
     row = guest_list_row(guest, config, vitals)
     shown = (
@@ -103,17 +105,17 @@ def resource_stats(guest: GuestId, config: GuestConfig, vitals: GuestStatus) -> 
     }
 
 
-def _cpu_count(config: GuestConfig) -> int:
+def _cpu_count(config: PveGuestConfig) -> int:
     if config.kind == "lxc":
         return int(config.values.get("cores", os.cpu_count() or 1))
     return int(config.values.get("cores", "1")) * int(config.values.get("sockets", "1"))
 
 
-def _swap_bytes(config: GuestConfig) -> int:
+def _swap_bytes(config: PveGuestConfig) -> int:
     return int(config.values.get("swap", "512")) * 2**20
 
 
-def boot_disk_key(config: GuestConfig) -> str | None:
+def boot_disk_key(config: PveGuestConfig) -> str | None:
     """Return the key of the disk that the guest boots from, or None."""
     if config.kind == "lxc":
         return "rootfs"
@@ -124,7 +126,7 @@ def boot_disk_key(config: GuestConfig) -> str | None:
     return next(iter(named + plain), None)
 
 
-def _boot_disk_bytes(config: GuestConfig) -> int:
+def _boot_disk_bytes(config: PveGuestConfig) -> int:
     key = boot_disk_key(config)
     for drive in config.drives():
         if drive.key == key:

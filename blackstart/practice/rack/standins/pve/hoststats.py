@@ -11,7 +11,7 @@ from . import REPOSITORY_ID, VERSION
 _PROC = Path("/proc")
 
 
-class CpuUsage:
+class CpuUsageSampler:
     """The share of non-idle processor time since the last call."""
 
     def __init__(self) -> None:

@@ -10,7 +10,7 @@ GUEST_PROGRAM = Path("/usr/lib/blackstart-rack/guest")
 
 
 @dataclass(frozen=True, slots=True)
-class NodePaths:
+class PveNodePaths:
     """Paths of one node. ``node`` is its name, as in ``/etc/pve/nodes/NODE``."""
 
     node: str
@@ -25,7 +25,7 @@ class NodePaths:
     qdevice: Path = Path("/run/corosync-qdevice/corosync-qdevice.sock")
 
     @classmethod
-    def for_this_machine(cls) -> NodePaths:
+    def for_this_machine(cls) -> PveNodePaths:
         """Return the layout of the machine that this process runs on."""
         return cls(
             node=os.uname().nodename.partition(".")[0],

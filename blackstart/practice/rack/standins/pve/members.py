@@ -17,7 +17,7 @@ from .errors import Died
 
 
 @dataclass(frozen=True, slots=True)
-class MemberNode:
+class PveClusterMember:
     """A cluster node; ``node_id`` is its corosync id, or 0 if there is no cluster."""
 
     name: str
@@ -27,7 +27,7 @@ class MemberNode:
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterInfo:
+class PveClusterInfo:
     """A cluster's name and quorum state; ``version`` is corosync's configuration version."""
 
     name: str
@@ -36,12 +36,12 @@ class ClusterInfo:
 
 
 @dataclass(frozen=True, slots=True)
-class Membership:
+class PveClusterMembership:
     """The members by name, and the cluster; ``cluster`` is None for a standalone node."""
 
     node: str
-    members: Mapping[str, MemberNode] = field(default_factory=dict)
-    cluster: ClusterInfo | None = None
+    members: Mapping[str, PveClusterMember] = field(default_factory=dict)
+    cluster: PveClusterInfo | None = None
 
     @property
     def quorate(self) -> bool:
@@ -70,26 +70,26 @@ class Membership:
         return _resolve_address(name)
 
 
-def read_membership(path: Path, node: str) -> Membership:
+def read_membership(path: Path, node: str) -> PveClusterMembership:
     """Read ``.members``; without the file the node is standalone."""
     try:
         content: dict[str, Any] = json.loads(path.read_text())
     except FileNotFoundError:
-        return Membership(node)
+        return PveClusterMembership(node)
     if "cluster" not in content:
-        return Membership(node)
+        return PveClusterMembership(node)
     cluster = content["cluster"]
-    return Membership(
+    return PveClusterMembership(
         node=node,
         members={
-            name: MemberNode(name, entry["id"], bool(entry["online"]), entry.get("ip", ""))
+            name: PveClusterMember(name, entry["id"], bool(entry["online"]), entry.get("ip", ""))
             for name, entry in content["nodelist"].items()
         },
-        cluster=ClusterInfo(cluster["name"], cluster["version"], bool(cluster["quorate"])),
+        cluster=PveClusterInfo(cluster["name"], cluster["version"], bool(cluster["quorate"])),
     )
 
 
-def format_membership(membership: Membership, version: int) -> bytes:
+def format_membership(membership: PveClusterMembership, version: int) -> bytes:
     """Return the content of ``.members`` as Proxmox VE's cluster file system writes it."""
     content: dict[str, Any] = {"nodename": membership.node, "version": version}
     if membership.cluster is not None:

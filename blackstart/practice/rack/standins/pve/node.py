@@ -4,49 +4,49 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from .broadcast import StatusBroadcast
+from .broadcast import ClusterStatusBroadcaster
 from .guests import GuestConfigStore
-from .layout import GUEST_PROGRAM, NodePaths
-from .members import Membership, read_membership
-from .runtime import GuestRuntime, HelperProgramRuntime
-from .storage import StorageManager
-from .tasks import TaskManager
+from .layout import GUEST_PROGRAM, PveNodePaths
+from .members import PveClusterMembership, read_membership
+from .runtime import GuestRuntimeProtocol, SubprocessGuestRuntime
+from .storage import PveStorageManager
+from .tasks import PveTaskManager
 
 
 @dataclass(frozen=True, slots=True)
-class EmulatedNode:
+class FakeProxmoxNode:
     """One hypervisor of the stand-in: its paths, guests, storages and tasks."""
 
-    layout: NodePaths
-    runtime: GuestRuntime
+    layout: PveNodePaths
+    runtime: GuestRuntimeProtocol
     guests: GuestConfigStore
-    storage: StorageManager
-    tasks: TaskManager
-    broadcast: StatusBroadcast
+    storage: PveStorageManager
+    tasks: PveTaskManager
+    broadcast: ClusterStatusBroadcaster
 
     @property
     def name(self) -> str:
         """The node's name."""
         return self.layout.node
 
-    def membership(self) -> Membership:
+    def membership(self) -> PveClusterMembership:
         """Return the cluster as this node sees it now."""
         return read_membership(self.layout.members_file, self.name)
 
 
-def make_node(layout: NodePaths, runtime: GuestRuntime) -> EmulatedNode:
-    """Create an ``EmulatedNode`` with all of its components."""
-    broadcast = StatusBroadcast(layout)
-    return EmulatedNode(
+def make_node(layout: PveNodePaths, runtime: GuestRuntimeProtocol) -> FakeProxmoxNode:
+    """Create a ``FakeProxmoxNode`` with all of its components."""
+    broadcast = ClusterStatusBroadcaster(layout)
+    return FakeProxmoxNode(
         layout=layout,
         runtime=runtime,
         guests=GuestConfigStore(layout),
-        storage=StorageManager(layout),
-        tasks=TaskManager(layout.task_logs, layout.node, broadcast.announce_tasks),
+        storage=PveStorageManager(layout),
+        tasks=PveTaskManager(layout.task_logs, layout.node, broadcast.announce_tasks),
         broadcast=broadcast,
     )
 
 
-def this_node() -> EmulatedNode:
+def this_node() -> FakeProxmoxNode:
     """Return the node on which this process runs, with its real guests."""
-    return make_node(NodePaths.for_this_machine(), HelperProgramRuntime(GUEST_PROGRAM))
+    return make_node(PveNodePaths.for_this_machine(), SubprocessGuestRuntime(GUEST_PROGRAM))

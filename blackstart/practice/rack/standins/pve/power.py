@@ -11,13 +11,13 @@ from pathlib import Path
 
 from .accounts import ROOT
 from .errors import Died
-from .guestconfig import Drive, GuestConfig
+from .guestconfig import PveGuestConfig, PveGuestDrive
 from .guests import GuestId, require_unlocked
-from .node import EmulatedNode
+from .node import FakeProxmoxNode
 from .runtime import STOPPED, GuestStatus
-from .tasks import Task
+from .tasks import RunningPveTask
 
-Work = Callable[[Task], None]
+Work = Callable[[RunningPveTask], None]
 SHUTDOWN_TIMEOUT_S = 60
 CLOUD_INIT_BYTES = 4 * 2**20
 NO_EFI_DISK = "no efidisk configured! Using temporary efivars disk."
@@ -29,15 +29,15 @@ def task_kind(guest: GuestId, verb: str) -> str:
     return f"{_PREFIX[guest.kind]}{verb}"
 
 
-def vitals_of(node: EmulatedNode, guest: GuestId) -> GuestStatus:
+def vitals_of(node: FakeProxmoxNode, guest: GuestId) -> GuestStatus:
     """Return the guest's present state."""
     return node.runtime.vitals().get(guest.vmid, STOPPED)
 
 
-def start(node: EmulatedNode, guest: GuestId) -> Work:
+def start(node: FakeProxmoxNode, guest: GuestId) -> Work:
     """Start a guest whose volumes all exist."""
 
-    def start_guest(task: Task) -> None:
+    def start_guest(task: RunningPveTask) -> None:
         with node.guests.locked(guest):
             config = node.guests.config(guest)
             require_unlocked(guest, config)
@@ -55,10 +55,10 @@ def start(node: EmulatedNode, guest: GuestId) -> Work:
     return start_guest
 
 
-def stop(node: EmulatedNode, guest: GuestId) -> Work:
+def stop(node: FakeProxmoxNode, guest: GuestId) -> Work:
     """Kill a guest; no error when it is stopped already."""
 
-    def kill_guest(_task: Task) -> None:
+    def kill_guest(_task: RunningPveTask) -> None:
         with node.guests.locked(guest):
             require_unlocked(guest, node.guests.config(guest))
             if vitals_of(node, guest).running:
@@ -68,7 +68,7 @@ def stop(node: EmulatedNode, guest: GuestId) -> Work:
 
 
 def shutdown(
-    node: EmulatedNode, guest: GuestId, *, timeout_s: int | None = None, force: bool = False
+    node: FakeProxmoxNode, guest: GuestId, *, timeout_s: int | None = None, force: bool = False
 ) -> Work:
     """Ask a guest to power off; ``force`` kills it after the timeout.
 
@@ -76,7 +76,7 @@ def shutdown(
     ``SHUTDOWN_TIMEOUT_S``.
     """
 
-    def shut_down_guest(task: Task) -> None:
+    def shut_down_guest(task: RunningPveTask) -> None:
         with node.guests.locked(guest):
             config = node.guests.config(guest)
             require_unlocked(guest, config)
@@ -86,10 +86,10 @@ def shutdown(
     return shut_down_guest
 
 
-def reboot(node: EmulatedNode, guest: GuestId, *, timeout_s: int | None = None) -> Work:
+def reboot(node: FakeProxmoxNode, guest: GuestId, *, timeout_s: int | None = None) -> Work:
     """Return the work of a reboot task. As in Proxmox VE, a VM is started by a separate task."""
 
-    def reboot_guest(task: Task) -> None:
+    def reboot_guest(task: RunningPveTask) -> None:
         shutdown(node, guest, timeout_s=timeout_s)(task)
         if guest.kind == "lxc":
             start(node, guest)(task)
@@ -99,7 +99,7 @@ def reboot(node: EmulatedNode, guest: GuestId, *, timeout_s: int | None = None) 
     return reboot_guest
 
 
-def _shutdown_timeout_s(config: GuestConfig, timeout_s: int | None) -> int:
+def _shutdown_timeout_s(config: PveGuestConfig, timeout_s: int | None) -> int:
     if timeout_s is not None:
         return timeout_s
     down_s = config.startup.down_s
@@ -107,7 +107,7 @@ def _shutdown_timeout_s(config: GuestConfig, timeout_s: int | None) -> int:
 
 
 def _power_down(
-    node: EmulatedNode, guest: GuestId, timeout_s: int, force: bool, task: Task
+    node: FakeProxmoxNode, guest: GuestId, timeout_s: int, force: bool, task: RunningPveTask
 ) -> None:
     if node.runtime.shutdown(guest.vmid, timeout_s):
         return
@@ -123,7 +123,7 @@ def _power_down(
     node.runtime.stop(guest.vmid)
 
 
-def _require_volumes(node: EmulatedNode, config: GuestConfig) -> None:
+def _require_volumes(node: FakeProxmoxNode, config: PveGuestConfig) -> None:
     for drive in config.drives():
         if drive.volume.startswith("/"):
             continue  # a device or a bind mount, which is on no store
@@ -133,7 +133,7 @@ def _require_volumes(node: EmulatedNode, config: GuestConfig) -> None:
             node.storage.require_volume(drive.volume)
 
 
-def _generate_cloud_init(node: EmulatedNode, drive: Drive) -> None:
+def _generate_cloud_init(node: FakeProxmoxNode, drive: PveGuestDrive) -> None:
     """Create a missing cloud-init drive; Proxmox VE generates it at each start."""
     path: Path = node.storage.volume_path(drive.volume)
     if not path.exists():
@@ -142,7 +142,7 @@ def _generate_cloud_init(node: EmulatedNode, drive: Drive) -> None:
             stream.truncate(CLOUD_INIT_BYTES)
 
 
-def _require_bridges(node: EmulatedNode, config: GuestConfig) -> None:
+def _require_bridges(node: FakeProxmoxNode, config: PveGuestConfig) -> None:
     for bridge in config.bridges():
         if not (node.layout.interfaces / bridge).exists():
             raise Died(f"bridge '{bridge}' does not exist")

@@ -24,8 +24,8 @@ from urllib.parse import quote, urlencode
 from .accounts import authenticate_token, peer_ticket
 from .endpoints import make_router
 from .errors import BadParameters, Died, NotImplementedHere
-from .node import EmulatedNode
-from .routing import PveApiRequest, ResultPage
+from .node import FakeProxmoxNode
+from .routing import PaginatedResult, PveApiRequest
 
 SOCKET = Path("/run/pvesh.sock")
 METHODS = {"get": "GET", "create": "POST"}
@@ -38,7 +38,7 @@ PROXY_FAILED = "proxy handler failed: command 'ssh' failed: exit code 255"
 class PveshEmulator:
     """Emulates the pvesh command on one node; ``port`` is the API port of the other nodes."""
 
-    def __init__(self, node: EmulatedNode, port: int) -> None:
+    def __init__(self, node: FakeProxmoxNode, port: int) -> None:
         self._node = node
         self._port = port
         self._router = make_router()
@@ -74,7 +74,7 @@ class PveshEmulator:
         etc_pve = self._node.layout.etc_pve
         root = authenticate_token(etc_pve, peer_ticket(etc_pve))
         data = endpoint.handler(PveApiRequest(self._node, root, {**values, **in_path}))
-        return data.data if isinstance(data, ResultPage) else data
+        return data.data if isinstance(data, PaginatedResult) else data
 
     def _wait_for(self, node: str, upid: str) -> str:
         """Wait for a task, and return its error text, or "" if it succeeded.

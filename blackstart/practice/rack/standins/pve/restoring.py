@@ -12,13 +12,13 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from .errors import Died
-from .guestconfig import GuestConfig, parse_config
+from .guestconfig import PveGuestConfig, parse_config
 from .guests import SHORT, GuestId, require_unlocked
 from .guestviews import boot_disk_key
-from .node import EmulatedNode
+from .node import FakeProxmoxNode
 from .power import Work, vitals_of
 from .propertystring import size_bytes
-from .tasks import Task
+from .tasks import RunningPveTask
 
 _EMPTY = {"qemu": {"memory": "128"}, "lxc": {"lock": "create"}}
 _CONTENT = {"qemu": "images", "lxc": "rootdir"}
@@ -26,7 +26,7 @@ _NOT_KEPT = ("lock", "parent", "unused")
 
 
 def restore(
-    node: EmulatedNode, guest: GuestId, archive: str, store: str, changed: Mapping[str, str]
+    node: FakeProxmoxNode, guest: GuestId, archive: str, store: str, changed: Mapping[str, str]
 ) -> Work:
     """Return the work of a task that restores a backup as a new guest.
 
@@ -40,9 +40,9 @@ def restore(
             title = f"{SHORT[other.kind]} {other.vmid}"
             why = f"{title} already exists on node '{other.node}'"
             raise Died(f"unable to restore {guest.title} - {why}")
-    node.guests.write(guest, GuestConfig(guest.kind, {"lock": "create"}))
+    node.guests.write(guest, PveGuestConfig(guest.kind, {"lock": "create"}))
 
-    def restore_guest(task: Task) -> None:
+    def restore_guest(task: RunningPveTask) -> None:
         with node.guests.locked(guest):
             try:
                 config = _restore_disks(node, guest, archive, store, task)
@@ -50,7 +50,7 @@ def restore(
                 if guest.kind == "lxc":
                     node.guests.remove(guest)
                     raise
-                node.guests.write(guest, GuestConfig("qemu", _EMPTY["qemu"]))
+                node.guests.write(guest, PveGuestConfig("qemu", _EMPTY["qemu"]))
                 task.log_line(
                     "error before or during data restore, some or all disks were not completely "
                     f"restored. {guest.title} state is NOT cleaned up."
@@ -62,12 +62,12 @@ def restore(
 
 
 def _restore_disks(
-    node: EmulatedNode, guest: GuestId, archive: str, store: str, task: Task
-) -> GuestConfig:
+    node: FakeProxmoxNode, guest: GuestId, archive: str, store: str, task: RunningPveTask
+) -> PveGuestConfig:
     """Restore a backup's disks, and return its configuration, updated to use the new disks."""
     text = node.storage.archived_configuration(archive)
     config = parse_config(guest.kind, text.encode())
-    node.guests.write(guest, GuestConfig(guest.kind, _EMPTY[guest.kind]))
+    node.guests.write(guest, PveGuestConfig(guest.kind, _EMPTY[guest.kind]))
     values = {
         key: value
         for key, value in config.values.items()
@@ -100,14 +100,14 @@ def _restore_disks(
     return replace(config, values=values, pending={}, snapshots="")
 
 
-def destroy(node: EmulatedNode, guest: GuestId, *, unreferenced: bool) -> Work:
+def destroy(node: FakeProxmoxNode, guest: GuestId, *, unreferenced: bool) -> Work:
     """Return the work of a task that deletes a stopped guest and its disks.
 
     With ``unreferenced``, disks that carry its id but are not in its configuration are deleted too.
     Raises ``Died``, before changing anything, if the guest is running or protected.
     """
 
-    def require_stopped() -> GuestConfig:
+    def require_stopped() -> PveGuestConfig:
         config = node.guests.config(guest)
         if config.values.get("protection") == "1":
             raise Died(f"can't remove {guest.title} - protection mode enabled")
@@ -117,7 +117,7 @@ def destroy(node: EmulatedNode, guest: GuestId, *, unreferenced: bool) -> Work:
 
     require_stopped()
 
-    def destroy_guest(task: Task) -> None:
+    def destroy_guest(task: RunningPveTask) -> None:
         with node.guests.locked(guest):
             config = require_stopped()
             require_unlocked(guest, config)

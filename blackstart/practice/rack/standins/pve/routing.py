@@ -9,7 +9,7 @@ from typing import Any
 
 from .accounts import AuthenticatedToken
 from .errors import NotImplementedHere
-from .node import EmulatedNode
+from .node import FakeProxmoxNode
 
 _PLACEHOLDER = re.compile(r"\{(\w+)\}")
 
@@ -20,13 +20,13 @@ class PveApiRequest:
     form as text.
     """
 
-    node: EmulatedNode
+    node: FakeProxmoxNode
     identity: AuthenticatedToken
     values: Mapping[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class ResultPage:
+class PaginatedResult:
     """A part of a longer list, with the length of the whole list."""
 
     data: Sequence[Any]
@@ -48,7 +48,7 @@ class PveRoute:
     needs: tuple[str, ...] = ()
 
 
-class Router:
+class PveApiRouter:
     """Finds the endpoint for a request's method and path."""
 
     def __init__(self, endpoints: Sequence[PveRoute]) -> None:

@@ -48,13 +48,13 @@ class GuestCommandResult:
 
 
 @dataclass(frozen=True, slots=True)
-class UnfinishedCommand:
+class UnfinishedGuestCommand:
     """A command in a guest that had not finished when the wait for it ended."""
 
     pid: int
 
 
-class GuestRuntime(Protocol):
+class GuestRuntimeProtocol(Protocol):
     """Starts, stops and observes guests; every call has a timeout."""
 
     def vitals(self) -> Mapping[int, GuestStatus]:
@@ -77,14 +77,14 @@ class GuestRuntime(Protocol):
 
     def execute(
         self, vmid: int, words: list[str], timeout_s: int, stdin: bytes | None
-    ) -> GuestCommandResult | UnfinishedCommand:
+    ) -> GuestCommandResult | UnfinishedGuestCommand:
         """Run a command inside the guest; without ``stdin`` it reads that of this process."""
 
     def extract_backup_to_disk(self, disk: Path, archive: Path) -> None:
         """Write a backup's files onto a new disk; raises ``Died`` when that fails."""
 
 
-class HelperProgramRuntime:
+class SubprocessGuestRuntime:
     """Controls guests by running a helper program with one subcommand for each method."""
 
     def __init__(self, program: Path) -> None:
@@ -132,7 +132,7 @@ class HelperProgramRuntime:
 
     def execute(
         self, vmid: int, words: list[str], timeout_s: int, stdin: bytes | None
-    ) -> GuestCommandResult | UnfinishedCommand:
+    ) -> GuestCommandResult | UnfinishedGuestCommand:
         command = [str(self._program), "exec", str(vmid), *words]
         pipe = subprocess.PIPE
         try:
@@ -144,7 +144,7 @@ class HelperProgramRuntime:
         try:
             said = process.communicate(stdin, timeout_s + OBSERVE_TIMEOUT_S)
         except subprocess.TimeoutExpired:
-            return UnfinishedCommand(process.pid)
+            return UnfinishedGuestCommand(process.pid)
         return GuestCommandResult(
             process.returncode, *(it.decode(errors="surrogateescape") for it in said)
         )

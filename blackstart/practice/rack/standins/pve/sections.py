@@ -11,7 +11,7 @@ from pathlib import Path
 
 
 @dataclass(frozen=True, slots=True)
-class ConfigSection:
+class PveConfigSection:
     """One section, with its settings as text."""
 
     kind: str
@@ -32,19 +32,19 @@ class ConfigSection:
         return tuple(text.split())
 
 
-def read_sections(path: Path) -> list[ConfigSection]:
+def read_sections(path: Path) -> list[PveConfigSection]:
     """Return all sections in the file's order; none for a missing file."""
     try:
         lines = path.read_text().splitlines()
     except FileNotFoundError:
         return []
-    sections: list[ConfigSection] = []
+    sections: list[PveConfigSection] = []
     for line in lines:
         if not line.strip() or line.startswith("#"):
             continue
         if not line[0].isspace():
             kind, _, name = line.partition(":")
-            sections.append(ConfigSection(kind.strip(), name.strip()))
+            sections.append(PveConfigSection(kind.strip(), name.strip()))
         elif sections:
             key, _, value = line.strip().partition(" ")
             sections[-1].settings[key] = value.strip()

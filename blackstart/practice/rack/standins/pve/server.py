@@ -22,8 +22,8 @@ from aiohttp import web
 from .accounts import AuthenticatedToken, authenticate_token
 from .endpoints import make_router
 from .errors import PEER_TLS, BadParameters, Died, NotImplementedHere, PeerUnreachable
-from .node import EmulatedNode
-from .routing import PveApiRequest, PveRoute, ResultPage
+from .node import FakeProxmoxNode
+from .routing import PaginatedResult, PveApiRequest, PveRoute
 
 # --- Forwards a call for another node to it, as the vendor's proxy does.
 #
@@ -38,7 +38,7 @@ CERTIFICATE_VERIFY_FAILED = "error:0A000086:SSL routines::certificate verify fai
 _PASSED_ON = ("Authorization", "Content-Type")
 
 
-class RequestForwarder:
+class PveRequestForwarder:
     """Connections to the other nodes; ``port`` is the same on all of them."""
 
     def __init__(self, authority: Path, port: int) -> None:
@@ -110,9 +110,9 @@ JSON = "application/json;charset=UTF-8"
 UNDEFINED = "property is not defined in schema and the schema does not allow additional properties"
 
 
-def make_app(node: EmulatedNode, forwarder: RequestForwarder) -> web.Application:
+def make_app(node: FakeProxmoxNode, forwarder: PveRequestForwarder) -> web.Application:
     """Return the web application of one node."""
-    server = _Server(node, forwarder)
+    server = _FakeProxmoxApiServer(node, forwarder)
     app = web.Application()
     app.router.add_route("*", "/{path:.*}", server.handle)
     app.on_startup.append(server.open)
@@ -120,8 +120,8 @@ def make_app(node: EmulatedNode, forwarder: RequestForwarder) -> web.Application
     return app
 
 
-class _Server:
-    def __init__(self, node: EmulatedNode, forwarder: RequestForwarder) -> None:
+class _FakeProxmoxApiServer:
+    def __init__(self, node: FakeProxmoxNode, forwarder: PveRequestForwarder) -> None:
         self._node = node
         self._forwarder = forwarder
         self._router = make_router()
@@ -183,7 +183,9 @@ class _Server:
 
 def _success_response(data: Any) -> web.Response:
     body = (
-        {"data": data.data, "total": data.total} if isinstance(data, ResultPage) else {"data": data}
+        {"data": data.data, "total": data.total}
+        if isinstance(data, PaginatedResult)
+        else {"data": data}
     )
     return web.Response(body=_encode_json(body), headers={"Content-Type": JSON})
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from .errors import Died
-from .layout import NodePaths
+from .layout import PveNodePaths
 from .mounts import (
     FilesystemUsage,
     StorageFile,
@@ -24,7 +24,7 @@ from .mounts import (
     list_files,
     mount_points,
 )
-from .sections import ConfigSection, read_sections
+from .sections import PveConfigSection, read_sections
 
 _SUBDIRECTORY = {
     "images": "images",
@@ -44,7 +44,7 @@ _QCOW2_MAGIC = b"QFI\xfb"
 
 
 @dataclass(frozen=True, slots=True)
-class Volume:
+class PveStorageVolume:
     """A volume in a storage; sizes are in bytes, and ``ctime`` is a Unix time."""
 
     volid: str
@@ -56,17 +56,17 @@ class Volume:
     vmid: int | None
 
 
-class StorageManager:
+class PveStorageManager:
     """Gives access to all storages of the cluster, as one node sees them."""
 
-    def __init__(self, layout: NodePaths) -> None:
+    def __init__(self, layout: PveNodePaths) -> None:
         self._layout = layout
 
-    def declared_on_this_node(self) -> list[ConfigSection]:
+    def declared_on_this_node(self) -> list[PveConfigSection]:
         """Return every storage that ``storage.cfg`` declares for this node."""
         return self.declared_for(self._layout.node)
 
-    def declared_for(self, node: str) -> list[ConfigSection]:
+    def declared_for(self, node: str) -> list[PveConfigSection]:
         """Return every storage that ``storage.cfg`` declares for a node, disabled ones too."""
         sections = read_sections(self._layout.etc_pve / "storage.cfg")
         return [section for section in sections if _is_available_on(section, node)]
@@ -86,7 +86,7 @@ class StorageManager:
             for section in read_sections(path)
         ]
 
-    def declaration(self, name: str) -> ConfigSection:
+    def declaration(self, name: str) -> PveConfigSection:
         """Return one storage's section. Raises ``Died`` if it does not exist on this node."""
         for section in read_sections(self._layout.etc_pve / "storage.cfg"):
             if section.name == name:
@@ -96,7 +96,7 @@ class StorageManager:
                 return section
         raise Died(f"storage '{name}' does not exist")
 
-    def require_usable(self, name: str) -> ConfigSection:
+    def require_usable(self, name: str) -> PveConfigSection:
         """Verify that a storage can be used; raises ``Died`` with Proxmox VE's reason."""
         section = self.declaration(name)
         if section.get_boolean("disable"):
@@ -106,7 +106,7 @@ class StorageManager:
             raise Died(problem)
         return section
 
-    def why_unusable(self, section: ConfigSection) -> str | None:
+    def why_unusable(self, section: PveConfigSection) -> str | None:
         """Return why an enabled storage cannot be used now, or ``None``."""
         unable = f"unable to activate storage '{section.name}'"
         if section.kind != "dir":
@@ -121,7 +121,7 @@ class StorageManager:
             return f"{unable} - directory '{path}' does not exist or is unreachable"
         return None
 
-    def usage(self, section: ConfigSection) -> FilesystemUsage | None:
+    def usage(self, section: PveConfigSection) -> FilesystemUsage | None:
         """Return the size of an active storage, or ``None`` if it is disabled, inactive
         or hangs.
         """
@@ -197,7 +197,7 @@ class StorageManager:
             if _DRIVE.fullmatch(key)
         )
 
-    def volumes(self, name: str) -> Iterator[Volume]:
+    def volumes(self, name: str) -> Iterator[PveStorageVolume]:
         """Return the items in a storage, of the content types that it is declared for."""
         section = self.require_usable(name)
         content = section.get_list("content")
@@ -213,8 +213,8 @@ class StorageManager:
                         yield volume
 
     def _image_volume(
-        self, section: ConfigSection, found: StorageFile, content: tuple[str, ...]
-    ) -> Volume:
+        self, section: PveConfigSection, found: StorageFile, content: tuple[str, ...]
+    ) -> PveStorageVolume:
         vmid = found.path.partition("/")[0]
         form = found.path.rpartition(".")[2]
         containers = self._layout.etc_pve.glob(f"nodes/*/lxc/{vmid}.conf")
@@ -222,28 +222,28 @@ class StorageManager:
         size = found.size
         if form == "qcow2":
             size = _qcow2_size(_storage_directory(section) / "images" / found.path, found.size)
-        return Volume(
+        return PveStorageVolume(
             f"{section.name}:{found.path}", kind, form, size, found.used, found.ctime, int(vmid)
         )
 
 
-def _is_available_on(section: ConfigSection, node: str) -> bool:
+def _is_available_on(section: PveConfigSection, node: str) -> bool:
     nodes = section.get_list("nodes")
     return not nodes or node in nodes
 
 
-def _storage_directory(section: ConfigSection) -> Path:
+def _storage_directory(section: PveConfigSection) -> Path:
     return Path(section.settings.get("path", f"/mnt/pve/{section.name}"))
 
 
-def _expected_mount(section: ConfigSection) -> str | None:
+def _expected_mount(section: PveConfigSection) -> str | None:
     value = section.settings.get("is_mountpoint", "no")
     if value.startswith("/"):
         return value
     return str(_storage_directory(section)) if section.get_boolean("is_mountpoint") else None
 
 
-def _other_volume(name: str, kind: str, found: StorageFile) -> Volume | None:
+def _other_volume(name: str, kind: str, found: StorageFile) -> PveStorageVolume | None:
     vmid: int | None = None
     form = found.path.rpartition(".")[2]
     if kind == "backup":
@@ -256,7 +256,7 @@ def _other_volume(name: str, kind: str, found: StorageFile) -> Volume | None:
     elif kind == "snippets":
         form = "snippet"
     volid = f"{name}:{kind}/{found.path}"
-    return Volume(volid, kind, form, found.size, found.used, found.ctime, vmid)
+    return PveStorageVolume(volid, kind, form, found.size, found.used, found.ctime, vmid)
 
 
 def _qcow2_size(path: Path, otherwise: int) -> int:

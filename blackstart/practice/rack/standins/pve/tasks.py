@@ -35,7 +35,7 @@ _UPID = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class Upid:
+class PveTaskId:
     """A parsed UPID, the unique id of a Proxmox VE task."""
 
     node: str
@@ -64,28 +64,30 @@ class Upid:
         return fields | ({"tokenid": token} if token else {})
 
 
-def parse_upid(text: str) -> Upid:
+def parse_upid(text: str) -> PveTaskId:
     """Parse a UPID; raises ``BadParameters`` as the API does."""
     match = _UPID.fullmatch(text)
     if not match:
         raise BadParameters({"upid": "unable to parse worker upid"})
     node, pid, pstart, start, kind, subject, user = match.groups()
-    return Upid(node, int(pid, 16), int(pstart, 16), int(start, 16), kind, subject, user)
+    return PveTaskId(node, int(pid, 16), int(pstart, 16), int(start, 16), kind, subject, user)
 
 
 @dataclass(frozen=True, slots=True)
-class FinishedTask:
+class FinishedPveTask:
     """A finished task, as listed in the task index; ``ended`` is a Unix time."""
 
-    upid: Upid
+    upid: PveTaskId
     ended: int
     status: str
 
 
-class Task:
+class RunningPveTask:
     """A running task: its log, and the number of warnings so far."""
 
-    def __init__(self, upid: Upid, stream: IO[str], echo: Callable[[str], None] | None) -> None:
+    def __init__(
+        self, upid: PveTaskId, stream: IO[str], echo: Callable[[str], None] | None
+    ) -> None:
         self.upid = upid
         self._stream = stream
         self._echo = echo
@@ -102,7 +104,7 @@ class Task:
         self._warnings += 1
         self.log_line(f"WARN: {text}")
 
-    def run(self, work: Callable[[Task], None]) -> str:
+    def run(self, work: Callable[[RunningPveTask], None]) -> str:
         """Do the work, close the log and return the exit status."""
         try:
             work(self)
@@ -120,16 +122,20 @@ class Task:
         self._stream.close()
 
 
-class TaskManager:
+class PveTaskManager:
     """All tasks of one node. ``announce`` is called after each change of the lists."""
 
-    def __init__(self, directory: Path, node: str, announce: Callable[[TaskManager], None]) -> None:
+    def __init__(
+        self, directory: Path, node: str, announce: Callable[[PveTaskManager], None]
+    ) -> None:
         self._directory = directory
         self._node = node
         self._announce = announce
         (directory / "active").mkdir(parents=True, exist_ok=True)
 
-    def spawn(self, kind: str, subject: str, user: str, work: Callable[[Task], None]) -> str:
+    def spawn(
+        self, kind: str, subject: str, user: str, work: Callable[[RunningPveTask], None]
+    ) -> str:
         """Run ``work`` in its own thread; returns the UPID at once."""
         task = self._begin_task(kind, subject, user, None)
         thread = threading.Thread(target=self._run_to_completion, args=(task, work), daemon=True)
@@ -141,13 +147,13 @@ class TaskManager:
         kind: str,
         subject: str,
         user: str,
-        work: Callable[[Task], None],
+        work: Callable[[RunningPveTask], None],
         echo: Callable[[str], None] | None = None,
     ) -> str:
         """Run ``work`` synchronously; returns the exit status."""
         return self._run_to_completion(self._begin_task(kind, subject, user, echo), work)
 
-    def is_running(self, upid: Upid) -> bool:
+    def is_running(self, upid: PveTaskId) -> bool:
         """Return whether a process still holds the lock on the task's log."""
         try:
             with self._log_path(upid).open() as stream:
@@ -170,7 +176,7 @@ class TaskManager:
             return fields | {"status": "running"}
         return fields | {"status": "stopped", "exitstatus": self._exit_status(upid)}
 
-    def finished(self) -> list[FinishedTask]:
+    def finished(self) -> list[FinishedPveTask]:
         """Return the finished tasks, newest first."""
         try:
             lines = (self._directory / "index").read_text().splitlines()
@@ -179,10 +185,10 @@ class TaskManager:
         entries = []
         for line in reversed(lines):
             upid, ended, status = line.split(" ", 2)
-            entries.append(FinishedTask(parse_upid(upid), int(ended, 16), status))
+            entries.append(FinishedPveTask(parse_upid(upid), int(ended, 16), status))
         return entries
 
-    def active(self) -> list[Upid]:
+    def active(self) -> list[PveTaskId]:
         """Return the running tasks, newest first."""
         return sorted(self._active(), key=lambda upid: upid.starttime, reverse=True)
 
@@ -193,7 +199,7 @@ class TaskManager:
             if not self.is_running(upid):
                 self._append_to_index(upid, self._exit_status(upid))
 
-    def _active(self) -> Iterator[Upid]:
+    def _active(self) -> Iterator[PveTaskId]:
         for entry in (self._directory / "active").iterdir():
             upid = parse_upid(entry.name)
             if self.is_running(upid):
@@ -201,11 +207,11 @@ class TaskManager:
 
     def _begin_task(
         self, kind: str, subject: str, user: str, echo: Callable[[str], None] | None
-    ) -> Task:
+    ) -> RunningPveTask:
         while True:
             pstart = time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 10_000_000
             now = int(time.time())
-            upid = Upid(self._node, os.getpid(), pstart, now, kind, subject, user)
+            upid = PveTaskId(self._node, os.getpid(), pstart, now, kind, subject, user)
             path = self._log_path(upid)
             path.parent.mkdir(exist_ok=True)
             try:
@@ -216,9 +222,11 @@ class TaskManager:
             fcntl.flock(stream, fcntl.LOCK_EX)
             (self._directory / "active" / str(upid)).touch()
             self._announce(self)
-            return Task(upid, stream, echo)
+            return RunningPveTask(upid, stream, echo)
 
-    def _run_to_completion(self, task: Task, work: Callable[[Task], None]) -> str:
+    def _run_to_completion(
+        self, task: RunningPveTask, work: Callable[[RunningPveTask], None]
+    ) -> str:
         status = LOST  # the result after an unexpected exception
         try:
             status = task.run(work)
@@ -228,14 +236,14 @@ class TaskManager:
             self._announce(self)
         return status
 
-    def _append_to_index(self, upid: Upid, status: str) -> None:
+    def _append_to_index(self, upid: PveTaskId, status: str) -> None:
         with (self._directory / "index").open("a") as index:
             fcntl.flock(index, fcntl.LOCK_EX)
             one_line = " ".join(status.split())
             print(f"{upid} {int(time.time()):08X} {one_line}", file=index, flush=True)
         (self._directory / "active" / str(upid)).unlink(missing_ok=True)
 
-    def _exit_status(self, upid: Upid) -> str:
+    def _exit_status(self, upid: PveTaskId) -> str:
         lines = self._log_path(upid).read_text().splitlines()
         last = lines[-1] if lines else ""
         if last == _END_OK:
@@ -244,7 +252,7 @@ class TaskManager:
             return last.removeprefix("TASK ")
         return last.removeprefix(_END_ERROR) if last.startswith(_END_ERROR) else LOST
 
-    def _log_path(self, upid: Upid) -> Path:
+    def _log_path(self, upid: PveTaskId) -> Path:
         return self._directory / f"{upid.starttime:08X}"[-1] / str(upid)
 
 

@@ -6,8 +6,8 @@ from ipaddress import ip_network
 import pytest
 
 from blackstart.copies.twin.blame.decision import (
-    MissingEnvironment,
     ServiceFailureEvidence,
+    TwinEnvironmentGaps,
     kind_of,
     own_fault,
     rule,
@@ -15,12 +15,12 @@ from blackstart.copies.twin.blame.decision import (
 from blackstart.copies.twin.blame.experiment import ServiceObservation
 from blackstart.copies.twin.blame.services import TwinServiceStatus
 from blackstart.copies.twin.blame.traffic import CapturedDnsQuery, UnansweredTraffic
-from blackstart.copies.twin.blame.usage import OpenResources, PeerAddress
+from blackstart.copies.twin.blame.usage import PeerAddress, ServiceOpenResources
 from blackstart.copies.twin.loss import NO_HARDWARE, NO_NAS, NO_NETWORK
 from tests.unit.copies.twin.blame.twin import NAS, RESOLVER
 
 BROKER, CORAL = PeerAddress(NAS, 1883), "/dev/apex_0"
-AROUND = MissingEnvironment(
+AROUND = TwinEnvironmentGaps(
     inside=[ip_network("172.17.0.0/16")],
     name_servers=[RESOLVER],
     devices=[CORAL, "/dev/zigbee"],
@@ -101,14 +101,14 @@ def test_missing_device_that_a_failed_service_never_opened_is_blamed_only_if_aut
     device, is_unproven
 ):
     run = tried(planted=frozenset({device}))
-    assert bool(reason(run=run, held=OpenResources(frozenset({device})))) == is_unproven
+    assert bool(reason(run=run, held=ServiceOpenResources(frozenset({device})))) == is_unproven
 
 
 @pytest.mark.parametrize("has_route", [True, False])
 def test_ipv6_use_on_the_host_explains_a_service_failure_only_if_the_twin_lacks_ipv6(
     has_route,
 ):
-    held = OpenResources(peers=frozenset({PeerAddress("2001:db8::9", 443)}))
+    held = ServiceOpenResources(peers=frozenset({PeerAddress("2001:db8::9", 443)}))
     around = replace(AROUND, has_ipv6_route=has_route)
     assert bool(reason(around, run=tried(), held=held)) != has_route
 
@@ -128,7 +128,7 @@ def test_service_failure_is_blamed_on_the_twin_if_the_command_names_a_missing_na
 def test_container_failure_is_blamed_on_a_missing_device_unless_known_to_run_without_the_device(
     harmless, expected
 ):
-    held = OpenResources(frozenset({CORAL}), peers=frozenset({BROKER}))
+    held = ServiceOpenResources(frozenset({CORAL}), peers=frozenset({BROKER}))
     assert reason(run=tried(BROKER), held=held, harmless=harmless, is_container=True) == expected
 
 

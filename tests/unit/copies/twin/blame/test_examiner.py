@@ -3,11 +3,11 @@
 import pytest
 
 from blackstart.copies.twin.blame import examiner, history
-from blackstart.copies.twin.blame.usage import HostResourcesInUse, OpenResources, PeerAddress
+from blackstart.copies.twin.blame.usage import HostResourcesInUse, PeerAddress, ServiceOpenResources
 from blackstart.copies.twin.judge import STILL_STARTING
 from blackstart.copies.twin.loss import NO_NAS
 from blackstart.errors import TimedOut
-from blackstart.observe.hoststate.model import Listener, SystemdUnit
+from blackstart.observe.hoststate.model import ListeningPort, SystemdUnit
 from tests.support.copies.server_states import server, site
 from tests.support.copies.twin_host import GATEWAY
 from tests.support.copies.twin_losses import NFS
@@ -115,7 +115,7 @@ def test_service_failure_is_not_blamed_on_the_twin_if_its_requests_were_answered
 
 
 def test_service_failure_is_not_blamed_on_missing_devices_or_peers_that_it_never_tried_to_use(twin):
-    held = {APP: OpenResources(frozenset(ZIGBEE), peers=frozenset({PeerAddress(NAS, 1883)}))}
+    held = {APP: ServiceOpenResources(frozenset(ZIGBEE), peers=frozenset({PeerAddress(NAS, 1883)}))}
     losses = twin.explain({APP: Program()}, devices=ZIGBEE, held=held, dropped=[NAS])
     assert reasons(losses) == {APP: None}
 
@@ -125,7 +125,7 @@ def test_failed_service_in_a_twin_lacking_perl_is_unproven_only_if_its_traffic_w
     twin, dropped, is_unproven
 ):
     (twin.directory / "no-perl").touch()
-    held = {APP: OpenResources(peers=frozenset({PeerAddress(NAS, 1883)}))}
+    held = {APP: ServiceOpenResources(peers=frozenset({PeerAddress(NAS, 1883)}))}
     (loss,) = twin.explain({APP: Program()}, held=held, dropped=dropped)
     assert (loss.lack is not None) == is_unproven
 
@@ -152,7 +152,7 @@ def test_only_the_failed_unit_that_opens_the_missing_device_is_unproven(twin):
 
 def test_failed_container_is_unproven_when_it_uses_a_coral_usb_device_on_the_host(twin):
     coral = "/dev/bus/usb/002/003"
-    held = {"container frigate": OpenResources(frozenset({coral}))}
+    held = {"container frigate": ServiceOpenResources(frozenset({coral}))}
     losses = twin.explain({"frigate": Program([NO_CORAL])}, devices={coral: "bd:82"}, held=held)
     assert reasons(losses) == {"frigate": f"the twin lacks {coral}"}
 
@@ -178,7 +178,7 @@ def test_container_that_cannot_be_created_is_unproven_only_if_it_needs_a_host_de
 
 def test_container_that_docker_never_started_is_a_failure_even_if_the_twin_lacks_its_device(twin):
     program = Program(status={"started": "2001-01-01T00:00:00Z"})
-    held = {"container app": OpenResources(frozenset(ZIGBEE))}
+    held = {"container app": ServiceOpenResources(frozenset(ZIGBEE))}
     assert reasons(twin.explain({"app": program}, devices=ZIGBEE, held=held)) == {"app": None}
 
 
@@ -188,7 +188,7 @@ def test_container_that_docker_never_started_is_a_failure_even_if_the_twin_lacks
 def test_unit_failure_is_blamed_on_an_nfs_mount_the_twin_lacks_only_if_the_unit_opens_that_path(
     twin, opens, reason
 ):
-    held = {APP: OpenResources(files=frozenset({"/mnt/media/db/main"}))}
+    held = {APP: ServiceOpenResources(files=frozenset({"/mnt/media/db/main"}))}
     entries = frozenset({"/mnt/media/db"})
     losses = twin.explain({APP: Program(opens=opens)}, {"mounts": NFS}, held=held, entries=entries)
     assert reasons(losses)[APP] == reason
@@ -312,7 +312,7 @@ def test_unit_is_unproven_when_it_connects_to_the_port_of_an_unproven_unit(twin,
         APP: Program(packets=connect("127.0.0.1", port)),
         "db.service": Program(packets=connect(NAS, 3260)),
     }
-    host = {"listeners": {"5432/tcp": Listener(program="postgres", unit="db.service")}}
+    host = {"listeners": {"5432/tcp": ListeningPort(program="postgres", unit="db.service")}}
     assert bool(reasons(twin.explain(programs, host))[APP]) == is_unproven
 
 
@@ -377,7 +377,7 @@ def test_examiner_reuses_its_result_for_a_failed_service_instead_of_restarting_i
 
 # --- Earlier twins.
 
-BROKER = OpenResources(peers=frozenset({PeerAddress(NAS, 1883)}))
+BROKER = ServiceOpenResources(peers=frozenset({PeerAddress(NAS, 1883)}))
 
 
 @pytest.fixture
@@ -400,7 +400,7 @@ def test_unreachable_peer_is_not_blamed_if_the_service_ran_without_it_in_an_earl
 def test_failed_service_is_unproven_if_it_contacts_a_remote_port_not_seen_in_the_previous_twin(
     twin, record, packets
 ):
-    held = {APP: BROKER | OpenResources(peers=frozenset({PeerAddress(NAS, 5432)}))}
+    held = {APP: BROKER | ServiceOpenResources(peers=frozenset({PeerAddress(NAS, 5432)}))}
     (loss,) = twin.explain({APP: Program(packets=packets)}, held=held, record=record)
     assert loss.lack is not None
 

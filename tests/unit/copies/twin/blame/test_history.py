@@ -5,14 +5,14 @@ import json
 import pytest
 
 from blackstart.copies.twin.blame import history
-from blackstart.copies.twin.blame.live import LiveHost
-from blackstart.copies.twin.blame.usage import HostResourcesInUse, OpenResources, PeerAddress
+from blackstart.copies.twin.blame.live import LiveHostFacts
+from blackstart.copies.twin.blame.usage import HostResourcesInUse, PeerAddress, ServiceOpenResources
 from blackstart.copies.twin.judge import no_login
 from blackstart.copies.twin.loss import BOOTS
 from tests.support.copies.twin_states import FAILED, UNITS, baseline, snapshot
 
 NGINX, CRON = UNITS
-HELD = OpenResources(
+HELD = ServiceOpenResources(
     frozenset({"/dev/zigbee"}), frozenset({"/mnt/a"}), frozenset({PeerAddress("192.0.2.50", 80)})
 )
 NAMES = ["/dev/zigbee", "192.0.2.50 port 80"]
@@ -43,7 +43,9 @@ def test_service_history_loads_as_empty_when_the_file_is_corrupt_or_has_a_newer_
 def test_saving_resource_usage_history_keeps_failed_services_and_drops_removed_services(file):
     history.save(file, HostResourcesInUse({NGINX: HELD, CRON: HELD}), lost=())
     history.save(
-        file, HostResourcesInUse({NGINX: OpenResources(frozenset({"/dev/kvm"}))}), lost=[NGINX]
+        file,
+        HostResourcesInUse({NGINX: ServiceOpenResources(frozenset({"/dev/kvm"}))}),
+        lost=[NGINX],
     )
     assert history.load(file) == {NGINX: {*NAMES}}
 
@@ -59,7 +61,7 @@ TOLERATE_CRON = [{"path": f"hosts/nas/units/{CRON}", "reason": "known", "until":
 
 @pytest.mark.parametrize("tolerate", [[], TOLERATE_CRON], ids=["lost", "tolerated"])
 def test_service_history_records_only_services_that_recovered_in_the_twin(file, tolerate):
-    live = LiveHost(HostResourcesInUse({NGINX: HELD, CRON: HELD}), record=file)
+    live = LiveHostFacts(HostResourcesInUse({NGINX: HELD, CRON: HELD}), record=file)
     twin = snapshot(UNITS | {CRON: FAILED}, boot_id="twin")
     losses, assessment = baseline(tolerate=tolerate).compare(twin)
     assert bool(losses) != bool(tolerate)
@@ -69,7 +71,7 @@ def test_service_history_records_only_services_that_recovered_in_the_twin(file, 
 
 def test_service_history_is_not_written_when_the_twins_boot_is_stuck(file):
     _, assessment = baseline().compare(snapshot(boot_id="twin"))
-    LiveHost(HostResourcesInUse({NGINX: HELD}), record=file).remember(
+    LiveHostFacts(HostResourcesInUse({NGINX: HELD}), record=file).remember(
         [no_login(BOOTS, "panic")], assessment
     )
     assert not file.exists()

@@ -9,8 +9,8 @@ import pytest
 from blackstart.copies.twin.blame import usage
 from blackstart.copies.twin.blame.usage import (
     HostResourcesInUse,
-    OpenResources,
     PeerAddress,
+    ServiceOpenResources,
     parse_usage,
 )
 from blackstart.errors import TimedOut
@@ -26,7 +26,7 @@ def row(own_port, peer, state, inode):
 def test_service_usage_lists_every_path_of_a_device_that_the_service_has_open():
     devices = ["device bc:0 /dev/ttyUSB0", "device bc:0 /dev/zigbee", "device bc:1 /dev/ttyUSB1"]
     found = parse_usage([PROCESS, *devices, "link /proc/7/fd/3 /dev/ttyUSB0"])
-    assert found.held == {APP: OpenResources(frozenset({"/dev/ttyUSB0", "/dev/zigbee"}))}
+    assert found.held == {APP: ServiceOpenResources(frozenset({"/dev/ttyUSB0", "/dev/zigbee"}))}
 
 
 def test_hardware_device_list_includes_dev_kvm_but_not_null_tun_or_pts():
@@ -51,7 +51,7 @@ def test_service_usage_lists_outgoing_connections_but_not_incoming_ones(address,
     ]
     links = [f"link /proc/7/fd/{n} socket:[{n}]" for n in (1, 2, 3)]
     found = parse_usage([PROCESS, *links, "namespace", *table])
-    assert found.held == {APP: OpenResources(peers=frozenset({PeerAddress(peer, 1883)}))}
+    assert found.held == {APP: ServiceOpenResources(peers=frozenset({PeerAddress(peer, 1883)}))}
 
 
 def test_connection_counts_as_outgoing_even_if_another_netns_listens_on_its_source_port():
@@ -76,7 +76,7 @@ def test_service_usage_lists_open_files_of_a_container_but_not_of_a_login_sessio
         ]
     )
     assert found.held == {
-        "container photos": OpenResources(files=frozenset({"/mnt/media/my photos/a.jpg"}))
+        "container photos": ServiceOpenResources(files=frozenset({"/mnt/media/my photos/a.jpg"}))
     }
     assert found.cgroups == {"container photos": "/system.slice/docker-{id}.scope"}
 

@@ -11,8 +11,8 @@ from types import SimpleNamespace
 import dns.message
 import dns.rcode
 
-from blackstart.copies.twin.blame.examiner import FailureDiagnoser
-from blackstart.copies.twin.blame.live import LiveHost
+from blackstart.copies.twin.blame.examiner import TwinFailureDiagnoser
+from blackstart.copies.twin.blame.live import LiveHostFacts
 from blackstart.copies.twin.blame.usage import HostResourcesInUse
 from blackstart.copies.twin.judge import excuse_late
 from blackstart.drivers.base import CommandResult
@@ -177,7 +177,7 @@ class Twin:
 
     def examiner(self, before, *, dropped=(), record=None, **usage):
         containers = {f"container {it}": "/{id}" for it in before.containers.value}
-        live = LiveHost(
+        live = LiveHostFacts(
             HostResourcesInUse(cgroups=containers, **usage),
             lambda names: {it: HOST_RESOLVES.get(it, ()) for it in names},
             record,
@@ -187,7 +187,7 @@ class Twin:
         )
         cache = SimpleNamespace(changed=list)
         machine = SimpleNamespace(plan=plan, network=twin_host.link(*dropped), cache=cache)
-        return FailureDiagnoser(machine, before, live)
+        return TwinFailureDiagnoser(machine, before, live)
 
     def explain(self, programs, host=None, twin=None, **evidence):
         """Return the losses of a twin in which these programs have failed, unless they are ``UP``.

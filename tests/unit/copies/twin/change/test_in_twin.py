@@ -7,7 +7,7 @@ import tarfile
 import pytest
 
 from blackstart.copies.twin.change import diagnosis, downloads, runs
-from blackstart.copies.twin.change.model import ChangeCommand
+from blackstart.copies.twin.change.model import TwinChangeCommand
 from blackstart.errors import Unproven
 from tests.support.copies.twin_host import wait_until
 from tests.support.servers.repositories import Registry
@@ -51,7 +51,7 @@ def test_apt_source_added_by_a_change_script_is_never_fetched_and_the_result_is_
     twin.write("etc/apt/sources.list", f"deb [trusted=yes] {twin.server.url}/admin old main\n")
     run = run_script(twin, "apt-get update", apt)
     assert not [it for it in twin.requested if "admin" in it]
-    loss = diagnosis.failure_of(run, ChangeCommand(script=twin.root, packages=True), "nas", ())
+    loss = diagnosis.failure_of(run, TwinChangeCommand(script=twin.root, packages=True), "nas", ())
     assert "only from the host's present sources" in loss.lack.reason
 
 

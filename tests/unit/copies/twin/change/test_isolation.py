@@ -260,7 +260,7 @@ def is_running(marker):
 
 def test_daemon_started_in_the_sandbox_ends_when_the_sandbox_context_exits():
     marker = f"600.{os.getpid()}"
-    with sandbox.running(f"setsid sleep {marker} & wait", sandbox.SandboxAccess()):
+    with sandbox.running(f"setsid sleep {marker} & wait", sandbox.SandboxPermissions()):
         wait_until(lambda: is_running(marker))
     wait_until(lambda: not is_running(marker))
 
@@ -269,7 +269,7 @@ def test_daemon_started_in_the_sandbox_ends_when_blackstart_is_killed():
     marker = f"601.{os.getpid()}"
     code = (
         "from blackstart.copies.twin.change.sandbox import *\n"
-        f"with running('setsid sleep {marker} & wait', Access()) as it: it.wait()"
+        f"with running('setsid sleep {marker} & wait', SandboxPermissions()) as it: it.wait()"
     )
     with subprocess.Popen([sys.executable, "-c", code]) as parent:
         wait_until(lambda: is_running(marker))

@@ -12,14 +12,21 @@ from blackstart.copies.twin import judge
 from blackstart.copies.twin.boot import TwinBootExpectations, TwinBootResult
 from blackstart.copies.twin.change import findings, runs, suites
 from blackstart.copies.twin.change import trial as module
-from blackstart.copies.twin.change.model import APPLIES, BOOTS, CLAIMS, KEEPS, LOGIN, ChangeCommand
+from blackstart.copies.twin.change.model import (
+    APPLIES,
+    BOOTS,
+    CLAIMS,
+    KEEPS,
+    LOGIN,
+    TwinChangeCommand,
+)
 from blackstart.copies.twin.emulator import OLDEST, QemuBuild
 from blackstart.copies.twin.loss import NETWORK
 from blackstart.drivers.ssh.connection import ConnectTimeout, LoginRefused
 from blackstart.errors import TimedOut, Unproven
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.suites.model import SuiteRun, SuiteTestOutcome, SuiteTestResult
+from blackstart.observe.suites.model import PytestSuiteResult, SuiteTestOutcome, SuiteTestResult
 from tests.support.copies import twin_host
 from tests.support.copies.twin_decision import decision
 from tests.support.copies.twin_states import FAILED, RUNNING, SITE, UNITS, baseline, snapshot
@@ -32,12 +39,12 @@ NO_ADDRESS = judge.no_login(NETWORK, "address 192.0.2.10 does not come up")
 PASSES = dict.fromkeys(CLAIMS, Verdict.PASS)
 
 
-class Scripted(module.ChangeTrial):
+class Scripted(module.TwinChangeTrial):
     """A trial whose twin goes through given states. The comparisons are the real ones."""
 
     def __init__(self, before, changed, boots, run, **script):
         settings = SimpleNamespace(inventory=Inventory.model_validate(SITE))
-        change = ChangeCommand(
+        change = TwinChangeCommand(
             command="ansible-playbook site.yml", timeout_s=script.get("timeout_s")
         )
         change = script.get("change", change)
@@ -91,7 +98,7 @@ class Scripted(module.ChangeTrial):
 
 
 def ended(code=0, output="", *, reached=True, has_ended=True):
-    run = runs.RunningChange(deque(output.splitlines()), code, reached)
+    run = runs.TwinChangeProcess(deque(output.splitlines()), code, reached)
     run.has_ended = lambda: has_ended
     return run
 
@@ -258,7 +265,10 @@ def test_change_with_a_nonzero_exit_fails_unless_a_twin_limitation_explains_the_
 def test_failed_change_script_is_unproven_only_with_both_a_network_error_and_dropped_frames(
     try_change, output, dropped, verdict
 ):
-    script = {"change": ChangeCommand(script=Path("harden.sh")), "dropped_before": ["192.0.2.50"]}
+    script = {
+        "change": TwinChangeCommand(script=Path("harden.sh")),
+        "dropped_before": ["192.0.2.50"],
+    }
     trial = try_change(HEALTHY, HEALTHY, run=ended(1, output), dropped=dropped, **script)
     assert verdicts(trial) == PASSES | {APPLIES: verdict}
 
@@ -296,7 +306,7 @@ def test_change_is_unproven_when_login_to_the_twin_failed_beforehand():
 
 def suite(*outcomes):
     return [
-        SuiteRun("tests", (SuiteTestResult("test_web", SuiteTestOutcome(it), "boom"),))
+        PytestSuiteResult("tests", (SuiteTestResult("test_web", SuiteTestOutcome(it), "boom"),))
         for it in outcomes
     ]
 

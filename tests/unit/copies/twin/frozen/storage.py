@@ -4,7 +4,7 @@ import json
 
 from blackstart.copies.twin.frozen import layout
 from blackstart.copies.twin.host import HostDisk
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from tests.support.copies.twin_host import host
 
 MIB = 1 << 20
@@ -68,6 +68,6 @@ def outputs(*, on_partition=(ROOT,), rows=(), pools="", btrfs="", mounts=()):
 
 def layout_of(**storage):
     answers = {
-        name: SectionOutput(tuple(it.splitlines())) for name, it in outputs(**storage).items()
+        name: ScriptSectionOutput(tuple(it.splitlines())) for name, it in outputs(**storage).items()
     }
     return layout.parse(answers, HOST)

@@ -12,7 +12,7 @@ from blackstart.copies.twin.frozen import btrfs_trees
 from blackstart.copies.twin.frozen.btrfs import BtrfsFilesystem
 from blackstart.copies.twin.frozen.disks import SnapshotDiskReader
 from blackstart.copies.twin.frozen.layout import DiskExtent
-from blackstart.copies.twin.frozen.steps import TakeBtrfsSnapshots
+from blackstart.copies.twin.frozen.steps import TakeBtrfsSnapshotsStep
 from blackstart.copies.twin.reader import LARGEST_READ, RemoteDiskReader
 from blackstart.errors import Unproven
 from tests.support.copies.twin_host import LocalStreams
@@ -53,7 +53,7 @@ class Mounted:
         sh(f"mount -o loop {self.image} {self.mount}")
         stack.callback(subprocess.run, ["umount", "-q", self.mount], check=False)
         sh(f"btrfs subvolume create {self.mount}/inner")
-        self.change = TakeBtrfsSnapshots(
+        self.change = TakeBtrfsSnapshotsStep(
             mount=str(self.mount),
             name="blackstart-twin-0123456789ab",
             subvolumes=((5, str(self.mount)), (256, f"{self.mount}/inner")),

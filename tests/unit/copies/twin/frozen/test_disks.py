@@ -7,7 +7,11 @@ from contextlib import closing
 import pytest
 
 from blackstart.copies.twin.frozen import zfs
-from blackstart.copies.twin.frozen.disks import InMemoryRegion, SnapshotDiskReader, SnapshotRegion
+from blackstart.copies.twin.frozen.disks import (
+    InMemoryDiskRegion,
+    SnapshotDiskReader,
+    SnapshotDiskRegion,
+)
 from blackstart.copies.twin.reader import CHUNK, RemoteDiskReader, digest
 from blackstart.errors import Unproven
 from tests.support.copies.twin_host import LocalStreams
@@ -25,9 +29,9 @@ def files(tmp_path):
 
 def open_disks(files, trouble=lambda: None):
     regions = [
-        SnapshotRegion(1, CHUNK + 512, 3 * CHUNK, str(files[2]), 4096),
-        InMemoryRegion(1, 512, b"s" * 1024),
-        InMemoryRegion(1, 4 * CHUNK + 512, b"t" * CHUNK),
+        SnapshotDiskRegion(1, CHUNK + 512, 3 * CHUNK, str(files[2]), 4096),
+        InMemoryDiskRegion(1, 512, b"s" * 1024),
+        InMemoryDiskRegion(1, 4 * CHUNK + 512, b"t" * CHUNK),
     ]
     return closing(
         SnapshotDiskReader(LocalStreams(), [str(it) for it in files[:2]], (), regions, trouble)

@@ -10,8 +10,8 @@ import pytest
 
 from blackstart.copies.twin import frozen
 from blackstart.copies.twin.frozen import holding, planning
-from blackstart.drills.engine.recover import OpenFaultReverter
-from blackstart.drills.safety.deadman import DeadManTimers
+from blackstart.drills.engine.recover import LeftoverFaultReverter
+from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.drills.safety.halt import halt
 from blackstart.drills.safety.open_faults import open_faults
 from blackstart.drills.safety.site_lock import hold_site_lock
@@ -243,11 +243,11 @@ def test_unconfirmed_snapshot_removal_stays_an_open_fault_until_recover_removes_
         inventory=inventory_with(),
         runner=nas,
         clock=SystemClock(),
-        deadmen=DeadManTimers(nas),
+        deadmen=DeadManTimerDriver(nas),
         made_at=0,
         monitors=None,
     )
-    (recovered,) = OpenFaultReverter(site, nas.drills, nas.state, print).run()
+    (recovered,) = LeftoverFaultReverter(site, nas.drills, nas.state, print).run()
     write_summary(recovered.fault.journal.parent)
     assert recovered.proof.holds
     assert not nas.snapshot.exists()

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.copies.twin.frozen.disks import SnapshotRegion
+from blackstart.copies.twin.frozen.disks import SnapshotDiskRegion
 from blackstart.copies.twin.frozen.layout import DiskExtent
 from blackstart.copies.twin.frozen.planning import plan_layout
 from tests.unit.copies.twin.frozen.storage import (
@@ -41,8 +41,8 @@ def test_snapshot_plan_maps_each_segment_of_a_split_lvm_volume_to_its_snapshot_o
     (group,) = planned.sources
     path, first = f"/dev/vg0/{planned.name}-0", PARTITION + MIB
     assert group.extents == [
-        SnapshotRegion(0, first, EXTENT, path, EXTENT),
-        SnapshotRegion(0, first + 2 * EXTENT, EXTENT, path, 0),
+        SnapshotDiskRegion(0, first, EXTENT, path, EXTENT),
+        SnapshotDiskRegion(0, first + 2 * EXTENT, EXTENT, path, 0),
     ]
     assert group.metadata == [DiskExtent(0, PARTITION, MIB), DiskExtent(0, SIZE - MIB, MIB)]
     assert planned.lines == (

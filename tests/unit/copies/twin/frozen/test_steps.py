@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from pydantic import ValidationError
 
-from blackstart.copies.twin.frozen.steps import TakeZfsCheckpoint
+from blackstart.copies.twin.frozen.steps import TakeZfsCheckpointStep
 from blackstart.drills.faults.steps import read_undo
 from blackstart.model.faults.deadman import HOME, DeadManTimer
 
@@ -29,7 +29,7 @@ PROGRAMS = {
         list*) [ -e marker ] ;;
     esac""",
 }
-CHANGE = TakeZfsCheckpoint(pool="tank", name=NAME)
+CHANGE = TakeZfsCheckpointStep(pool="tank", name=NAME)
 (UNDO,) = CHANGE.undo()
 
 

@@ -6,7 +6,7 @@ from blackstart.copies.twin.console import StuckBootState
 from blackstart.copies.twin.judge import (
     IDLE_S,
     ApplianceObservation,
-    OmittedDevices,
+    OmittedVmDevices,
     classify_appliance,
 )
 from blackstart.copies.twin.loss import BOOTS, NETWORK, SERVICES, SLOW
@@ -17,7 +17,7 @@ EMERGENCY = StuckBootState("emergency", "the boot stops in emergency mode")
 
 
 def classify(omitted=None, **seen):
-    return classify_appliance(ApplianceObservation(**seen), omitted or OmittedDevices())
+    return classify_appliance(ApplianceObservation(**seen), omitted or OmittedVmDevices())
 
 
 @pytest.mark.parametrize("seen", [{"has_answered": True}, {"prompt_s": 1.0}])
@@ -75,12 +75,12 @@ def test_closed_port_is_unproven_when_the_guest_tried_to_reach_another_machine()
 @pytest.mark.parametrize(
     ("omitted", "seen", "is_excused"),
     [
-        (OmittedDevices(usb=True), {"missing": CLOSED, "idle_s": LONG_S}, True),
-        (OmittedDevices(pci=True), {"dead_end": EMERGENCY, "silent_s": 20}, True),
-        (OmittedDevices(boot_medium=True), {"has_kernel": False, "silent_s": LONG_S}, True),
-        (OmittedDevices(usb=True, tpm=True), {"dead_end": EMERGENCY, "silent_s": 20}, False),
+        (OmittedVmDevices(usb=True), {"missing": CLOSED, "idle_s": LONG_S}, True),
+        (OmittedVmDevices(pci=True), {"dead_end": EMERGENCY, "silent_s": 20}, True),
+        (OmittedVmDevices(boot_medium=True), {"has_kernel": False, "silent_s": LONG_S}, True),
+        (OmittedVmDevices(usb=True, tpm=True), {"dead_end": EMERGENCY, "silent_s": 20}, False),
         (
-            OmittedDevices(pci=True),
+            OmittedVmDevices(pci=True),
             {"has_kernel": False, "in_boot_sector": True, "silent_s": 20},
             False,
         ),

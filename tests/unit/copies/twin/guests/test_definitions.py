@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.copies.twin.guests import libvirt, proxmox, survey
 from blackstart.copies.twin.guests.model import PARKED_MIB, VmDrive
-from blackstart.copies.twin.judge import OmittedDevices
+from blackstart.copies.twin.judge import OmittedVmDevices
 from tests.unit.copies.twin.guests.definitions import (
     BRIDGE,
     MAC,
@@ -74,13 +74,13 @@ def test_parsing_an_unsupported_libvirt_domain_gives_the_reason_why_it_gets_no_t
 @pytest.mark.parametrize(
     ("vm", "omitted"),
     [
-        (libvirt_vm(), OmittedDevices()),
-        (libvirt_vm(disk() + GPU + "<tpm/>"), OmittedDevices(pci=True, tpm=True)),
-        (libvirt_vm(disk() + "<hostdev type='usb'/>"), OmittedDevices(usb=True)),
-        (libvirt_vm(firmware="<boot dev='network'/>"), OmittedDevices(boot_medium=True)),
-        (proxmox_vm(), OmittedDevices()),
-        (proxmox_vm(hostpci0="01:00", usb0="host=1a86:55d4"), OmittedDevices(pci=True, usb=True)),
-        (proxmox_vm(boot="order=net0;scsi0"), OmittedDevices(boot_medium=True)),
+        (libvirt_vm(), OmittedVmDevices()),
+        (libvirt_vm(disk() + GPU + "<tpm/>"), OmittedVmDevices(pci=True, tpm=True)),
+        (libvirt_vm(disk() + "<hostdev type='usb'/>"), OmittedVmDevices(usb=True)),
+        (libvirt_vm(firmware="<boot dev='network'/>"), OmittedVmDevices(boot_medium=True)),
+        (proxmox_vm(), OmittedVmDevices()),
+        (proxmox_vm(hostpci0="01:00", usb0="host=1a86:55d4"), OmittedVmDevices(pci=True, usb=True)),
+        (proxmox_vm(boot="order=net0;scsi0"), OmittedVmDevices(boot_medium=True)),
     ],
 )
 def test_passthrough_and_tpm_devices_of_a_vm_are_recorded_as_omitted_from_its_twin(vm, omitted):

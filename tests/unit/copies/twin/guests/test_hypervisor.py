@@ -11,12 +11,12 @@ import pytest
 
 from blackstart.copies.twin.findings import summary
 from blackstart.copies.twin.guests import answers, images, survey, trials
-from blackstart.copies.twin.guests.images import ImageLayer
+from blackstart.copies.twin.guests.images import DiskImageLayer
 from blackstart.copies.twin.guests.survey import DiscoveredVms
 from blackstart.copies.twin.judge import no_login
 from blackstart.copies.twin.loss import BOOTS, COMPLETE, GUESTS, RESEMBLES
 from blackstart.drivers import sections
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import Unproven
 from blackstart.model.site.inventory import Acceptance
 from blackstart.model.values.observed import Observed
@@ -68,12 +68,12 @@ class Libvirt(ScriptedTwin):
         elif "start --domain" in script:
             error = "no quorum" if self.needs_quorum and not self.has_quorum else self.start_error
             self.is_running = error is None
-            return SectionOutput(error=error)
+            return ScriptSectionOutput(error=error)
         elif "destroy" in script:
             self.is_running = False
         else:
             lines = ("runs web",) if self.is_running else ("autostart web",) * self.autostart
-        return SectionOutput(lines)
+        return ScriptSectionOutput(lines)
 
 
 @pytest.fixture
@@ -92,9 +92,9 @@ def verify(run, monkeypatch):
 
         monkeypatch.setattr(survey, "read", lambda *_: DiscoveredVms([vm], **facts))
         monkeypatch.setattr(
-            images, "resolve", lambda *_: {vm.drives[0]: (ImageLayer("/a", "raw", 1, 1),)}
+            images, "resolve", lambda *_: {vm.drives[0]: (DiskImageLayer("/a", "raw", 1, 1),)}
         )
-        monkeypatch.setattr(answers, "read", lambda *_: {"web": answers.LiveVmResponses()})
+        monkeypatch.setattr(answers, "read", lambda *_: {"web": answers.LiveVmProbeResults()})
         monkeypatch.setattr(trials, "_boot", boot)
         scripted = {**vars(sections), "run": answer}
         monkeypatch.setattr(

@@ -10,7 +10,7 @@ import pytest
 from blackstart.copies.twin.guests import answers, images, survey
 from blackstart.copies.twin.guests.answers import LiveVmAddress
 from blackstart.drivers import sections
-from blackstart.drivers.sections import SectionOutput, ShellFile
+from blackstart.drivers.sections import ScriptSectionOutput, ShellScriptFile
 from blackstart.model.site.compare_options import Comparing
 from tests.support.common.shell_parser import commands
 from tests.unit.copies.twin.guests.definitions import MAC, libvirt_vm
@@ -25,7 +25,7 @@ READ_ONLY = re.compile(
 
 @pytest.mark.parametrize("module", [survey, images, answers], ids=lambda it: it.__name__)
 def test_scripts_for_the_live_hypervisor_run_only_read_only_commands(module):
-    found = commands("".join(ShellFile(module.__file__).parts.values()))
+    found = commands("".join(ShellScriptFile(module.__file__).parts.values()))
     assert [it.words for it in found if not READ_ONLY.fullmatch(" ".join(it.words))] == []
     assert {file for it in found for file in it.written} <= {"/dev/null"}
 
@@ -42,7 +42,7 @@ def read(monkeypatch, neighbour_state, opened, declared="192.0.2.20", **options)
 
     def run(_runner, _host, wanted, **_):
         scripts.extend(it.line for it in wanted)
-        return {it.name: SectionOutput(tuple(lines.get(it.name, ()))) for it in wanted}
+        return {it.name: ScriptSectionOutput(tuple(lines.get(it.name, ()))) for it in wanted}
 
     monkeypatch.setattr(answers, "sections", SimpleNamespace(**{**vars(sections), "run": run}))
     found = answers.read(None, "hv", [libvirt_vm()], {MAC: declared}, Comparing(**options))

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.copies.twin import judge, screen
-from blackstart.copies.twin.blocks import BlockCache
+from blackstart.copies.twin.blocks import DiskBlockCache
 from blackstart.copies.twin.guests import images, sibling
-from blackstart.copies.twin.guests.answers import LiveVmResponses
+from blackstart.copies.twin.guests.answers import LiveVmProbeResults
 from blackstart.copies.twin.guests.appliance import ApplianceBootWatcher
 from blackstart.copies.twin.machine import TwinVm
 from blackstart.copies.twin.reader import RemoteDiskReader
@@ -47,14 +47,14 @@ def found(vm):
 @contextmanager
 def cache_for(guest):
     reader = RemoteDiskReader(twin_host.LocalStreams(), guest.paths)
-    with closing(BlockCache(reader, guest.files, 1 << 30)) as cache:
+    with closing(DiskBlockCache(reader, guest.files, 1 << 30)) as cache:
         yield cache
 
 
 @contextmanager
 def booted(qemu, vm):
     guest = found(vm)
-    plan = guest.plan(sibling.as_host(vm, LiveVmResponses(), twin_host.host()), qemu, 64, 1)
+    plan = guest.plan(sibling.as_host(vm, LiveVmProbeResults(), twin_host.host()), qemu, 64, 1)
     with cache_for(guest) as cache, TwinVm(plan, cache) as machine:
         yield machine
 
@@ -65,7 +65,7 @@ def wait_for_prompt(machine):
 
 def follow(qemu, vm):
     with booted(qemu, vm) as machine:
-        return ApplianceBootWatcher(machine, vm, LiveVmResponses(), (), lambda _: None).follow(
+        return ApplianceBootWatcher(machine, vm, LiveVmProbeResults(), (), lambda _: None).follow(
             0, 120
         )
 

@@ -7,7 +7,7 @@ import pytest
 
 from blackstart.copies.twin import trial
 from blackstart.copies.twin.guests import answers, trials
-from blackstart.copies.twin.guests.images import ImageLayer
+from blackstart.copies.twin.guests.images import DiskImageLayer
 from blackstart.copies.twin.guests.sibling import VmWithDisks
 from blackstart.copies.twin.loss import UNITS
 from blackstart.drivers.ssh.connection import SshTarget
@@ -39,10 +39,10 @@ def boot_guest(run, monkeypatch, tmp_path):
         appliance = SimpleNamespace(run=lambda _: [])
         monkeypatch.setattr(trial, "describe", describe)
         monkeypatch.setattr(trials, "describe", describe)
-        monkeypatch.setattr(trials, "_ApplianceTrial", lambda *_: appliance)
+        monkeypatch.setattr(trials, "_ApplianceTwinTrial", lambda *_: appliance)
         monkeypatch.setattr("blackstart.copies.twin.guests.sibling.machine_types", lambda _: ())
-        disks = VmWithDisks(vm, {vm.drives[0]: (ImageLayer("/a", "raw", 1, 1),)})
-        return trials._boot(node, disks, answers.LiveVmResponses())
+        disks = VmWithDisks(vm, {vm.drives[0]: (DiskImageLayer("/a", "raw", 1, 1),)})
+        return trials._boot(node, disks, answers.LiveVmProbeResults())
 
     return boot_guest
 

@@ -9,8 +9,8 @@ from blackstart.cli import verify, verify_twin, watch
 from blackstart.cli.twins.options import TwinOptions
 from blackstart.cli.twins.trials import merge, no_twin, result_of
 from blackstart.copies.twin.loss import RESEMBLES, TwinLimitation, TwinRegression
-from blackstart.copies.twin.races.search import RaceSearch
-from blackstart.copies.twin.races.trial import RaceTrial
+from blackstart.copies.twin.races.search import StartupRaceSearch
+from blackstart.copies.twin.races.trial import StartupRaceTrial
 from blackstart.copies.twin.trial import TwinTrial
 from blackstart.model.hosts.races import RaceTestResult
 from tests.support.copies import boot_race_model
@@ -42,10 +42,12 @@ def model(monkeypatch):
         boot_race_model.home(uses=[(APP, REDIS)], gaps=("/mnt/nas",)), {(APP, REDIS)}
     )
     monkeypatch.setattr(
-        RaceTrial, "_prepare", lambda self: setattr(self, "_search", RaceSearch(host.topology))
+        StartupRaceTrial,
+        "_prepare",
+        lambda self: setattr(self, "_search", StartupRaceSearch(host.topology)),
     )
     monkeypatch.setattr(
-        RaceTrial, "_run_round", lambda self, plan: self._search.record(host.boot(plan))
+        StartupRaceTrial, "_run_round", lambda self, plan: self._search.record(host.boot(plan))
     )
     return host
 
@@ -96,7 +98,7 @@ def test_possible_race_is_named_in_the_summary_and_neither_blocks_nor_closes_a_r
         self._suspicions[APP] = TwinRegression(RESEMBLES, APP, "No data found", lack=lack)
         self._search.record(model.boot(plan))
 
-    monkeypatch.setattr(RaceTrial, "_run_round", run_round)
+    monkeypatch.setattr(StartupRaceTrial, "_run_round", run_round)
     racing, ordered = model.topology, model.topology.with_orderings([(APP, REDIS)])
     model.topology = ordered
     result = home.run("verify --twin --races --all")

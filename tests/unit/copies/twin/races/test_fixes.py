@@ -6,12 +6,19 @@ from dataclasses import replace
 import pytest
 
 from blackstart.copies.twin.races.fixes import UNITS, propose_fixes
-from blackstart.copies.twin.races.model import ConsumerFailure, DelayableProvider, ProviderKind
+from blackstart.copies.twin.races.model import (
+    DelayableDependency,
+    DependencyProviderKind,
+    DependentServiceFailure,
+)
 from blackstart.model.hosts.races import NETWORK
 from blackstart.verify.verification.fixes import with_sudo
 from tests.support.copies.boot_race_model import APP, DISK, DNS, REDIS, VPN, home
 
-EXITED, STILL_RUNS = ConsumerFailure("failed", gave_up_s=1), ConsumerFailure("not connected")
+EXITED, STILL_RUNS = (
+    DependentServiceFailure("failed", gave_up_s=1),
+    DependentServiceFailure("not connected"),
+)
 WEB, DB = "container shop/web", "container shop/db"
 
 
@@ -43,7 +50,9 @@ def shop():
         containers={WEB: "shop-web-1", DB: "shop-db-1"},
     )
     return with_provider(
-        topology, DB, DelayableProvider(ProviderKind.DATABASE, "test $(ready) | grep -q .")
+        topology,
+        DB,
+        DelayableDependency(DependencyProviderKind.DATABASE, "test $(ready) | grep -q ."),
     )
 
 
@@ -54,7 +63,9 @@ def test_fix_adds_wants_and_after_for_a_dependency_that_reports_readiness(paste)
 
 
 def test_fix_command_preserves_an_escaped_mount_unit_name_in_the_shell(paste):
-    topology = with_provider(home(), r"mnt-my\x20disk.mount", DelayableProvider(ProviderKind.MOUNT))
+    topology = with_provider(
+        home(), r"mnt-my\x20disk.mount", DelayableDependency(DependencyProviderKind.MOUNT)
+    )
     (lines,) = paste(propose_fixes(topology, APP, r"mnt-my\x20disk.mount", EXITED)[0]).values()
     assert r"Requires=mnt-my\x20disk.mount" in lines
 

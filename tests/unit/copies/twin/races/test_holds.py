@@ -8,7 +8,7 @@ import pytest
 from blackstart.copies.twin.races.holds import SH, BootEventLog
 from blackstart.errors import Unproven
 from blackstart.model.hosts.races import NETWORK
-from blackstart.observe.hoststate.startup.timeline import BootTimeline, StartAttempt
+from blackstart.observe.hoststate.startup.timeline import BootTimeline, ServiceStartAttempt
 from tests.support.copies.boot_race_model import APP, REDIS, home
 from tests.support.copies.twin_host import wait_until
 
@@ -20,7 +20,7 @@ def journal(attempts, *marks):
     lines = (
         f"[  {at:.6f}] home blackstart-races[7]: {text}" for at, text in (*marks, (100, "released"))
     )
-    timeline = BootTimeline({"docker.service": [StartAttempt(9, 20)]} | attempts)
+    timeline = BootTimeline({"docker.service": [ServiceStartAttempt(9, 20)]} | attempts)
     return BootEventLog.parse(TOPOLOGY, timeline, "\n".join(lines))
 
 
@@ -30,13 +30,13 @@ def journal(attempts, *marks):
 def test_service_counts_as_surviving_a_delay_only_if_it_was_exposed_to_the_full_delay(
     start, recovered, lost
 ):
-    boot = journal({APP: [StartAttempt(start, start)]})
+    boot = journal({APP: [ServiceStartAttempt(start, start)]})
     assert (boot.is_early(APP), boot.is_early(APP, is_lost=True)) == (recovered, lost)
 
 
 def test_dependency_counts_as_delayed_only_if_the_journal_confirms_the_delay():
-    held = journal({REDIS: [StartAttempt(101, 102)]}, (15, "held db"), (99, "unplugged"))
-    missed = journal({REDIS: [StartAttempt(20, 102)]})
+    held = journal({REDIS: [ServiceStartAttempt(101, 102)]}, (15, "held db"), (99, "unplugged"))
+    missed = journal({REDIS: [ServiceStartAttempt(20, 102)]})
     assert [*map(held.is_late, (REDIS, DB, NETWORK))] == [True] * 3
     assert [*map(missed.is_late, (REDIS, DB, NETWORK))] == [False] * 3
 
@@ -46,13 +46,23 @@ def test_start_time_of_a_restarted_container_is_that_of_the_first_start():
 
 
 def test_time_until_a_service_gives_up_is_measured_to_the_last_failed_start():
-    assert journal({APP: [StartAttempt(10, 10, 11), StartAttempt(20, 20, 22)]}).gave_up_s(APP) == 12
-    assert journal({APP: [StartAttempt(10, 10, 11), StartAttempt(20, 20)]}).gave_up_s(APP) is None
+    assert (
+        journal(
+            {APP: [ServiceStartAttempt(10, 10, 11), ServiceStartAttempt(20, 20, 22)]}
+        ).gave_up_s(APP)
+        == 12
+    )
+    assert (
+        journal({APP: [ServiceStartAttempt(10, 10, 11), ServiceStartAttempt(20, 20)]}).gave_up_s(
+            APP
+        )
+        is None
+    )
 
 
 def test_journal_that_lacks_the_end_of_the_injected_delay_raises_unproven():
     with pytest.raises(Unproven, match="journal"):
-        BootEventLog.parse(TOPOLOGY, BootTimeline({APP: [StartAttempt(1)]}), "")
+        BootEventLog.parse(TOPOLOGY, BootTimeline({APP: [ServiceStartAttempt(1)]}), "")
 
 
 @pytest.fixture

@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 
 from blackstart.copies.twin.races import report
-from blackstart.copies.twin.races.model import ConsumerFailure
-from blackstart.copies.twin.races.search import RaceSearch
+from blackstart.copies.twin.races.model import DependentServiceFailure
+from blackstart.copies.twin.races.search import StartupRaceSearch
 from blackstart.model.hosts.races import NETWORK, RaceTestResult
-from blackstart.observe.hoststate.startup.timeline import BootTimeline, StartAttempt
+from blackstart.observe.hoststate.startup.timeline import BootTimeline, ServiceStartAttempt
 from tests.support.copies.boot_race_model import (
     APP,
     DISK,
@@ -23,7 +23,7 @@ from tests.support.copies.boot_race_model import (
     pairs,
 )
 
-FAILED = {APP: ConsumerFailure("app.service has failed", gave_up_s=1)}
+FAILED = {APP: DependentServiceFailure("app.service has failed", gave_up_s=1)}
 
 
 def result(search, **attempts):
@@ -91,7 +91,7 @@ def test_race_search_needs_fewer_boots_if_the_error_message_names_the_dependency
 
 def test_cascading_failure_of_a_client_is_not_reported_as_a_separate_race():
     def cascade(_plan, boot):
-        more = {"web.service": ConsumerFailure("web is down")} if boot.failures else {}
+        more = {"web.service": DependentServiceFailure("web is down")} if boot.failures else {}
         return replace(boot, failures={**boot.failures, **more})
 
     topology = home({"web.service": (APP,)}, [("web.service", APP), (APP, REDIS)])
@@ -109,7 +109,7 @@ def test_no_race_is_reported_if_the_service_tolerates_the_configured_dependency_
 
 
 def test_race_search_is_unproven_when_a_service_failure_cannot_be_reproduced():
-    once = [{APP: ConsumerFailure("port 80 no longer listens")}]
+    once = [{APP: DependentServiceFailure("port 80 no longer listens")}]
     search = World(home({APP: ()})).search(
         lambda _plan, boot: replace(boot, failures=once.pop() if once else {})
     )
@@ -175,7 +175,9 @@ def test_fix_that_does_not_help_is_not_offered():
 
 def test_race_finding_includes_the_timing_margin_measured_in_the_real_boot():
     search = World(home(uses=[(APP, REDIS)]), {(APP, REDIS)}).search()
-    (entry,) = result(search, **{REDIS: [StartAttempt(2, 3)], APP: [StartAttempt(7, 7)]}).confirmed
+    (entry,) = result(
+        search, **{REDIS: [ServiceStartAttempt(2, 3)], APP: [ServiceStartAttempt(7, 7)]}
+    ).confirmed
     assert (entry.race.delay_s, entry.race.margin_s) == (45, 4)
 
 
@@ -191,7 +193,7 @@ def test_boot_race_search_injects_no_delay_into_a_mount_ordered_before_basic_tar
 
 
 def test_boot_error_makes_the_race_search_unproven_and_untested_dependencies_are_listed():
-    search = RaceSearch(home())
+    search = StartupRaceSearch(home())
     search.next_round()
     search.record_error("ssh fails")
     assert NETWORK not in search.next_round().held

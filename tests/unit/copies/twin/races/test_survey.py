@@ -5,24 +5,24 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.copies.twin.races.model import DelayedBootPlan, ProviderKind
-from blackstart.copies.twin.races.observe import ControlBoot, consumer_of
-from blackstart.copies.twin.races.survey import SH, RaceHostFacts
+from blackstart.copies.twin.races.model import DelayedBootPlan, DependencyProviderKind
+from blackstart.copies.twin.races.observe import UndelayedBootBaseline, consumer_of
+from blackstart.copies.twin.races.survey import SH, StartupRaceHostFacts
 from blackstart.model.hosts.races import NETWORK
 from blackstart.observe.hoststate.behaviour.model import (
-    HostBehaviour,
+    HostServiceBehaviour,
     OutgoingConnection,
     ServiceBehaviour,
     ServiceListener,
 )
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
+    AddressInterfaceInfo,
     ContainerState,
-    Listener,
+    ListeningPort,
     MountedFilesystemState,
     SystemdUnit,
 )
-from blackstart.observe.hoststate.startup.ordering import UnitOrdering
+from blackstart.observe.hoststate.startup.ordering import SystemdUnitOrdering
 from tests.support.copies.boot_race_model import APP, DISK, DNS, REDIS, VPN
 from tests.support.copies.twin_states import FAILED, MOUNTS, RUNNING, baseline, snapshot
 from tests.support.states import behaviour_states
@@ -51,10 +51,10 @@ def survey(references=None, lost=()):
     services[APP] = ServiceBehaviour(start=1, connections=CONNECTIONS)
     state = snapshot(
         UNITS,
-        {port: Listener(unit=name) for name, port in PORTS.items()},
-        behaviour=HostBehaviour(services=services, now=99),
+        {port: ListeningPort(unit=name) for name, port in PORTS.items()},
+        behaviour=HostServiceBehaviour(services=services, now=99),
         mounts=MOUNTS | {"/mnt/data": MountedFilesystemState(source="/dev/vdb", type="ext4")},
-        addresses={"198.51.100.1/24": AddressInterface(name="wg0", kind="wireguard")},
+        addresses={"198.51.100.1/24": AddressInterfaceInfo(name="wg0", kind="wireguard")},
         containers={
             key: ContainerState(
                 name=key.replace("/", "-"), image="i", image_id="1", status="running"
@@ -63,18 +63,20 @@ def survey(references=None, lost=()):
         },
     )
     references = {("starter", "stack.service"): [], **(references or {})}
-    return RaceHostFacts(state, UnitOrdering(dict.fromkeys(UNITS, ())), references, lost).topology()
+    return StartupRaceHostFacts(
+        state, SystemdUnitOrdering(dict.fromkeys(UNITS, ())), references, lost
+    ).topology()
 
 
 def test_race_survey_lists_potential_boot_dependencies_even_if_no_service_is_seen_using_them():
     topology = survey()
     assert {name: provider.kind for name, provider in topology.providers.items()} == {
-        NETWORK: ProviderKind.NETWORK,
-        DNS: ProviderKind.DNS,
-        VPN: ProviderKind.ADDRESS,
-        DISK: ProviderKind.MOUNT,
-        REDIS: ProviderKind.DATABASE,
-        "lease.service": ProviderKind.SETUP,
+        NETWORK: DependencyProviderKind.NETWORK,
+        DNS: DependencyProviderKind.DNS,
+        VPN: DependencyProviderKind.ADDRESS,
+        DISK: DependencyProviderKind.MOUNT,
+        REDIS: DependencyProviderKind.DATABASE,
+        "lease.service": DependencyProviderKind.SETUP,
     }
     assert topology.uses == {(APP, REDIS)}
 
@@ -104,7 +106,7 @@ def test_config_scan_extracts_only_the_ports_of_local_addresses():
 def test_unit_that_also_fails_in_an_undelayed_boot_is_not_reported_as_a_race():
     ordinary = snapshot({"nginx.service": RUNNING, "cron.service": FAILED}, boot_id="first")
     delayed = snapshot({"nginx.service": FAILED, "cron.service": FAILED}, boot_id="second")
-    control = ControlBoot.of(baseline(), ordinary, ())
+    control = UndelayedBootBaseline.of(baseline(), ordinary, ())
     losses, _ = control.baseline.compare(delayed)
     assert [*map(consumer_of, filter(control.is_new, losses))] == ["nginx.service"]
 
@@ -121,7 +123,7 @@ def test_running_service_is_a_possible_race_if_a_delay_makes_it_log_an_error_onc
         log = [("No data found on the drive", *times)] if times else []
         return behaviour_states.host({APP: behaviour_states.service(log=log)}, boot_id)
 
-    control = ControlBoot.of(
+    control = UndelayedBootBaseline.of(
         replace(baseline(), state=boot("host", ())), boot("twin", ordinary), ()
     )
     losses, result = control.baseline.compare(boot("delayed", delayed))

@@ -11,7 +11,7 @@ from blackstart.copies.twin.segments import NetworkSegment, NicVlan
 from blackstart.copies.twin.site.inventory import twin_inventory
 from blackstart.copies.twin.site.layout import lay_out
 from blackstart.copies.twin.site.plan import TwinSiteOptions, TwinSitePlan
-from blackstart.copies.twin.site.survey import OriginalMachine, TwinCandidates
+from blackstart.copies.twin.site.survey import TwinCandidates, TwinSourceMachine
 from blackstart.drills.faults.running_guests import RunningGuest
 from blackstart.loader.inventory import parse
 from tests.support.copies import twin_host, twin_states
@@ -77,7 +77,7 @@ def host(*segments, client=twin_host.CLIENT, **changes):
 def originals():
     def node(address, snapshot=None, **fields):
         described = host(segment(f"{address}/24", router="192.0.2.1", leased=True))
-        return OriginalMachine(snapshot or twin_states.snapshot(), host=described, **fields)
+        return TwinSourceMachine(snapshot or twin_states.snapshot(), host=described, **fields)
 
     guests = {
         name: RunningGuest("virsh-lxc", (name,), name, (it.mac,))
@@ -89,8 +89,8 @@ def originals():
             "192.0.2.10", twin_states.snapshot(mounts=MEDIA), guests=guests, mount_servers=servers
         ),
         "nas": node("192.0.2.20"),
-        "infra": OriginalMachine(twin_states.snapshot(addresses={})),
-        "web": OriginalMachine(twin_states.snapshot(addresses={}), is_leased=True),
+        "infra": TwinSourceMachine(twin_states.snapshot(addresses={})),
+        "web": TwinSourceMachine(twin_states.snapshot(addresses={}), is_leased=True),
     }
 
 

@@ -7,18 +7,18 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.copies.twin.blame.usage import HostResourcesInUse, OpenResources
+from blackstart.copies.twin.blame.usage import HostResourcesInUse, ServiceOpenResources
 from blackstart.copies.twin.loss import BOOTS, SLOW, UNITS, TwinRegression
 from blackstart.copies.twin.site import catch_up, first_boot, reader_process
-from blackstart.copies.twin.site.running import RunningTwins
-from blackstart.drills.safety.deadman import DeadManTimers
+from blackstart.copies.twin.site.running import TwinVmSupervisor
+from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unproven, Unreachable
 from blackstart.loader.inventory import parse
 from blackstart.model.site.inventory import Acceptance
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import ContainerState
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.plugin import twin_session
 from blackstart.plugin.display import DISPLAY
 from blackstart.reports.drill.twin_drills import read_twin_drills
@@ -85,15 +85,15 @@ class Booted:
             for name, it in plan.machines.items()
         }
         power = SimpleNamespace(allow_reboots=list)
-        twins = RunningTwins(plan, {}, {})
+        twins = TwinVmSupervisor(plan, {}, {})
         twins.machines, twins.power, twins.start = machines, power, lambda: self.run("all", "new")
         site = SimpleNamespace(
-            inventory=plan.inventory, runner=self, guests=self, deadmen=DeadManTimers(self)
+            inventory=plan.inventory, runner=self, guests=self, deadmen=DeadManTimerDriver(self)
         )
-        session = twin_session.TwinSession(plan, {})
+        session = twin_session.TwinSessionPlugin(plan, {})
         session._site = site
         for module, name, value in (
-            (StateReader, "read", lambda reader, *_, **__: self.read(reader.host)),
+            (HostStateReader, "read", lambda reader, *_, **__: self.read(reader.host)),
             (catch_up, "running_guests", self.running_guests),
             *((catch_up, it, 0) for it in ("PATIENCE_S", "WARM_UP_S")),
             (catch_up, "GIVE_UP_S", 0.05),
@@ -232,7 +232,9 @@ def with_lost_ups(booted):
         {**twin_states.UNITS, unit: twin_states.FAILED}, mounts=home.MEDIA
     )
     real = twin_states.snapshot({**twin_states.UNITS, unit: twin_states.RUNNING}, mounts=home.MEDIA)
-    usage = HostResourcesInUse({unit: OpenResources(frozenset({device}))}, devices={device: "bd:1"})
+    usage = HostResourcesInUse(
+        {unit: ServiceOpenResources(frozenset({device}))}, devices={device: "bd:1"}
+    )
     return home.plan(hv=replace(home.originals()["hv"], state=real, usage=usage))
 
 

@@ -10,10 +10,10 @@ from blackstart.copies.twin.site import survey
 from blackstart.copies.twin.site.lans import find_lans
 from blackstart.copies.twin.site.layout import GUEST_VLANS
 from blackstart.copies.twin.site.selection import select_nodes
-from blackstart.copies.twin.site.survey import OriginalMachine
+from blackstart.copies.twin.site.survey import TwinSourceMachine
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import parse
-from blackstart.observe.hoststate.model import AddressInterface
+from blackstart.observe.hoststate.model import AddressInterfaceInfo
 from tests.support.copies import twin_states
 from tests.unit.copies.twin.site import home
 from tests.unit.copies.twin.site.home import HOME, host, segment
@@ -107,7 +107,9 @@ def test_twin_network_never_gives_the_local_machine_an_address_that_a_twin_uses(
     client, router, source
 ):
     described = host(segment("192.0.2.10/24", router=router), client=client)
-    layout = home.plan(nas=None, hv=OriginalMachine(twin_states.snapshot(), host=described)).layout
+    layout = home.plan(
+        nas=None, hv=TwinSourceMachine(twin_states.snapshot(), host=described)
+    ).layout
     assert [str(it) for _, it in layout.sources.values()] == [source]
     assert not layout.twin_addresses & {it.ip for it in layout.addresses}
 
@@ -142,7 +144,7 @@ def test_guest_outside_its_hosts_subnets_is_reached_via_the_host_bridge_or_the_g
     layout = home.plan(inventory).layout
     assert layout.interface_to(ip_address("203.0.113.80")) == GUEST_VLANS
     bridged = twin_states.snapshot(
-        addresses={"203.0.113.1/24": AddressInterface(name="virbr0", kind="bridge")}
+        addresses={"203.0.113.1/24": AddressInterfaceInfo(name="virbr0", kind="bridge")}
     )
     layout = home.plan(inventory, hv=replace(home.originals()["hv"], state=bridged)).layout
     assert layout.routes == {ip_address("203.0.113.80"): ip_address("192.0.2.10")}

@@ -78,7 +78,7 @@ def test_sandboxed_drill_can_connect_to_no_outside_server_except_the_ssh_agent(
 def test_twin_sandbox_refuses_to_start_in_the_real_network_namespace(monkeypatch, tmp_path):
     file = tmp_path / "handover"
     namespace = Path("/proc/self/ns/net").stat().st_ino
-    file.write_bytes(pickle.dumps(sandbox.SandboxHandover(None, {}, namespace)))
+    file.write_bytes(pickle.dumps(sandbox.TwinSandboxInputs(None, {}, namespace)))
     monkeypatch.setenv(sandbox.VARIABLE, str(os.open(file, os.O_RDONLY)))
     with pytest.raises(Refusal, match="not isolated from the real network"):
         sandbox.take_handover()

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.cli.verify_twin import take_twin_options
 from blackstart.copies.twin import findings as usual
-from blackstart.copies.twin.blame.decision import MissingDependency
+from blackstart.copies.twin.blame.decision import MissingTwinDependency
 from blackstart.copies.twin.boot import TwinBootResult
 from blackstart.copies.twin.emulator import OLDEST, QemuBuild
 from blackstart.copies.twin.loss import (
@@ -33,8 +33,8 @@ from blackstart.errors import DriverError, Unproven, UsageError
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.model import OsVersion
-from blackstart.predict.upgrades.job_log import JobLogSummary
-from blackstart.predict.upgrades.model import GuestUpgrade, Package
+from blackstart.predict.upgrades.job_log import UpgradeLogSummary
+from blackstart.predict.upgrades.model import DebianPackage, PendingGuestUpgrade
 from tests.support.copies import twin_host, twin_states
 from tests.support.copies.twin_decision import decision
 from tests.support.copies.twin_states import SITE
@@ -43,7 +43,7 @@ NGINX = TwinRegression(UNITS, "nginx.service", "nginx.service has failed", unit=
 OFFLINE = replace(NGINX, lack=NO_NETWORK)
 STUCK = TwinRegression(BOOTS, "no login", "the initrd stops in its shell", cause="ALERT! no root")
 DISK = "/dev/disk/by-id/ata-1"
-KERNEL = Package(
+KERNEL = DebianPackage(
     name="linux-image-6.2.0-1-amd64",
     version="2",
     architecture="amd64",
@@ -52,14 +52,14 @@ KERNEL = Package(
     digest=f"sha256:{'0' * 64}",
     urls=("http://example.org/token/linux.deb",),
 )
-PENDING = GuestUpgrade(guest="nas", packages=(KERNEL,))
+PENDING = PendingGuestUpgrade(guest="nas", packages=(KERNEL,))
 EMULATED = QemuBuild(("qemu",), OLDEST)
-INSTALLED = AptInstallResult(JobLogSummary(None, "", ()))
+INSTALLED = AptInstallResult(UpgradeLogSummary(None, "", ()))
 
 
 def failed(output, kernel_errors=""):
     return AptInstallResult(
-        JobLogSummary("app", output, ()), failed=True, kernel_errors=kernel_errors
+        UpgradeLogSummary("app", output, ()), failed=True, kernel_errors=kernel_errors
     )
 
 
@@ -70,7 +70,7 @@ def run(monkeypatch):
     def run(*boots, before=(), result=INSTALLED, upgrade=PENDING, kernels=(), **attributes):
         dropped = attributes.pop("dropped", ["192.0.2.53"])
         settings = SimpleNamespace(inventory=Inventory.model_validate(SITE))
-        trial = module.UpgradeTrial("nas", None, None, settings)
+        trial = module.TwinUpgradeTrial("nas", None, None, settings)
         outcomes = [TwinBootResult(tuple(it), STUCK not in it) for it in boots]
 
         network = twin_host.link("192.0.2.99")
@@ -88,7 +88,7 @@ def run(monkeypatch):
         now = twin_states.snapshot(
             system=OsVersion(kernel="6.1.0", boot_id="host", kernels=kernels)
         )
-        monkeypatch.setattr(module.StateReader, "read", lambda _: now)
+        monkeypatch.setattr(module.HostStateReader, "read", lambda _: now)
         monkeypatch.setattr(module.install, "plan", lambda _: upgrade)
         monkeypatch.setattr(module.install, "install", install)
         monkeypatch.setattr(module, "switch_release", lambda *_: None)
@@ -129,7 +129,9 @@ def problems(trial):
 
 
 def test_successful_twin_upgrade_passes_and_reports_its_packages_kernel_and_prompts(run):
-    trial = run([], result=AptInstallResult(JobLogSummary(None, "", ("replace /etc/app.conf?",))))
+    trial = run(
+        [], result=AptInstallResult(UpgradeLogSummary(None, "", ("replace /etc/app.conf?",)))
+    )
     assert verdicts(trial) == dict.fromkeys(UPGRADE_CLAIMS, Verdict.PASS)
     assert [*findings.summary(trial)] == [
         "the twin of nas was upgraded (1 package); it booted kernel 6.1.0",
@@ -203,7 +205,11 @@ def test_failed_package_script_fails_the_upgrade_unless_a_twin_limitation_may_ha
         ([], {"result": Unproven("app 2 cannot be fetched")}, "app 2 cannot be fetched"),
         ([], {"logged_in": False}, "was not tried"),
         ([], {"release": "trixie"}, "still runs bookworm, not trixie"),
-        ([], {"release": "trixie", "upgrade": GuestUpgrade(guest="nas")}, "still runs bookworm"),
+        (
+            [],
+            {"release": "trixie", "upgrade": PendingGuestUpgrade(guest="nas")},
+            "still runs bookworm",
+        ),
         ([[]], {"kernel": object()}, "generic kernel"),
         ([[STUCK]], {"before": [replace(STUCK, lack=NO_NETWORK)]}, "also had this loss"),
         ([[STUCK]], {"before": [STUCK]}, "accepts no login"),
@@ -223,7 +229,7 @@ def test_upgrade_fails_when_it_removes_a_manually_installed_package(run):
 
 
 def test_upgrade_fails_before_any_download_when_its_plan_removes_proxmox_ve(run):
-    upgrade = GuestUpgrade(guest="nas", packages=(KERNEL,), removed=("proxmox-ve",))
+    upgrade = PendingGuestUpgrade(guest="nas", packages=(KERNEL,), removed=("proxmox-ve",))
     trial = run(upgrade=upgrade, result=AssertionError("the packages were downloaded"))
     assert verdicts(trial) == {UPGRADE_INSTALLS: Verdict.FAIL}
     assert "would remove proxmox-ve" in problems(trial)
@@ -248,7 +254,7 @@ def test_upgrade_fails_when_the_new_kernel_lacks_the_driver_for_a_host_device(ru
 
 
 def test_upgrade_check_is_not_applicable_when_no_package_is_pending(run):
-    (finding,) = findings.findings(run(upgrade=GuestUpgrade(guest="nas")), "verify")
+    (finding,) = findings.findings(run(upgrade=PendingGuestUpgrade(guest="nas")), "verify")
     assert finding.not_applicable == "no package is pending"
 
 
@@ -262,7 +268,7 @@ def test_upgrade_session_connects_to_the_twin_and_never_to_the_real_host(tmp_pat
     with socket.create_server(("127.0.0.1", 0)) as host:
         host.setblocking(False)
         target = SshTarget("127.0.0.1", host.getsockname()[1], "root", None, known_hosts)
-        trial = module.UpgradeTrial("nas", target, None, None)
+        trial = module.TwinUpgradeTrial("nas", target, None, None)
         trial.expected = SimpleNamespace(target=target, address=twin_host.ADDRESS, port=22)
         trial.machine = SimpleNamespace(
             network=SimpleNamespace(connect=connect),
@@ -308,7 +314,7 @@ def test_network_error_in_a_package_script_is_a_failure_if_twin_isolation_blocke
 
 
 def test_upgrade_fails_when_a_previously_unproven_service_now_fails_without_a_twin_limitation(run):
-    earlier = replace(NGINX, lack=MissingDependency("the twin cannot resolve nas"))
+    earlier = replace(NGINX, lack=MissingTwinDependency("the twin cannot resolve nas"))
     assert verdicts(run([NGINX], [NGINX], before=[earlier]))[UPGRADE_KEEPS] == Verdict.FAIL
 
 

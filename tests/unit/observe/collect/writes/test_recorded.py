@@ -13,11 +13,11 @@ from typing import Any
 
 import pytest
 
-from blackstart.drills.preconditions.open_writes import PlannedShareOutage, WritesAtRisk
+from blackstart.drills.preconditions.open_writes import OpenWriteRiskAnalyzer, PlannedShareOutage
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError
 from blackstart.model.faults.table import ShareScope
-from blackstart.model.hosts.open_writes import ServerQuery, ShareProtocol
+from blackstart.model.hosts.open_writes import FileServerQuery, ShareProtocol
 from blackstart.model.site.inventory import NfsMount
 from blackstart.observe.collect.writes.host import read_open_writes
 from blackstart.observe.collect.writes.samba import parse_smbstatus
@@ -53,9 +53,9 @@ def risks(
         {"nfs", "smb"} if scope == "server" else {"nfs"}
     )
     runner: Any = Replay(outputs)
-    writes = read_open_writes(runner, "a1", ServerQuery("a1", protocols))
+    writes = read_open_writes(runner, "a1", FileServerQuery("a1", protocols))
     outage = PlannedShareOutage(scope, "a1", (MOUNT,), protocols, is_long)
-    rules = WritesAtRisk(small_site(), outage, {"a1": writes})
+    rules = OpenWriteRiskAnalyzer(small_site(), outage, {"a1": writes})
     return [text.partition(" open for")[0] for text in (*rules.on_clients(), *rules.on_server())]
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.observe.hoststate.agent.behaviour_roles import count_writes
 from blackstart.observe.hoststate.behaviour.history import with_history
-from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy, WaitFinished, next_step
+from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy, StopPollingDecision, next_step
 from tests.support.states.after_fault import AGE, ON_SHARE, after_fault
 from tests.support.states.behaviour_states import APP, NOW, host, outcome, service
 
@@ -65,7 +65,7 @@ def test_writer_needs_a_hold_time_only_if_it_had_stopped(first, is_finished):
     ]
     assert samples[0].problems
     step = next_step(samples, RecoveryWaitPolicy(deadline=300, hold_s=30, settle_s=30))
-    assert isinstance(step, WaitFinished) is is_finished
+    assert isinstance(step, StopPollingDecision) is is_finished
 
 
 def test_loss_quotes_the_error():

@@ -16,7 +16,7 @@ from blackstart.observe.hoststate.agent.behaviour import describe_services
 from blackstart.observe.hoststate.agent.behaviour_evidence import ProcessFileView
 from blackstart.observe.hoststate.agent.behaviour_logs import read_journal, read_log_file
 from blackstart.observe.hoststate.agent.behaviour_processes import (
-    ProcessDescriptors,
+    ProcessFileDescriptors,
     _covers,
     generalise,
 )
@@ -75,7 +75,9 @@ def test_open_file_of_a_service_is_recorded_unless_the_path_is_excluded(client, 
 
 
 def files_of(pid):
-    return ProcessFileView(services_of(), ProcessDescriptors(HostProcess(pid, 0, "app", "", "")))
+    return ProcessFileView(
+        services_of(), ProcessFileDescriptors(HostProcess(pid, 0, "app", "", ""))
+    )
 
 
 def test_port_in_a_config_file_is_ignored_if_the_file_changed_after_the_service_started(

@@ -7,9 +7,9 @@ from blackstart.observe.hoststate.behaviour.templates import level_of, message_o
 from blackstart.observe.hoststate.logs import LONGEST_LINE, clean
 from blackstart.observe.hoststate.model import (
     DatabaseServer,
-    RequestAndReply,
-    ServiceReply,
-    ServiceRequest,
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
 )
 from tests.support.states.behaviour_states import (
     APP,
@@ -26,7 +26,7 @@ DB = "db.service"
 
 
 def site(status, boot_id, **logs):
-    question = ServiceRequest(
+    question = ServiceProbeRequest(
         id="q",
         protocol="http",
         endpoint="80/tcp",
@@ -40,8 +40,8 @@ def site(status, boot_id, **logs):
         {f"{name}.service": service(**own, **logs.get(name, {})) for name, own in fields.items()},
         boot_id,
         answers={
-            "q": RequestAndReply(
-                question=question, answer=ServiceReply(status=status, final=status)
+            "q": ServiceProbeExchange(
+                question=question, answer=ServiceProbeReply(status=status, final=status)
             )
         },
         databases={"db": DatabaseServer(owner=DB, engine="MySQL")},

@@ -9,12 +9,12 @@ from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.history import with_history
 from blackstart.observe.hoststate.behaviour.peers import observed_peers
 from blackstart.observe.hoststate.model import (
-    Firewall,
+    FirewallState,
     HostState,
-    Listener,
+    ListeningPort,
     ListeningPorts,
     MountedFilesystemState,
-    ServiceDirectory,
+    ServiceDirectoryState,
 )
 from tests.support.states.behaviour_states import (
     APP,
@@ -42,7 +42,7 @@ WORKER = {"processes": {"app": {}, "worker": {}}}
 DATABASE = holding("/srv/app.db", mode="write", is_locked=True, descriptor=40)
 HIGH = listening("40000/tcp")
 HIDDEN = holding("/mnt/a/f", beneath="/mnt/a")
-OPEN_PORT = {"firewall": Firewall(chains={"input": ("udp dport 40000 accept",)})}
+OPEN_PORT = {"firewall": FirewallState(chains={"input": ("udp dport 40000 accept",)})}
 
 
 def account(user, *groups):
@@ -242,7 +242,7 @@ def test_missing_inotify_watch_is_a_regression_if_the_service_started_before_its
 ):
     def mounted(age_s):
         own = {APP: unit(), "mnt-a\\x2db.mount": unit(sub="mounted", age_s=age_s)}
-        library = ServiceDirectory(owner=APP, role="option", path="/mnt/a-b/films")
+        library = ServiceDirectoryState(owner=APP, role="option", path="/mnt/a-b/films")
         return units(own) | {
             "directories": {"films": library},
             "mounts": {"/mnt/a-b": MountedFilesystemState(source="/dev/sda", type="ext4")},
@@ -273,7 +273,7 @@ def test_allowlist_entry_suppresses_the_failure_for_a_missing_connection(path):
 
 
 def test_missing_connection_to_another_host_is_reported_with_the_remote_service_name():
-    ports = ListeningPorts(listeners={"1883/tcp": Listener(unit="broker.service")})
+    ports = ListeningPorts(listeners={"1883/tcp": ListeningPort(unit="broker.service")})
     hub = state(ports=ports, routes={"default": "eth0"}, **address("192.0.2.20/24"))
     (loss,) = judge(MQTT, {}, peers=observed_peers({"hub": hub})).losses
     assert loss.reason == "app is no longer connected to broker on hub (192.0.2.20 port 1883)"

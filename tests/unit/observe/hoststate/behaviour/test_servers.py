@@ -3,7 +3,7 @@
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.model import Listener, ListeningPorts
+from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from tests.support.states.behaviour_states import APP, connected, host, outcome, service
 from tests.support.states.subject_cases import unit, units
 
@@ -15,7 +15,7 @@ def compare(peer, *, port=0, listens=False, peers=({}, {}), own_units=(), **fiel
     """Compare a host on which ``APP`` has lost its connection to ``bridge``."""
 
     def state(boot_id, is_listening, app, others):
-        listener = Listener(program="bridge", unit=peer, loopback=True)
+        listener = ListeningPort(program="bridge", unit=peer, loopback=True)
         return host(
             {APP: service(**app), **others},
             boot_id,

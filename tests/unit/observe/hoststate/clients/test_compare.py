@@ -15,19 +15,19 @@ from blackstart.observe.hoststate.agent.disks import DiskIndex
 from blackstart.observe.hoststate.agent.listeners import questions_for
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.clients.model import HostInterface, NetworkClients
+from blackstart.observe.hoststate.clients.model import HostConnectivityState, HostInterface
 from blackstart.observe.hoststate.clients.repairs import restore_mtu
 from blackstart.observe.hoststate.clients.site import is_set_once
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.logs import explain
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
-    Firewall,
-    Listener,
+    AddressInterfaceInfo,
+    FirewallState,
+    ListeningPort,
     ListeningPorts,
-    RequestAndReply,
-    ServiceReply,
-    ServiceRequest,
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
 )
 from blackstart.observe.hoststate.subjects.firewall_fixes import docker_rules_cause_and_fix
 from tests.support.states.host_states import state
@@ -44,8 +44,8 @@ from tests.support.states.subject_cases import (
 
 ROUTER, PUBLIC, MIRROR = "192.0.2.1", "203.0.113.53", "mirror.example.org"
 ADDRESSES = {
-    "192.0.2.10/24": AddressInterface(name="eth0"),
-    "10.0.20.10/24": AddressInterface(name="eth1"),
+    "192.0.2.10/24": AddressInterfaceInfo(name="eth0"),
+    "10.0.20.10/24": AddressInterfaceInfo(name="eth1"),
 }
 
 
@@ -64,7 +64,7 @@ def site(host=None, containers=None, **fields):
     clients = {"host": host or {}}
     if containers:
         clients |= {"container a": containers, "container b": containers}
-    survey = NetworkClients(clients=clients, outside_name=MIRROR, **fields)
+    survey = HostConnectivityState(clients=clients, outside_name=MIRROR, **fields)
     return {"clients": survey, "addresses": ADDRESSES, **engines(a={}, b={})}
 
 
@@ -80,15 +80,15 @@ def dhcp(address="0.0.0.0", interfaces=None, program="dhcpd"):
         "interfaces": interfaces,
     }
     return site(bindings={"67/udp": [binding]}) | {
-        "ports": ListeningPorts(listeners={"67/udp": Listener()})
+        "ports": ListeningPorts(listeners={"67/udp": ListeningPort()})
     }
 
 
 def dns(result, key="q", **fields):
-    question = ServiceRequest(
+    question = ServiceProbeRequest(
         id=key, protocol="dns", endpoint="53/udp", owner="dns.service", port=53, **fields
     )
-    return {key: RequestAndReply(question=question, answer=ServiceReply(result=result))}
+    return {key: ServiceProbeExchange(question=question, answer=ServiceProbeReply(result=result))}
 
 
 def forwarder(own, upstream):
@@ -183,7 +183,7 @@ def test_docker_is_not_restarted_while_a_temporary_container_runs():
 
 
 def test_lost_secondary_address_does_not_hide_a_lost_route():
-    addresses = ADDRESSES | {"192.0.2.77/24": AddressInterface(name="eth0")}
+    addresses = ADDRESSES | {"192.0.2.77/24": AddressInterfaceInfo(name="eth0")}
     before = state(addresses=addresses, routes={"10.9.0.0/16 via 192.0.2.5": "eth0"})
     losses = assess("nas", before, state(addresses=ADDRESSES, routes={})).losses
     assert [loss.problem.part for loss in losses] == ["addresses", "routes"]
@@ -204,7 +204,7 @@ def test_resolver_gets_five_queries_a_second_until_the_deadline(monkeypatch):
     monkeypatch.setattr(
         client_network, "time", SimpleNamespace(monotonic=lambda: sum(pauses), sleep=pauses.append)
     )
-    limits = client_network.SharedRequestLimits(1, 1.5, (), {})
+    limits = client_network.SharedDnsQueryLimits(1, 1.5, (), {})
     sent = [int(sum(pauses)) for stub in "abcdefghijkl" if limits.acquire([stub, ROUTER])]
     assert sent == [0] * 5 + [1] * 5
 
@@ -278,7 +278,7 @@ def test_owners_nat_may_replace_that_of_docker(disabled, works, is_lost):
     def read(works, *programs):
         path = {"address": ROUTER, "interface": "eth0", "gateway": "172.17.0.1", "works": works}
         parts = site(WORKS, {"paths": {"gateway": path}}, docker_disabled=disabled)
-        return state(**parts, firewall=Firewall(nat_of=programs))
+        return state(**parts, firewall=FirewallState(nat_of=programs))
 
     losses = compare(read(True, "Docker"), read(works)).lost
     assert any(loss.key == "firewall/Docker" for loss in losses) == is_lost

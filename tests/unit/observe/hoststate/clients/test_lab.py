@@ -6,7 +6,7 @@ from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.compare_options import Comparing
 from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.read import HostStateReader
 from tests.support.common.privileges import need_namespaces
 from tests.unit.observe.hoststate.clients.lab import PARTS, agent_with_engine, start_lab
 
@@ -50,7 +50,7 @@ def lab(monkeypatch):
 
 def watch(lab):
     """Take a baseline, and return a function that runs a script and lists the losses."""
-    reader = StateReader(lab, "lab", parts=PARTS)
+    reader = HostStateReader(lab, "lab", parts=PARTS)
     before = reader.read()
     assert before.clients.value, before.clients.error
     assert before.clients.value.host.lookups["nas"].addresses == ("192.0.2.1",)
@@ -101,6 +101,6 @@ def test_refused_query_is_not_repeated(lab):
 
 
 def test_nothing_is_sent_if_requests_are_off(lab):
-    state = StateReader(lab, "lab", Comparing(requests=False), PARTS).read()
+    state = HostStateReader(lab, "lab", Comparing(requests=False), PARTS).read()
     assert state.clients.value.host.paths["gateway"].address == "192.0.2.1"
     assert lab.sh("cat /run/queries; ip -4 neighbour") == ""

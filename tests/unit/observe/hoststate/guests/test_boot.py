@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.observe.hoststate.compare import compare, without_variation
-from blackstart.observe.hoststate.guests.model import RecognisedScreen
+from blackstart.observe.hoststate.guests.model import RecognisedConsoleScreen
 from blackstart.observe.hoststate.guests.png import to_ppm
 from blackstart.observe.hoststate.guests.screenshots import (
     needs_screenshot,
@@ -30,11 +30,11 @@ SCREENS = Path(__file__).with_name("screens")
 AGENT, ADDRESS = {"agent": True}, {"addresses": ("192.0.2.22",)}
 NO_NIC, NO_WRITES = {"frames": None, "nic_driver": False}, {"written_bytes": 0}
 READ_ONLY, DISKLESS = BOOTED | NO_WRITES, BOOTED | NO_WRITES | {"read_bytes": 0}
-LOGIN = RecognisedScreen(has_login_prompt=True)
+LOGIN = RecognisedConsoleScreen(has_login_prompt=True)
 
 
 def showing(activity, line, **fields):
-    return vm(activity, screen=RecognisedScreen(line=line), **fields)
+    return vm(activity, screen=RecognisedConsoleScreen(line=line), **fields)
 
 
 BOOTS = {
@@ -48,7 +48,7 @@ BOOTS = {
     "managed save": (BOOTED, vm(BIOS | {"resumed": True}), "ok"),
     "quiet, answers ARP": (
         BOOTED | ADDRESS,
-        vm(READ_ONLY | ADDRESS, screen=RecognisedScreen()),
+        vm(READ_ONLY | ADDRESS, screen=RecognisedConsoleScreen()),
         "ok",
     ),
     "quiet, login prompt": (BOOTED, vm(READ_ONLY, screen=LOGIN), "ok"),
@@ -61,7 +61,11 @@ BOOTS = {
     "BIOS error": (BOOTED, showing(BIOS, "No bootable device"), "final lost: *nothing to boot*"),
     "BIOS error as before": (BIOS, showing(BIOS, "No bootable device"), "final unread: *shows*"),
     "PXE loop": (READ_ONLY, vm(PXE), "lost: *not loaded a kernel*"),
-    "PXE with a lease": (BOOTED | ADDRESS, vm(PXE | ADDRESS, screen=RecognisedScreen()), "lost: *"),
+    "PXE with a lease": (
+        BOOTED | ADDRESS,
+        vm(PXE | ADDRESS, screen=RecognisedConsoleScreen()),
+        "lost: *",
+    ),
     "PXE screen": (BOOTED, showing(PXE, "Start PXE over IPv4"), "lost: *from the network*"),
     "PXE server is late": (DISKLESS, showing(PXE, "No bootable device"), "lost: *"),
     "GRUB after PXE": (BOOTED, vm(PXE | {"read_bytes": 5 << 20}), "lost: *no driver*"),
@@ -142,15 +146,18 @@ def test_guest_screenshot_is_kept_only_if_it_shows_a_failed_boot(
 
 def test_blank_guest_screen_keeps_the_previous_firmware_error_until_a_kernel_is_loaded():
     previous = showing(PXE, "Boot failed")
-    assert with_screen(vm(PXE), RecognisedScreen(), previous).screen == previous.screen
-    assert with_screen(vm(INITRAMFS), RecognisedScreen(), previous).screen == RecognisedScreen()
+    assert with_screen(vm(PXE), RecognisedConsoleScreen(), previous).screen == previous.screen
+    assert (
+        with_screen(vm(INITRAMFS), RecognisedConsoleScreen(), previous).screen
+        == RecognisedConsoleScreen()
+    )
 
 
 def test_truncated_screenshot_yields_no_text():
     image = (SCREENS / "initramfs.png").read_bytes()[:200]
     assert (
         read_screen("pve", vm(), base64.b64encode(zlib.compress(image)).decode())
-        == RecognisedScreen()
+        == RecognisedConsoleScreen()
     )
 
 

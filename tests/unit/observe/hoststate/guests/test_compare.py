@@ -13,11 +13,15 @@ from blackstart.drills.invariants.nothing_else_changed import differences_after_
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.compare import ComparisonOptions, compare
+from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
 from blackstart.observe.hoststate.guests.commands import run_inside
 from blackstart.observe.hoststate.guests.compare import compared_ids
-from blackstart.observe.hoststate.guests.model import GuestActivity, GuestEvent, RecognisedScreen
-from blackstart.observe.hoststate.model import NO_SYSTEMD, HostState, Listener, ListeningPorts
+from blackstart.observe.hoststate.guests.model import (
+    GuestActivity,
+    GuestEvent,
+    RecognisedConsoleScreen,
+)
+from blackstart.observe.hoststate.model import NO_SYSTEMD, HostState, ListeningPort, ListeningPorts
 from blackstart.observe.hoststate.read import NO_PYTHON
 from tests.support.invariants.drill_evidence import good
 from tests.support.states.guest_cases import BROKEN, SERVING
@@ -124,12 +128,12 @@ def test_guests_in_the_old_state_format_can_be_compared_with_the_new_format():
     assert "guest web: the earlier state" in compare(before, after).uncompared[-1]
     assert "hookscript" in outcome(before, rebooted(vm(status="stopped", event=FAILED)))
     assert "lost" in outcome(
-        before, rebooted(vm(BIOS, screen=RecognisedScreen(line="grub rescue>")))
+        before, rebooted(vm(BIOS, screen=RecognisedConsoleScreen(line="grub rescue>")))
     )
 
 
 def test_unit_and_console_port_of_a_migrated_guest_are_not_reported_as_missing():
-    console = Listener(program="qemu-system-x86", loopback=True)
+    console = ListeningPort(program="qemu-system-x86", loopback=True)
     own = units({"pve-container@200.service": unit()})
     before = node(
         container(), parts=own | {"ports": ListeningPorts(listeners={"5900/tcp": console})}
@@ -187,7 +191,7 @@ def test_legacy_allowlist_path_of_a_guest_covers_only_the_failures_that_it_names
     before = node(declared(), inside=SERVING)
     failures = {
         "stopped": rebooted(declared(status="stopped")),
-        "not booted": rebooted(declared(BIOS, screen=RecognisedScreen(line="grub rescue>"))),
+        "not booted": rebooted(declared(BIOS, screen=RecognisedConsoleScreen(line="grub rescue>"))),
         "failed unit": rebooted(declared(), inside=BROKEN),
     }
     tolerate = [Tolerance(path=path, reason="retired", until=date.max)]
@@ -244,5 +248,5 @@ def test_summary_lists_guests_first_and_subtracts_a_guest_with_several_regressio
 
 def test_deliberately_stopped_guest_is_not_counted_as_recovered():
     after = rebooted(vm(status="stopped", event=STOP))
-    result = assess("pve", node(vm()), after, ComparisonOptions(allows_stops=True))
+    result = assess("pve", node(vm()), after, StateComparisonOptions(allows_stops=True))
     assert (result.losses, result.coverage.came_back) == ((), {"guest": 0})

@@ -17,11 +17,11 @@ from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.guests.model import GuestEvent
 from blackstart.observe.hoststate.guests.reader import HypervisorReader
-from blackstart.observe.hoststate.guests.scope import GuestScope
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
+from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.verify.verification.losses import loss_findings
 from blackstart.verify.verification.moved_guests import with_departed_guests, with_former_guests
-from blackstart.verify.verification.observation import ObservationRequest, came_back_finding
+from blackstart.verify.verification.observation import HostObservationRequest, came_back_finding
 from blackstart.verify.verification.stored_states import (
     HostStateSnapshot,
     PreRebootBaseline,
@@ -66,14 +66,14 @@ class Cluster:
         pass
 
     def read(self, before=BEFORE, inventory=None):
-        reader = HypervisorReader(self, GuestScope(inventory or site(), "a", True))
+        reader = HypervisorReader(self, GuestInspectionScope(inventory or site(), "a", True))
         return reader.add_guests(rebooted(), baseline=before)
 
 
 @pytest.fixture
 def inside(monkeypatch):
     """Return a function that sets the state which is read inside any guest."""
-    return lambda state: monkeypatch.setattr(StateReader, "read", lambda *_, **__: state)
+    return lambda state: monkeypatch.setattr(HostStateReader, "read", lambda *_, **__: state)
 
 
 def test_healthy_guest_is_compared_on_its_new_node(inside):
@@ -163,5 +163,5 @@ def test_reboot_concerns_the_guests_that_ran_on_the_node():
     memory = StoredHostRecord(
         latest=HostStateSnapshot(at=datetime.now(UTC), boot_id="first", state=BEFORE)
     )
-    request = ObservationRequest(memories={"a": memory})
+    request = HostObservationRequest(memories={"a": memory})
     assert "web" in with_former_guests(site(guests=WEB_ON_B), "a", request).guests_of("a")

@@ -9,7 +9,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.guests.model import GuestActivity
 from blackstart.observe.hoststate.guests.reader import AT_ONCE, HypervisorReader
-from blackstart.observe.hoststate.guests.scope import GuestScope
+from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
 from tests.support.sites.guests_without_ssh import site
 from tests.support.states.host_states import state
 from tests.support.states.hypervisor_states import BOOTED, container, vm
@@ -32,7 +32,7 @@ class Node:
         return CommandResult(0, "Linux\n", "blackstart-exit-status:0\n")
 
     def read(self, inventory, enters_declared=True):
-        reader = HypervisorReader(self, GuestScope(inventory, "a", enters_declared))
+        reader = HypervisorReader(self, GuestInspectionScope(inventory, "a", enters_declared))
         return reader.add_guests(state(guests=tuple(self.guests)))
 
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from blackstart.observe.hoststate.agent.protocols import DirectTransport
-from blackstart.observe.hoststate.kubernetes.model import ManifestDrift
+from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
+from blackstart.observe.hoststate.kubernetes.model import K3sManifestDrift
 from blackstart.observe.hoststate.kubernetes.reader import describe_node
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.outside import ExternalAccess
+from blackstart.observe.hoststate.outside import ExternalHostConnector
 from tests.support.hosts.fake_processes import HOST, Program, read_host
 from tests.support.states.kubernetes_cluster import Cluster
 
@@ -115,7 +115,7 @@ def test_node_port_must_keep_its_number():
 def test_this_computer_requests_only_addresses_on_the_nodes_network(address, expected):
     answers = with_resolver(address).read().answers.value
     assert [
-        own.address for own in ExternalAccess(DirectTransport(), HOST).choose(answers)
+        own.address for own in ExternalHostConnector(DirectSocketTransport(), HOST).choose(answers)
     ] == expected
 
 
@@ -141,7 +141,7 @@ def test_lost_ingress_to_an_external_name_names_the_edit_of_its_proxy(manifest):
     cluster.add_service("printer", type="ExternalName")
     cluster.add_ingress("printer")
     before = cluster.read()
-    edits = (ManifestDrift(item=f"the file {manifest}", manifest=manifest),)
+    edits = (K3sManifestDrift(item=f"the file {manifest}", manifest=manifest),)
     view = before.kubernetes.value.model_copy(update={"edits": edits})
     fact = before.kubernetes.model_copy(update={"value": view})
     before = before.model_copy(update={"kubernetes": fact})

@@ -38,7 +38,9 @@ def server(tmp_path):
 
 
 def probe_with(monkeypatch, kubeconfig):
-    monkeypatch.setattr(main, "DISTRIBUTIONS", [api.Distribution("k3s", kubeconfig, "", "kubectl")])
+    monkeypatch.setattr(
+        main, "DISTRIBUTIONS", [api.KubernetesDistribution("k3s", kubeconfig, "", "kubectl")]
+    )
     return main.read({"timeout_s": 5, "risks": True})
 
 
@@ -49,7 +51,7 @@ def test_client_follows_pages_on_one_connection(server):
         return Reply(body=json.dumps(document).encode())
 
     server.otherwise = page
-    client = api.ApiServerConnection(api.Kubeconfig(server.kubeconfig), 5)
+    client = api.KubernetesApiConnection(api.Kubeconfig(server.kubeconfig), 5)
     assert client.items("/api/v1/pods") == [True, False]
     assert server.connections == 1
     client.close()

@@ -24,8 +24,8 @@ def test_k3s_may_name_its_node_with_a_flag(tmp_path, monkeypatch, visible, annot
     cluster.objects["nodes"]["home"]["metadata"]["annotations"] = annotations
     (tmp_path / "cmdline").write_text("\0".join(["/usr/local/bin/k3s", *visible]))
     monkeypatch.setattr(node, "_SETTINGS", ())
-    is_fixed = node.NodeProcesses(set(), [str(tmp_path)]).is_name_fixed
-    monkeypatch.setattr(node.NodeProcesses, "is_name_fixed", is_fixed)
+    is_fixed = node.KubernetesNodeProcesses(set(), [str(tmp_path)]).is_name_fixed
+    monkeypatch.setattr(node.KubernetesNodeProcesses, "is_name_fixed", is_fixed)
 
     state = cluster.read(names=["ubuntu", "ubuntu"])
 

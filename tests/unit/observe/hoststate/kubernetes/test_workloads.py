@@ -3,10 +3,14 @@
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import StateChangesBuilder
-from blackstart.observe.hoststate.model import HostState, MountedFilesystemState, ServiceDirectory
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.model import (
+    HostState,
+    MountedFilesystemState,
+    ServiceDirectoryState,
+)
 from blackstart.observe.hoststate.outages import TimedHostRead, time_boot
-from blackstart.observe.hoststate.recovery import PendingReason
+from blackstart.observe.hoststate.recovery import RecoveryPendingReason
 from tests.support.states.host_states import state
 from tests.support.states.kubernetes_cluster import Cluster, ago
 
@@ -67,7 +71,8 @@ def test_pod_that_the_api_still_calls_ready_is_not_back_without_a_process(cluste
 
 
 @pytest.mark.parametrize(
-    ("restarts", "status"), [(3, PendingReason.STARTING), (7, PendingReason.MISSING)]
+    ("restarts", "status"),
+    [(3, RecoveryPendingReason.STARTING), (7, RecoveryPendingReason.MISSING)],
 )
 def test_ready_pod_that_keeps_restarting_is_reported_with_its_event(cluster, restarts, status):
     before = rebooted(cluster)
@@ -102,7 +107,7 @@ def test_bare_pod_that_has_ended_is_lost_for_good(cluster):
     cluster.run("game-1", waiting="Unknown", phase="Failed")
     loss = only_loss(cluster.judge(before))
     assert "no controller" in loss.reason
-    assert loss.status is PendingReason.FINAL
+    assert loss.status is RecoveryPendingReason.FINAL
 
 
 @pytest.mark.parametrize("pod", [{"owner": "Job"}, {"owner": "", "restartPolicy": "Never"}])
@@ -193,7 +198,7 @@ def test_renamed_host_is_one_final_finding(cluster):
     cluster.run("wiki-1", waiting="Unknown")
     loss = only_loss(cluster.judge(before, on="attic"))
     assert "node home was renamed to attic" in loss.reason
-    assert loss.status is PendingReason.FINAL
+    assert loss.status is RecoveryPendingReason.FINAL
 
 
 def test_ready_pods_that_no_request_reaches_are_one_finding(cluster):
@@ -273,7 +278,7 @@ def test_pod_is_timed_by_its_readiness_and_otherwise_listed_as_not_timed(cluster
 
 
 def with_volume(host, key, files):
-    volume = ServiceDirectory(
+    volume = ServiceDirectoryState(
         owner=f"container {key}", role="volume /d", path="/d", kind="directory", files=files
     )
     return host.model_copy(update={"directories": state(directories={key: volume}).directories})
@@ -297,7 +302,7 @@ def test_emptied_volume_is_a_loss_unless_the_pod_is_part_of_the_platform(namespa
 
 def test_lost_mount_is_the_cause_of_a_pod_that_has_its_volume_there(cluster):
     fields = {"role": "volume /d", "path": "/d", "source": "/mnt/disk/wiki", "kind": "directory"}
-    volume = ServiceDirectory(owner="container default/wiki/wiki", **fields)
+    volume = ServiceDirectoryState(owner="container default/wiki/wiki", **fields)
     parts = state(
         directories={"d": volume},
         mounts={"/mnt/disk": MountedFilesystemState(source="a", type="ext4")},
@@ -312,7 +317,7 @@ def test_lost_mount_is_the_cause_of_a_pod_that_has_its_volume_there(cluster):
 
 def test_commands_for_a_pod_use_kubectl_and_never_delete_a_bare_one(cluster):
     cluster.add_pod("game", owner="")
-    comparison = StateChangesBuilder(cluster.read(), cluster.read())
+    comparison = HostStateChangesBuilder(cluster.read(), cluster.read())
     restart = comparison.container_command("container default/wiki/wiki", "restart")
     assert restart == "k3s kubectl -n default rollout restart deployment/wiki"
     assert " logs " in comparison.container_command("container default/game-1/game", "restart")

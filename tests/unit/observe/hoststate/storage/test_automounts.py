@@ -3,7 +3,7 @@
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import ComparisonOptions
+from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.onsets import with_onsets
@@ -27,7 +27,9 @@ def failed(at, **fields):
 
 def losses(before, by_name, mounts):
     after = state(**units(by_name), mounts=mounts).model_copy(update={"taken_at": 1000})
-    return with_onsets(assess("home", before, after, ComparisonOptions(fault=FAULT)), FAULT).losses
+    return with_onsets(
+        assess("home", before, after, StateComparisonOptions(fault=FAULT)), FAULT
+    ).losses
 
 
 @pytest.mark.parametrize("before", [IDLE, MOUNTED], ids=["idle", "mounted"])

@@ -4,9 +4,9 @@ import subprocess
 
 import pytest
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import ComparisonOptions
+from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.onsets import with_onsets
 from blackstart.observe.hoststate.storage.health import SECTION
@@ -25,7 +25,7 @@ FAULT = FaultWindow(1500, 1620)
 
 
 def compare(before, after, **rules):
-    return with_onsets(assess("home", before, after, ComparisonOptions(**rules)), FAULT)
+    return with_onsets(assess("home", before, after, StateComparisonOptions(**rules)), FAULT)
 
 
 @pytest.mark.parametrize(
@@ -121,9 +121,9 @@ def test_root_file_system_is_repaired_by_a_reboot():
 
 def test_lost_nfs_lock_is_a_warning_about_its_holder():
     def locker(*lines):
-        table = SectionOutput(("90 1 0:50 / /mnt/a rw - nfs4 nas:/a rw,addr=192.0.2.20",))
+        table = ScriptSectionOutput(("90 1 0:50 / /mnt/a rw - nfs4 nas:/a rw,addr=192.0.2.20",))
         mounts = MOUNTS.parse(
-            HostScriptOutput({"mounts": table, SECTION.name: SectionOutput(lines)})
+            HostScriptOutput({"mounts": table, SECTION.name: ScriptSectionOutput(lines)})
         )
         files = holding("/mnt/a/state", is_locked=True, is_remote=True)
         return host({"app.service": service(**files)}, mounts=mounts)
@@ -135,8 +135,10 @@ def test_lost_nfs_lock_is_a_warning_about_its_holder():
 
 
 def test_section_that_failed_is_listed_as_not_compared():
-    table = SectionOutput(("90 1 7:0 / /srv rw - ext4 /dev/loop0 rw",))
-    output = HostScriptOutput({"mounts": table, SECTION.name: SectionOutput(error="timed out")})
+    table = ScriptSectionOutput(("90 1 7:0 / /srv rw - ext4 /dev/loop0 rw",))
+    output = HostScriptOutput(
+        {"mounts": table, SECTION.name: ScriptSectionOutput(error="timed out")}
+    )
     unchecked = state(mounts=MOUNTS.parse(output))
     assert "the health of /srv" in "".join(compare(unchecked, unchecked).uncompared)
 

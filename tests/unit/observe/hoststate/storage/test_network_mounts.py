@@ -9,8 +9,8 @@ import pytest
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.model import (
     MountedFilesystemState,
-    NetworkMount,
-    ServiceDirectory,
+    NetworkMountState,
+    ServiceDirectoryState,
 )
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, unit, units
@@ -22,7 +22,7 @@ STALE = "stale file handle"
 
 
 def host(error="", hidden_files=0, file="generated", boot_id="first"):
-    volume = ServiceDirectory(
+    volume = ServiceDirectoryState(
         owner="container player",
         role="volume /films",
         path="/films",
@@ -35,7 +35,7 @@ def host(error="", hidden_files=0, file="generated", boot_id="first"):
         **boot(boot_id),
         **units({"mnt-a.mount": unit(sub="mounted", file=file)}),
         mounts={"/mnt/a": SHARE},
-        network_mounts={"/mnt/a": NetworkMount(error=error, hidden_files=hidden_files)},
+        network_mounts={"/mnt/a": NetworkMountState(error=error, hidden_files=hidden_files)},
         directories={"d": volume},
     )
 

@@ -6,15 +6,15 @@ import pytest
 
 from blackstart.drills.engine.clients import describe_share_readers
 from blackstart.drills.engine.fault_windows import TimedFault, failing_shares
-from blackstart.drills.faults.base import FaultPlan, Reversibility
+from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.observe.hoststate.behaviour.model import (
-    HostBehaviour,
+    HostServiceBehaviour,
     LoggedError,
     ServiceBehaviour,
 )
 from blackstart.observe.hoststate.behaviour.templates import mentions_in
-from blackstart.observe.hoststate.compare import ComparisonOptions, compare
-from blackstart.observe.hoststate.model import MountedFilesystemState, ServiceDirectory
+from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.model import MountedFilesystemState, ServiceDirectoryState
 from tests.support.sites.inventories import small_site
 from tests.support.states.host_states import state
 
@@ -28,20 +28,22 @@ SOFT = HARD.model_copy(update={"options": ("soft",)})
 
 def plan(fault="nas-stop", **fields):
     radius = ("mount/music",) if fault.startswith("nas-") else ("a2",)
-    return FaultPlan(fault, "a2", Reversibility.REVERSIBLE, radius, (), **fields)
+    return FaultPlan(fault, "a2", FaultReversibility.REVERSIBLE, radius, (), **fields)
 
 
 def host(tables=2, *, error_at=None, names_share=False, mount=SOFT):
     """Return a host whose music server has rows in so many tables."""
     database = {"sqlite": {"library.db": 12288}, "sqlite_filled": {"library.db": tables}}
     directories = {
-        "state": ServiceDirectory(owner=OWNER, role="state", path="/var/lib/jukebox", **database)
+        "state": ServiceDirectoryState(
+            owner=OWNER, role="state", path="/var/lib/jukebox", **database
+        )
     }
     if names_share:
-        directories["music"] = ServiceDirectory(owner=OWNER, role="option --music", path=POINT)
+        directories["music"] = ServiceDirectoryState(owner=OWNER, role="option --music", path=POINT)
     mentions = mentions_in(f"[Errno 112] Host is down: '{POINT}/jazz'")
     errors = {"scan": LoggedError(times=(error_at,), mentions=mentions)} if error_at else {}
-    behaviour = HostBehaviour(
+    behaviour = HostServiceBehaviour(
         services={OWNER: ServiceBehaviour(start=1, errors=errors)}, now=900, taken_at=900
     )
     return state(mounts={POINT: mount}, directories=directories, behaviour=behaviour)
@@ -49,7 +51,7 @@ def host(tables=2, *, error_at=None, names_share=False, mount=SOFT):
 
 def after_outage(before, after):
     window = TimedFault(plan(), 500, 740).window("a1", 0, SITE, {"a1": before})
-    return compare(before, after, ComparisonOptions(fault=window))
+    return compare(before, after, StateComparisonOptions(fault=window))
 
 
 def test_table_that_was_emptied_after_a_failed_read_is_a_loss():

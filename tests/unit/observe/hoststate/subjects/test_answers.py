@@ -9,11 +9,11 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
-    RequestAndReply,
+    AddressInterfaceInfo,
     ServerCertificate,
-    ServiceReply,
-    ServiceRequest,
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
 )
 from blackstart.observe.hoststate.subjects.answers import (
     BAD_GATEWAY,
@@ -30,8 +30,12 @@ NONE = {"answers": {}}
 
 def reply(protocol="http", ask=(), key="q", **fields):
     usual = {"id": key, "protocol": protocol, "endpoint": "", "owner": "web.service", "port": 80}
-    question = ServiceRequest(**usual | dict(ask))
-    return {"answers": {key: RequestAndReply(question=question, answer=ServiceReply(**fields))}}
+    question = ServiceProbeRequest(**usual | dict(ask))
+    return {
+        "answers": {
+            key: ServiceProbeExchange(question=question, answer=ServiceProbeReply(**fields))
+        }
+    }
 
 
 def page(status=200, **fields):
@@ -280,7 +284,7 @@ def test_failed_response_is_classified_as_bad_gateway_server_error_or_missing_co
 
 
 def proxy(name, upstream, needs, external):
-    own = {"addresses": {"192.0.2.10/24": AddressInterface(name="eth0")}}
+    own = {"addresses": {"192.0.2.10/24": AddressInterfaceInfo(name="eth0")}}
     own |= engines(api={"addresses": ("172.17.0.2",), "name": "api.1"})
     before = page(ask={"upstreams": (upstream,)}) | own
     return case(name, before, page(502), lost(needs=needs, external=external))
@@ -327,10 +331,13 @@ def test_file_share_that_is_gone_or_read_only_is_a_regression(row):
 @pytest.mark.parametrize(
     ("answer", "text"),
     [
-        (ServiceReply(status=302, final=399, redirect="/a"), "302 to /a"),
-        (ServiceReply(status=302, final=400, redirect="/a"), "302 to /a, then 400"),
-        (ServiceReply(status=302, final=502), "302, then 502"),
-        (ServiceReply(status=404, final=404, page="a default page"), "404 with a default page"),
+        (ServiceProbeReply(status=302, final=399, redirect="/a"), "302 to /a"),
+        (ServiceProbeReply(status=302, final=400, redirect="/a"), "302 to /a, then 400"),
+        (ServiceProbeReply(status=302, final=502), "302, then 502"),
+        (
+            ServiceProbeReply(status=404, final=404, page="a default page"),
+            "404 with a default page",
+        ),
     ],
 )
 def test_http_response_description_includes_the_error_at_its_redirect_target(answer, text):
@@ -364,4 +371,4 @@ def test_certificate_is_summarised_by_names_validity_and_issuer(issuer, days, na
 
 
 def test_https_response_is_recorded_without_its_certificate_if_that_is_malformed():
-    assert parse_answer({"status": 200, "der": "AAAA"}) == ServiceReply(status=200)
+    assert parse_answer({"status": 200, "der": "AAAA"}) == ServiceProbeReply(status=200)

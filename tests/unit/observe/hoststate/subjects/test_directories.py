@@ -4,8 +4,8 @@ from blackstart.observe.hoststate.agent.walk import MOST_DATABASES
 from blackstart.observe.hoststate.model import (
     DatabaseServer,
     MountedFilesystemState,
-    NetworkMount,
-    ServiceDirectory,
+    NetworkMountState,
+    ServiceDirectoryState,
 )
 from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.directories import DIRECTORIES, LEAST_BYTES
@@ -29,7 +29,7 @@ NONE = {"directories": {}}
 
 def directory(files=0, **fields):
     usual = {"owner": "app.service", "role": "option --root", "path": "/srv/app"}
-    return ServiceDirectory(**usual | {"kind": "directory", "files": files} | fields)
+    return ServiceDirectoryState(**usual | {"kind": "directory", "files": files} | fields)
 
 
 def has(files=0, **fields):
@@ -284,7 +284,7 @@ BENEATH = "it started before /srv was mounted...order app.service after...After=
     case(
         "stale in the service only",
         has(is_remote=True) | mounts(),
-        STALE | {"network_mounts": {"/srv": NetworkMount()}},
+        STALE | {"network_mounts": {"/srv": NetworkMountState()}},
         lost(fix=RESTART),
     ),
     case("stale below a local mount", NFS | mounts("xfs"), STALE, lost(fix=RESTART)),

@@ -6,11 +6,11 @@ from blackstart.model.results.fixes import until_next_boot
 from blackstart.observe.hoststate.agent.containers import _describe
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
+    AddressInterfaceInfo,
     ContainerState,
-    EngineContainer,
-    Listener,
+    ListeningPort,
     ListeningPorts,
+    RunningContainer,
 )
 from blackstart.observe.hoststate.subjects.firewall_engines import is_docker_rule
 from blackstart.observe.hoststate.subjects.firewall_rules import parse_firewall
@@ -24,7 +24,7 @@ NETAVARK = "-A NETAVARK-HOSTPORT-MASQ -j MASQUERADE"
 
 def wiki(engine="docker", **fields):
     usual = {"addresses": ("172.20.0.5",), "published": {"80/tcp": (("127.0.0.1", 3000),)}}
-    return {"wiki": EngineContainer(engine=engine, name="wiki", image="wiki", **usual | fields)}
+    return {"wiki": RunningContainer(engine=engine, name="wiki", image="wiki", **usual | fields)}
 
 
 def raw(engines, *lines):
@@ -131,8 +131,8 @@ def test_disabled_ip_forwarding_on_an_idle_podman_host_is_reported_if_it_has_two
     second, parts
 ):
     addresses = {
-        "192.0.2.10/24": AddressInterface(name="eth0"),
-        "10.0.0.1/24": AddressInterface(name=second),
+        "192.0.2.10/24": AddressInterfaceInfo(name="eth0"),
+        "10.0.0.1/24": AddressInterfaceInfo(name=second),
     }
     before = podman({}, "1", NETAVARK, addresses=addresses)
     assert lost_parts(before, podman({}, "0", addresses=addresses)) == parts
@@ -146,7 +146,9 @@ def test_new_input_drop_rule_on_a_published_port_is_a_regression_only_for_rootle
     program, count
 ):
     ports = {
-        "ports": ListeningPorts(listeners={"80/tcp": Listener(program=program, addresses=("::",))})
+        "ports": ListeningPorts(
+            listeners={"80/tcp": ListeningPort(program=program, addresses=("::",))}
+        )
     }
     blocked = rules("-A INPUT -p tcp -m tcp --dport 80 -j DROP")
     assert len(lost_parts(state(**rules() | ports), state(**blocked | ports))) == count

@@ -6,7 +6,12 @@ import pytest
 
 from blackstart.model.firewall.nft import TERSE
 from blackstart.model.results.fixes import until_next_boot
-from blackstart.observe.hoststate.model import AddressInterface, Firewall, Listener, ListeningPorts
+from blackstart.observe.hoststate.model import (
+    AddressInterfaceInfo,
+    FirewallState,
+    ListeningPort,
+    ListeningPorts,
+)
 from blackstart.observe.hoststate.subjects.firewall import blocked_ports
 from blackstart.observe.hoststate.subjects.firewall_rules import MOST_ELEMENTS, parse_firewall
 from tests.support.states.host_states import state
@@ -107,8 +112,10 @@ def test_elements_of_a_set_count_as_rules_unless_it_is_a_block_list(elements, ru
 def host(program="web", on="0.0.0.0", **others):
     addresses = {"192.0.2.10/24": "eth0"} | {at: name for name, at in others.items()}
     return {
-        "ports": ListeningPorts(listeners={"80/tcp": Listener(program=program, addresses=(on,))}),
-        "addresses": {at: AddressInterface(name=name) for at, name in addresses.items()},
+        "ports": ListeningPorts(
+            listeners={"80/tcp": ListeningPort(program=program, addresses=(on,))}
+        ),
+        "addresses": {at: AddressInterfaceInfo(name=name) for at, name in addresses.items()},
         "routes": {"default via 192.0.2.1": "eth0"},
     }
 
@@ -206,7 +213,7 @@ def web_at(address):
 
 
 def nat_of(*programs):
-    return {"firewall": Firewall(nat_of=programs)}
+    return {"firewall": FirewallState(nat_of=programs)}
 
 
 @table(
@@ -307,7 +314,9 @@ def test_missing_forward_or_nat_rule_is_a_regression_unless_another_replaces_it(
 
 
 BOTH_VERSIONS = host(on="::") | {
-    "addresses": dict.fromkeys(("192.0.2.10/24", "2001:db8::9/64"), AddressInterface(name="eth0"))
+    "addresses": dict.fromkeys(
+        ("192.0.2.10/24", "2001:db8::9/64"), AddressInterfaceInfo(name="eth0")
+    )
 }
 
 

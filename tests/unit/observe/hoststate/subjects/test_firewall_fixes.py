@@ -9,11 +9,11 @@ from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
-    Firewall,
+    AddressInterfaceInfo,
+    FirewallState,
     ListeningPorts,
-    RequestAndReply,
-    ServiceReply,
+    ServiceProbeExchange,
+    ServiceProbeReply,
 )
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE
 from blackstart.observe.hoststate.subjects.firewall_fixes import SAVE, opens_port, restore_command
@@ -40,17 +40,17 @@ def host(*accepted, error=""):
     ]
     allowed = ("tcp dport 80 accept",) if PORT in accepted else ()
     inside = page()["answers"]["q"]
-    outside = RequestAndReply(
+    outside = ServiceProbeExchange(
         question=inside.question.model_copy(update={"outside": True}),
-        answer=ServiceReply(error=error) if error else inside.answer,
+        answer=ServiceProbeReply(error=error) if error else inside.answer,
     )
     return state(
-        firewall=Firewall(
+        firewall=FirewallState(
             chains={ZONE: ("jump filter_IN_public_allow",), f"{ZONE}_allow": allowed},
             nft=json.dumps({"nftables": [{"chain": chain}, *rules]}),
         ),
         ports=ListeningPorts(listeners={"80/tcp": LISTENER}),
-        addresses={"192.0.2.10/24": AddressInterface(name="eth0")},
+        addresses={"192.0.2.10/24": AddressInterfaceInfo(name="eth0")},
         routes={"default via 192.0.2.1": "eth0"},
         answers={"q": inside, f"q{FROM_OUTSIDE}": outside},
     )
@@ -126,14 +126,14 @@ def test_rule_opens_a_port_by_its_number_and_protocol(rule, expected):
 )
 def test_fix_uses_the_firewalls_manager_and_admits_no_other_client(chain, rule, start):
     chains = dict.fromkeys((ZONE, "inet own in", "iptables filter INPUT"), ())
-    firewall = Firewall(chains=chains | {"inet own guarded": ("ip saddr 192.0.2.0/28 drop",)})
+    firewall = FirewallState(chains=chains | {"inet own guarded": ("ip saddr 192.0.2.0/28 drop",)})
     assert restore_command(
-        Firewall(chains={chain: (rule,)}), state(firewall=firewall), chain, rule
+        FirewallState(chains={chain: (rule,)}), state(firewall=firewall), chain, rule
     ).startswith(start)
 
 
 def test_rule_that_bypassed_ufw_is_restored_with_ufw():
-    firewall = Firewall(chains={"iptables filter ufw-user-input": ()})
+    firewall = FirewallState(chains={"iptables filter ufw-user-input": ()})
     fix = restore_command(
         firewall, state(firewall=firewall), "iptables filter INPUT", f"-s 192.0.2.0/24 {HTTP}"
     )

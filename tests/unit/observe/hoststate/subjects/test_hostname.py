@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.observe.hoststate.compare import ComparisonOptions, compare
+from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
 from blackstart.observe.hoststate.subjects.system import _parse_system
 from tests.support.states.host_states import state
 
@@ -19,6 +19,6 @@ def test_changed_hostname_is_a_warning_except_in_an_isolated_clone_of_the_host(
     earlier, isolated, warnings
 ):
     assert (
-        len(compare(host(earlier), host("nas"), ComparisonOptions(isolated=isolated)).warnings)
+        len(compare(host(earlier), host("nas"), StateComparisonOptions(isolated=isolated)).warnings)
         == warnings
     )

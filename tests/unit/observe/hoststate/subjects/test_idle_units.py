@@ -7,7 +7,7 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.read import HostStateReader
 
 SYSTEMCTL = """\
 #!/bin/sh
@@ -62,7 +62,7 @@ class Host:
         return CommandResult(0, output, "")
 
     def compare(self, changes, *, is_brief):
-        reader = StateReader(self, "nas", parts={"units"}, is_brief=is_brief)
+        reader = HostStateReader(self, "nas", parts={"units"}, is_brief=is_brief)
         self.set_units(BEFORE)
         before = reader.read_baseline(reader.read())
         self.set_units(BEFORE | changes)

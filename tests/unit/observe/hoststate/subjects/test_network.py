@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from blackstart.observe.hoststate.model import AddressInterface, Firewall
+from blackstart.observe.hoststate.model import AddressInterfaceInfo, FirewallState
 from blackstart.observe.hoststate.subjects.addresses import ADDRESSES, IPV6_DEFAULT, ROUTES
 from blackstart.observe.hoststate.subjects.kernel_settings import SYSCTLS, WIREGUARD
 from tests.support.states.subject_cases import case, counted, lost, parse, table, warning
@@ -30,7 +30,7 @@ def test_only_stable_global_ip_addresses_are_recorded(fields, is_recorded):
 
 
 def static(*addresses, name="eth0", dynamic=False):
-    return {"addresses": dict.fromkeys(addresses, AddressInterface(name=name, dynamic=dynamic))}
+    return {"addresses": dict.fromkeys(addresses, AddressInterfaceInfo(name=name, dynamic=dynamic))}
 
 
 def leased(*addresses, name="eth0"):
@@ -170,7 +170,7 @@ PROXY, ALL6 = "net/ipv4/conf/eth0/proxy_arp", "net/ipv6/conf/all/forwarding"
     case("IPv6", sysctls("1", ALL6), sysctls("0", ALL6), lost()),
     case(
         "idle Podman explains only forwarding",
-        sysctls("1", FORWARD, PROXY) | {"firewall": Firewall(nat_of=("Podman",))},
+        sysctls("1", FORWARD, PROXY) | {"firewall": FirewallState(nat_of=("Podman",))},
         sysctls("0", FORWARD, PROXY) | {"podman": {}},
         lost(subject="net.ipv4.conf.eth0.proxy_arp"),
         warning(subject="net.ipv4.ip_forward"),

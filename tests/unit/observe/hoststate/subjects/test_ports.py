@@ -4,12 +4,12 @@ import pytest
 
 from blackstart.drivers.sections import NotUnderstood
 from blackstart.observe.hoststate.model import (
-    AddressInterface,
-    Listener,
+    AddressInterfaceInfo,
+    ListeningPort,
     ListeningPorts,
-    RequestAndReply,
-    ServiceReply,
-    ServiceRequest,
+    ServiceProbeExchange,
+    ServiceProbeReply,
+    ServiceProbeRequest,
 )
 from blackstart.observe.hoststate.subjects.ports import PORTS, lasting_listeners
 from tests.support.states.host_states import state
@@ -30,7 +30,7 @@ NONE = {"ports": ListeningPorts(listeners={})}
 
 
 def listener(*addresses, **fields):
-    return Listener(**{"program": "app", "unit": "a.service", "addresses": addresses} | fields)
+    return ListeningPort(**{"program": "app", "unit": "a.service", "addresses": addresses} | fields)
 
 
 def port(key="80/tcp", *addresses, random_from=32768, **fields):
@@ -106,8 +106,10 @@ def test_random_and_on_demand_ports_are_not_expected_after_a_boot(parts, expecte
 
 
 def asked(number):
-    question = ServiceRequest(id="q", protocol="http", endpoint="", owner="a.service", port=number)
-    return {"answers": {"q": RequestAndReply(question=question, answer=ServiceReply())}}
+    question = ServiceProbeRequest(
+        id="q", protocol="http", endpoint="", owner="a.service", port=number
+    )
+    return {"answers": {"q": ServiceProbeExchange(question=question, answer=ServiceProbeReply())}}
 
 
 def published(number, **fields):
@@ -177,7 +179,7 @@ def test_port_that_stopped_listening_is_a_regression_unless_ephemeral_or_opened_
 
 A, B = "192.0.2.10", "192.0.2.11"
 UPLINK = {
-    "addresses": {f"{it}/24": AddressInterface(name="eth0") for it in (A, B, "2001:db8::1")},
+    "addresses": {f"{it}/24": AddressInterfaceInfo(name="eth0") for it in (A, B, "2001:db8::1")},
     "routes": {"default via 192.0.2.1": "eth0"},
 }
 
@@ -207,7 +209,7 @@ def test_port_of_a_dbus_service_is_expected_after_a_boot_only_if_the_service_is_
     file, is_lasting
 ):
     ports = ListeningPorts(
-        listeners={"27500/tcp": Listener(program="passimd", unit="passim.service")}
+        listeners={"27500/tcp": ListeningPort(program="passimd", unit="passim.service")}
     )
     host = state(ports=ports, **units({"passim.service": unit(file=file, type="dbus")}))
     assert bool(lasting_listeners(host)) is is_lasting

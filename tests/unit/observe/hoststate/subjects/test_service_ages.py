@@ -5,7 +5,7 @@ import json
 import pytest
 
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.comparison import ComparisonOptions
+from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.model import ContainerState, SystemdState, SystemdUnit
 from blackstart.observe.hoststate.subjects.containers import _parse_containers
@@ -300,5 +300,5 @@ def test_minimum_uptime_is_required_of_the_services_of_a_lingering_user():
 def test_restart_in_a_drill_is_measured_from_the_fault(restarted_after_s, is_awaited):
     after = host("1", 90_200, age_s=40, restarts=1).model_copy(update={"taken_at": NOON})
     began_at = NOON - 40 - restarted_after_s
-    rules = ComparisonOptions(fault=FaultWindow(began_at, began_at + 1))
+    rules = StateComparisonOptions(fault=FaultWindow(began_at, began_at + 1))
     assert bool(compare(STABLE, after, rules).pending) == is_awaited

@@ -1,13 +1,13 @@
 """What daemons hold at run time, what a shutdown killed, and the owner's own subjects."""
 
-from blackstart.drivers.sections import SectionOutput, run_section
+from blackstart.drivers.sections import ScriptSectionOutput, run_section
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import (
     DaemonResource,
     DatabaseServer,
     HostState,
-    ServiceDirectory,
+    ServiceDirectoryState,
 )
 from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.custom import LONGEST_VALUE, custom_subject
@@ -40,7 +40,7 @@ def test_daemon_runtime_object_such_as_a_zone_that_disappears_is_a_regression(ro
 
 
 def killed(empty, owner="a.service", key="d"):
-    found = ServiceDirectory(owner=owner, role="", path="/srv", empty=empty)
+    found = ServiceDirectoryState(owner=owner, role="", path="/srv", empty=empty)
     return {"killed": ("a.service",), "directories": {key: found}}
 
 
@@ -91,7 +91,7 @@ def test_jails_are_parsed_from_the_status_of_fail2ban():
 def test_long_value_from_a_custom_collector_is_stored_as_a_digest():
     subject, longest = custom_subject("own"), "x" * LONGEST_VALUE
     lines = ("a", "", "b one  two ", f"c {longest}", f"d {longest}x")
-    found = subject.parse(HostScriptOutput({subject.sections[0].name: SectionOutput(lines)}))
+    found = subject.parse(HostScriptOutput({subject.sections[0].name: ScriptSectionOutput(lines)}))
     assert found == {"a": "", "b": "one  two", "c": longest, "d": Ending("digest ...")}
     assert len(found["d"]) == len("digest ") + 12
 

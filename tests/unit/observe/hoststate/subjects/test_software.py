@@ -3,7 +3,12 @@
 import pytest
 
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import KernelModule, KernelModules, OsVersion, Packages
+from blackstart.observe.hoststate.model import (
+    InstalledPackageState,
+    KernelModule,
+    KernelModules,
+    OsVersion,
+)
 from blackstart.observe.hoststate.subject import Unknown
 from blackstart.observe.hoststate.subjects.files import FILES
 from blackstart.observe.hoststate.subjects.modules import MODULES
@@ -122,11 +127,13 @@ def test_new_kernel_is_reported_as_running_or_as_awaiting_a_reboot(after, expect
 def test_package_list_parser_skips_removed_packages():
     lines = ("config-files a 1", "installed gpg-pubkey 1", "installed b 10", "installed b 9")
     found = parse(PACKAGES, *lines, "unpacked c 1")
-    assert found == Packages(versions={"b": "9, 10", "c": "1"}, unfinished=("c",))
+    assert found == InstalledPackageState(versions={"b": "9, 10", "c": "1"}, unfinished=("c",))
 
 
 def packages(*names, unfinished=()):
-    return {"packages": Packages(versions=dict.fromkeys(names, "1"), unfinished=unfinished)}
+    return {
+        "packages": InstalledPackageState(versions=dict.fromkeys(names, "1"), unfinished=unfinished)
+    }
 
 
 @table(
@@ -141,11 +148,11 @@ def test_half_installed_package_or_removed_proxmox_ve_is_a_regression(row):
 
 def test_package_and_file_changes_are_listed():
     before = state(
-        packages=Packages(versions={"a": "1", "b": "1", "c": "1"}),
+        packages=InstalledPackageState(versions={"a": "1", "b": "1", "c": "1"}),
         files={"/a": "1", "/b": "1", "/c": "1", "/old.dpkg-dist": "1"},
     )
     after = state(
-        packages=Packages(versions={"b": "2", "c": "1", "d": "1"}),
+        packages=InstalledPackageState(versions={"b": "2", "c": "1", "d": "1"}),
         files={"/b": "2", "/c": "1", "/d": "1", "/b.dpkg-dist": "1"},
     )
     assert compare(before, after).model_dump(exclude_defaults=True) == {

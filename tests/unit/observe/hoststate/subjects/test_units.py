@@ -8,9 +8,9 @@ from blackstart.observe.hoststate.model import (
     LOOP,
     YOUNG_S,
     ContainerState,
-    Listener,
+    InstalledPackageState,
+    ListeningPort,
     ListeningPorts,
-    Packages,
     SystemdState,
     SystemdUnit,
 )
@@ -163,7 +163,7 @@ def stopped(**fields):
 
 
 def packages(*names):
-    return {"packages": Packages(versions=dict.fromkeys(names, "1"))}
+    return {"packages": InstalledPackageState(versions=dict.fromkeys(names, "1"))}
 
 
 TIMER = {"a.timer": unit(sub="waiting", triggers=("a.service",))}
@@ -400,7 +400,7 @@ def test_socket_of_a_masked_service_that_did_not_run_is_not_required(file, losse
         own = units({"a.socket": socket, "a.service": unit("inactive", "dead", file)})
         return state(**own, ports=ListeningPorts(listeners=listeners))
 
-    before = host("active", {"631/tcp": Listener(program="systemd", unit="init.scope")})
+    before = host("active", {"631/tcp": ListeningPort(program="systemd", unit="init.scope")})
     assert len(compare(before, host("inactive", {})).lost) == losses
 
 

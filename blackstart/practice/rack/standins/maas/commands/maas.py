@@ -8,7 +8,15 @@ import time
 from collections.abc import Iterator
 from datetime import datetime
 
-from ..units import DHCPD, NAMED, RACKD, REGIOND, SystemdUnitControl, UnitControl, UnitState
+from ..units import (
+    DHCPD,
+    NAMED,
+    RACKD,
+    REGIOND,
+    SystemdControlProtocol,
+    SystemdUnitControl,
+    SystemdUnitStatus,
+)
 
 USAGE = "usage: maas status"
 SERVICES = {
@@ -42,7 +50,7 @@ def main(arguments: list[str]) -> int:
     return 0
 
 
-def status_table_lines(units: UnitControl, now: float) -> Iterator[str]:
+def status_table_lines(units: SystemdControlProtocol, now: float) -> Iterator[str]:
     """Yield the lines of the ``maas status`` table; ``now`` is the current Unix time."""
     states = units.states(REGIOND, RACKD, NAMED, DHCPD)
     rows = [
@@ -63,7 +71,7 @@ def _sorted_services() -> list[tuple[str, str | None]]:
 
 
 def _service_row(
-    name: str, unit: str | None, state: UnitState | None, now: float
+    name: str, unit: str | None, state: SystemdUnitStatus | None, now: float
 ) -> tuple[str, str, str, str]:
     if unit is None:
         return name, "disabled", "inactive", "-"
@@ -72,7 +80,7 @@ def _service_row(
     return name, "enabled", current, since
 
 
-def _pebble_state(state: UnitState | None) -> str:
+def _pebble_state(state: SystemdUnitStatus | None) -> str:
     """Translate a unit's state into pebble's: active, inactive, backoff or error."""
     if state is None:
         return "error"

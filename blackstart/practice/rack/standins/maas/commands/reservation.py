@@ -15,7 +15,7 @@ from typing import Any
 from .. import omapi
 from ..client import MaasClient, Refusal
 from ..layout import MaasPaths
-from ..store import MaasDatabase
+from ..store import FakeMaasDatabase
 from ..units import DHCPD, SystemdUnitControl
 
 USAGE = "usage: maas-reservation {dynamic MAC | reserved MAC ADDRESS}"
@@ -25,7 +25,7 @@ def main(arguments: list[str]) -> int:
     """Run ``maas-reservation``. Returns 1 if MAAS or dhcpd refuses, and 2 for wrong arguments."""
     layout = MaasPaths()
     try:
-        state = MaasDatabase(layout.state).snapshot()
+        state = FakeMaasDatabase(layout.state).snapshot()
         client = MaasClient.of_administrator(layout, state)
         match arguments:
             case ["dynamic", mac]:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from ..routing import Router
+from ..routing import MaasApiRouter
 from . import general, images, networks, nodes, reservedips
 
 
-def make_router() -> Router:
+def make_router() -> MaasApiRouter:
     """Build the router with every endpoint of the MAAS stand-in."""
     parts = (general, nodes, networks, reservedips, images)
-    return Router([endpoint for part in parts for endpoint in part.ENDPOINTS])
+    return MaasApiRouter([endpoint for part in parts for endpoint in part.ENDPOINTS])

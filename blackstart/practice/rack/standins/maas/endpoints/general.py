@@ -6,7 +6,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from .. import API_ROOT, SUBVERSION, VERSION, views
-from ..routing import EndpointResponse, MaasApiRequest, MaasRoute
+from ..routing import MaasApiRequest, MaasApiResponse, MaasRoute
 from ..store import find
 
 CAPABILITIES = [
@@ -34,7 +34,7 @@ def _whoami(call: MaasApiRequest) -> Any:
 
 def _get_config(call: MaasApiRequest) -> Any:
     config = call.maas.store.snapshot()["config"]
-    return EndpointResponse(config.get(call.values.get("name", "")), kind="application/json")
+    return MaasApiResponse(config.get(call.values.get("name", "")), kind="application/json")
 
 
 def _query_events(call: MaasApiRequest) -> Any:

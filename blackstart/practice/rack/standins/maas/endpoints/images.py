@@ -7,7 +7,7 @@ from typing import Any
 from .. import API_ROOT
 from ..errors import TEXT, not_found_error
 from ..images import ImageImportRunner
-from ..routing import EndpointResponse, MaasApiRequest, MaasRoute
+from ..routing import MaasApiRequest, MaasApiResponse, MaasRoute
 from ..store import Record, by_id
 
 
@@ -68,12 +68,12 @@ def _is_importing(call: MaasApiRequest) -> Any:
 
 def _start_import(call: MaasApiRequest) -> Any:
     call.maas.images.start()
-    return EndpointResponse("Import of boot resources started", kind=TEXT)
+    return MaasApiResponse("Import of boot resources started", kind=TEXT)
 
 
 def _stop_import(call: MaasApiRequest) -> Any:
     call.maas.images.stop()
-    return EndpointResponse("Import of boot resources is being stopped", kind=TEXT)
+    return MaasApiResponse("Import of boot resources is being stopped", kind=TEXT)
 
 
 ENDPOINTS = (

@@ -6,10 +6,10 @@ from functools import partial
 from typing import Any
 
 from .. import API_ROOT
-from ..oauth import User
+from ..oauth import MaasUser
 from ..routing import MaasApiRequest, MaasRoute
 from ..store import Record, State, by_id, select
-from ..units import DHCPD, NAMED, RACKD, REGIOND, UnitControl, UnitState
+from ..units import DHCPD, NAMED, RACKD, REGIOND, SystemdControlProtocol, SystemdUnitStatus
 from ..views import interface_json
 
 PATHS = {"machine": "machines", "device": "devices", "rack-controller": "rackcontrollers"}
@@ -35,7 +35,7 @@ SERVICES = {
 _PROGRAMS = {RACKD: "rackd", NAMED: "named", DHCPD: "dhcpd"}
 
 
-def may_see(node: Record, user: User) -> bool:
+def may_see(node: Record, user: MaasUser) -> bool:
     """Return whether a user may see a node; MAAS silently omits the others from its lists."""
     return user.is_superuser or (node["owner"] == user.username and node["owner"] is not None)
 
@@ -89,13 +89,13 @@ def _node_json(state: State, node: Record) -> dict[str, Any]:
     return shown
 
 
-def _service_set(units: UnitControl) -> list[dict[str, str]]:
+def _service_set(units: SystemdControlProtocol) -> list[dict[str, str]]:
     """Return the current state of the controller's services, which real MAAS reports 30 s late."""
     states = units.states(REGIOND, RACKD, NAMED, DHCPD)
     return [_service_json(name, unit, states.get(unit or "")) for name, unit in SERVICES.items()]
 
 
-def _service_json(name: str, unit: str | None, state: UnitState | None) -> dict[str, str]:
+def _service_json(name: str, unit: str | None, state: SystemdUnitStatus | None) -> dict[str, str]:
     if unit is None:
         status, info = "off", ""
     elif unit == REGIOND:

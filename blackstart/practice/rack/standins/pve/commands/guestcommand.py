@@ -12,7 +12,7 @@ from ..configchange import change_config, unlock
 from ..configkeys import GuestKind
 from ..errors import BadParameters, Died
 from ..guests import GuestId
-from ..node import EmulatedNode, this_node
+from ..node import FakeProxmoxNode, this_node
 from ..power import Work, shutdown, start, stop, task_kind, vitals_of
 from ..restoring import destroy
 from ..tasks import OK
@@ -22,7 +22,7 @@ FAILED = 255
 WITH_OPTIONS = ("set", "create", "restore", "destroy", "exec", "guest cmd", "guest exec")
 """The subcommands that parse the arguments after the guest's id themselves."""
 Options = argparse.Namespace
-Action = Callable[[EmulatedNode, GuestId, Options], None]
+Action = Callable[[FakeProxmoxNode, GuestId, Options], None]
 
 
 def run(kind: GuestKind, program: str, own: Mapping[str, Action], arguments: list[str]) -> int:
@@ -64,7 +64,7 @@ def _add_arguments(parser: argparse.ArgumentParser, command: str) -> None:
         parser.add_argument("--forceStop", dest="force", type=int, choices=(0, 1), default=0)
 
 
-def run_as_task(node: EmulatedNode, guest: GuestId, verb: str, work: Work) -> None:
+def run_as_task(node: FakeProxmoxNode, guest: GuestId, verb: str, work: Work) -> None:
     """Run ``work`` as a Proxmox VE task. Raises ``Died`` with its exit status if it fails."""
     kind = task_kind(guest, verb)
     status = node.tasks.run(kind, str(guest.vmid), ROOT, work, _print)
@@ -84,33 +84,33 @@ def write_raw_output(text: str, stream: TextIO) -> None:
     stream.buffer.write(text.encode(errors="surrogateescape"))
 
 
-def _start_guest(node: EmulatedNode, guest: GuestId, _options: Options) -> None:
+def _start_guest(node: FakeProxmoxNode, guest: GuestId, _options: Options) -> None:
     node.membership().require_quorum()
     run_as_task(node, guest, "start", start(node, guest))
 
 
-def _stop_guest(node: EmulatedNode, guest: GuestId, _options: Options) -> None:
+def _stop_guest(node: FakeProxmoxNode, guest: GuestId, _options: Options) -> None:
     run_as_task(node, guest, "stop", stop(node, guest))
 
 
-def _shut_down_guest(node: EmulatedNode, guest: GuestId, options: Options) -> None:
+def _shut_down_guest(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None:
     work = shutdown(node, guest, timeout_s=options.timeout, force=bool(options.force))
     run_as_task(node, guest, "shutdown", work)
 
 
-def _reboot_guest(node: EmulatedNode, guest: GuestId, options: Options) -> None:
+def _reboot_guest(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None:
     if not vitals_of(node, guest).running:
         raise Died(f"VM {guest.vmid} not running")
     run_as_task(node, guest, "shutdown", shutdown(node, guest, timeout_s=options.timeout))
     run_as_task(node, guest, "start", start(node, guest))
 
 
-def _print_status(node: EmulatedNode, guest: GuestId, _options: Options) -> None:
+def _print_status(node: FakeProxmoxNode, guest: GuestId, _options: Options) -> None:
     node.guests.config(guest)
     print(f"status: {'running' if vitals_of(node, guest).running else 'stopped'}")
 
 
-def _print_config(node: EmulatedNode, guest: GuestId, _options: Options) -> None:
+def _print_config(node: FakeProxmoxNode, guest: GuestId, _options: Options) -> None:
     config = node.guests.config(guest).with_pending_applied()
     for key in sorted(config.values):
         print(f"{key}: {config.values[key]}")
@@ -126,7 +126,7 @@ def parse_options(options: Options) -> dict[str, str]:
     return given
 
 
-def _set_options(node: EmulatedNode, guest: GuestId, options: Options) -> None:
+def _set_options(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None:
     given = parse_options(options)
     if not given:
         raise Died("no options specified")
@@ -136,11 +136,11 @@ def _set_options(node: EmulatedNode, guest: GuestId, options: Options) -> None:
     change_config(node, guest, given, delete)
 
 
-def _unlock_guest(node: EmulatedNode, guest: GuestId, _options: Options) -> None:
+def _unlock_guest(node: FakeProxmoxNode, guest: GuestId, _options: Options) -> None:
     unlock(node, guest)
 
 
-def _destroy_guest(node: EmulatedNode, guest: GuestId, options: Options) -> None:
+def _destroy_guest(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None:
     unreferenced = parse_options(options).get("destroy-unreferenced-disks") == "1"
     run_as_task(node, guest, "destroy", destroy(node, guest, unreferenced=unreferenced))
 

@@ -8,10 +8,10 @@ from collections.abc import Mapping
 from ..configchange import require_valid_values
 from ..errors import Died
 from ..guests import GuestId
-from ..node import EmulatedNode
+from ..node import FakeProxmoxNode
 from ..power import vitals_of
 from ..restoring import restore
-from ..runtime import STOPPED, UnfinishedCommand
+from ..runtime import STOPPED, UnfinishedGuestCommand
 from .guestcommand import Action, Options, parse_options, run, run_as_task, write_raw_output
 
 EXEC_S = 24 * 3600
@@ -25,7 +25,7 @@ def main(arguments: list[str]) -> int:
     return run("lxc", "pct", OWN, arguments)
 
 
-def _restore_container(node: EmulatedNode, guest: GuestId, options: Options) -> None:
+def _restore_container(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None:
     """Run ``pct restore ARCHIVE --key value...``."""
     archive, *options.changes = options.changes
     given = parse_options(options)
@@ -34,19 +34,19 @@ def _restore_container(node: EmulatedNode, guest: GuestId, options: Options) -> 
     run_as_task(node, guest, "restore", restore(node, guest, archive, store, given))
 
 
-def _exec_in_container(node: EmulatedNode, guest: GuestId, options: Options) -> None:
+def _exec_in_container(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None:
     """Run ``pct exec -- COMMAND`` with our standard input, and exit with its exit code."""
     if not vitals_of(node, guest).running:
         raise Died(f"container '{guest.vmid}' not running!")
     ended = node.runtime.execute(guest.vmid, options.changes[1:], EXEC_S, None)
-    if isinstance(ended, UnfinishedCommand):
+    if isinstance(ended, UnfinishedGuestCommand):
         raise Died(f"this stand-in waits for {EXEC_S} s at most")
     write_raw_output(ended.output, sys.stdout)
     write_raw_output(ended.errors, sys.stderr)
     sys.exit(ended.exit_code)
 
 
-def _list_containers(node: EmulatedNode, _guest: GuestId, _options: Options) -> None:
+def _list_containers(node: FakeProxmoxNode, _guest: GuestId, _options: Options) -> None:
     vitals = node.runtime.vitals()
     found = list(node.guests.configs(node.name, "lxc"))
     if found:

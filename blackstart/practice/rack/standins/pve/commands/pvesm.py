@@ -6,9 +6,9 @@ import argparse
 import sys
 
 from ..errors import Died
-from ..layout import NodePaths
-from ..sections import ConfigSection
-from ..storage import StorageManager
+from ..layout import PveNodePaths
+from ..sections import PveConfigSection
+from ..storage import PveStorageManager
 from .guestcommand import FAILED
 
 _KIB = 1024
@@ -24,7 +24,7 @@ def main(arguments: list[str]) -> int:
     listing.add_argument("--vmid", type=int)
     listing.add_argument("--content")
     options = parser.parse_args(arguments)
-    storage = StorageManager(NodePaths.for_this_machine())
+    storage = PveStorageManager(PveNodePaths.for_this_machine())
     try:
         if options.command == "status":
             _print_status(storage, options.storage)
@@ -36,7 +36,7 @@ def main(arguments: list[str]) -> int:
     return 0
 
 
-def _print_status(storage: StorageManager, only: str | None) -> None:
+def _print_status(storage: PveStorageManager, only: str | None) -> None:
     sections = [s for s in storage.declared_on_this_node() if only in (None, s.name)]
     rows = [(section, *_storage_usage(storage, section)) for section in sections]
     width = max((len(section.name) for section in sections), default=0) + 1
@@ -48,7 +48,9 @@ def _print_status(storage: StorageManager, only: str | None) -> None:
         print(row.format(section.name, section.kind, state, *sizes, share))
 
 
-def _storage_usage(storage: StorageManager, section: ConfigSection) -> tuple[str, int, int, int]:
+def _storage_usage(
+    storage: PveStorageManager, section: PveConfigSection
+) -> tuple[str, int, int, int]:
     if section.get_boolean("disable"):
         return ("disabled", 0, 0, 0)
     problem = storage.why_unusable(section)
@@ -60,7 +62,7 @@ def _storage_usage(storage: StorageManager, section: ConfigSection) -> tuple[str
     return ("active", usage.total, usage.used, usage.available)
 
 
-def _print_volumes(storage: StorageManager, options: argparse.Namespace) -> None:
+def _print_volumes(storage: PveStorageManager, options: argparse.Namespace) -> None:
     volumes = [
         volume
         for volume in storage.volumes(options.storage)

@@ -11,7 +11,7 @@ from ..configchange import require_valid_values
 from ..errors import BadParameters, Died
 from ..guests import GuestId
 from ..guestviews import guest_list_row
-from ..node import EmulatedNode
+from ..node import FakeProxmoxNode
 from ..restoring import restore
 from ..runtime import STOPPED
 from .guestcommand import Action, Options, parse_options, run, run_as_task, write_raw_output
@@ -28,7 +28,7 @@ def main(arguments: list[str]) -> int:
     return run("qemu", "qm", OWN, arguments)
 
 
-def _restore_vm(node: EmulatedNode, guest: GuestId, options: Options) -> None:
+def _restore_vm(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None:
     """Run ``qm create``, which the stand-in supports only for restoring a backup."""
     given = parse_options(options)
     archive, store = given.pop("archive", ""), given.pop("storage", "local")
@@ -38,13 +38,13 @@ def _restore_vm(node: EmulatedNode, guest: GuestId, options: Options) -> None:
     run_as_task(node, guest, "restore", restore(node, guest, archive, store, given))
 
 
-def _query_agent(node: EmulatedNode, guest: GuestId, options: Options) -> None:
+def _query_agent(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None:
     if options.changes != ["network-get-interfaces"]:
         raise Died(f"this stand-in's agent does not know {' '.join(options.changes)}")
     _print_json(agent.interfaces(node, guest))
 
 
-def _exec_in_vm(node: EmulatedNode, guest: GuestId, options: Options) -> None:
+def _exec_in_vm(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None:
     """Run ``qm guest exec [--timeout SECONDS] [--pass-stdin 1] -- COMMAND``; always
     exits with 0.
     """
@@ -74,7 +74,7 @@ def _print_json(answer: object) -> None:
     )
 
 
-def _list_vms(node: EmulatedNode, _guest: GuestId, _options: Options) -> None:
+def _list_vms(node: FakeProxmoxNode, _guest: GuestId, _options: Options) -> None:
     vitals = node.runtime.vitals()
     rows = [
         guest_list_row(guest, config, vitals.get(guest.vmid, STOPPED))

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from ..routing import Router
+from ..routing import PveApiRouter
 from . import access, backups, cluster, guests, nodes, storage, tasks
 
 
-def make_router() -> Router:
+def make_router() -> PveApiRouter:
     """Build the router with every endpoint of the Proxmox VE stand-in."""
     parts = (access, backups, cluster, guests, nodes, storage, tasks)
-    return Router([endpoint for part in parts for endpoint in part.ENDPOINTS])
+    return PveApiRouter([endpoint for part in parts for endpoint in part.ENDPOINTS])

@@ -5,10 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from ..node import EmulatedNode
+from ..node import FakeProxmoxNode
 from ..propertystring import parse
 from ..routing import PveApiRequest, PveRoute
-from ..sections import ConfigSection, read_sections
+from ..sections import PveConfigSection, read_sections
 
 _SWITCHES = ("all", "enabled", "protected", "quiet", "remove", "repeat-missed", "stdexcludes")
 
@@ -17,11 +17,11 @@ def _list_backup_jobs(call: PveApiRequest) -> list[dict[str, Any]]:
     return [_job_json(section) for section in _backup_job_sections(call.node.layout.etc_pve)]
 
 
-def _backup_job_sections(etc_pve: Path) -> list[ConfigSection]:
+def _backup_job_sections(etc_pve: Path) -> list[PveConfigSection]:
     return [s for s in read_sections(etc_pve / "jobs.cfg") if s.kind == "vzdump"]
 
 
-def _job_json(section: ConfigSection) -> dict[str, Any]:
+def _job_json(section: PveConfigSection) -> dict[str, Any]:
     job: dict[str, Any] = {"id": section.name, "type": "vzdump", **section.settings}
     job |= {key: int(section.get_boolean(key)) for key in _SWITCHES if key in job}
     if "prune-backups" in job:
@@ -43,7 +43,7 @@ def _list_guests_without_backup(call: PveApiRequest) -> list[dict[str, Any]]:
     return missing
 
 
-def _backed_up_vmids(node: EmulatedNode) -> set[int]:
+def _backed_up_vmids(node: FakeProxmoxNode) -> set[int]:
     covered: set[int] = set()
     for section in _backup_job_sections(node.layout.etc_pve):
         everyone = {

@@ -13,7 +13,7 @@ from typing import Any
 
 from ..accounts import AuthenticatedToken
 from ..guestviews import cluster_resource_entry
-from ..node import EmulatedNode
+from ..node import FakeProxmoxNode
 from ..propertystring import parse
 from ..replication.corosync import read_configuration
 from ..routing import PveApiRequest, PveRoute
@@ -132,12 +132,12 @@ def _list_resources(call: PveApiRequest) -> list[Entry]:
     return entries
 
 
-def _published_figures(node: EmulatedNode, name: str) -> Entry:
+def _published_figures(node: FakeProxmoxNode, name: str) -> Entry:
     stats: Entry = node.broadcast.published_value(name, "stats") or {}
     return stats
 
 
-def _node_entry(node: EmulatedNode, identity: AuthenticatedToken, name: str) -> Entry:
+def _node_entry(node: FakeProxmoxNode, identity: AuthenticatedToken, name: str) -> Entry:
     online = node.membership().online(name)
     figures: Entry = _published_figures(node, name).get("node", {})
     entry: Entry = {"id": f"node/{name}", "type": "node", "node": name, "level": ""}
@@ -149,7 +149,7 @@ def _node_entry(node: EmulatedNode, identity: AuthenticatedToken, name: str) -> 
     return entry | figures | {"status": "online" if figures else "unknown"}
 
 
-def _guest_entries(node: EmulatedNode, identity: AuthenticatedToken) -> list[Entry]:
+def _guest_entries(node: FakeProxmoxNode, identity: AuthenticatedToken) -> list[Entry]:
     entries = []
     for name in node.guests.nodes():
         figures = _published_figures(node, name).get("guests", {})
@@ -159,7 +159,7 @@ def _guest_entries(node: EmulatedNode, identity: AuthenticatedToken) -> list[Ent
     return entries
 
 
-def _store_entries(node: EmulatedNode, identity: AuthenticatedToken, name: str) -> list[Entry]:
+def _store_entries(node: FakeProxmoxNode, identity: AuthenticatedToken, name: str) -> list[Entry]:
     figures = _published_figures(node, name).get("stores", {})
     entries = []
     for section in node.storage.declared_for(name):

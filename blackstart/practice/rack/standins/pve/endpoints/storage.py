@@ -7,7 +7,7 @@ from typing import Any
 from ..accounts import AuthenticatedToken
 from ..errors import Forbidden
 from ..routing import PveApiRequest, PveRoute
-from ..storage import Volume
+from ..storage import PveStorageVolume
 
 _PRIVILEGES = ("Datastore.Audit", "Datastore.AllocateSpace")
 
@@ -42,7 +42,7 @@ def _list_volumes(call: PveApiRequest) -> list[dict[str, Any]]:
     return [_volume_json(it) for it in volumes if _may_see(call.identity, store, it)]
 
 
-def _may_see(identity: AuthenticatedToken, store: str, volume: Volume) -> bool:
+def _may_see(identity: AuthenticatedToken, store: str, volume: PveStorageVolume) -> bool:
     """Return whether the caller may see a volume (PVE::Storage, check_volume_access)."""
     path, guest = f"/storage/{store}", f"/vms/{volume.vmid}"
     if identity.has_any_privilege(path, "Datastore.Allocate"):
@@ -78,7 +78,7 @@ def _list_storage_definitions(call: PveApiRequest) -> list[dict[str, Any]]:
     ]
 
 
-def _volume_json(volume: Volume) -> dict[str, Any]:
+def _volume_json(volume: PveStorageVolume) -> dict[str, Any]:
     view: dict[str, Any] = {
         "volid": volume.volid,
         "content": volume.content,

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..routing import PveApiRequest, PveRoute, ResultPage
-from ..tasks import Upid, parse_upid
+from ..routing import PaginatedResult, PveApiRequest, PveRoute
+from ..tasks import PveTaskId, parse_upid
 
 DEFAULT_LIMIT = 50
 
 
-def _list_tasks(call: PveApiRequest) -> ResultPage:
+def _list_tasks(call: PveApiRequest) -> PaginatedResult:
     """List a node's finished tasks, optionally of one type; ``source=all`` puts running
     ones first.
     """
     tasks = call.node.tasks
-    rows: list[tuple[Upid, dict[str, Any]]] = []
+    rows: list[tuple[PveTaskId, dict[str, Any]]] = []
     if call.values.get("source") == "all":
         rows += [(upid, {}) for upid in tasks.active()]
     rows += [(it.upid, {"endtime": it.ended, "status": it.status}) for it in tasks.finished()]
@@ -28,7 +28,7 @@ def _list_tasks(call: PveApiRequest) -> ResultPage:
         and ("vmid" not in call.values or str(call.values["vmid"]) == upid.fields()["id"])
     ]
     limit = int(call.values.get("limit", DEFAULT_LIMIT)) or len(kept)
-    return ResultPage(kept[:limit], len(kept))
+    return PaginatedResult(kept[:limit], len(kept))
 
 
 def _task_status(call: PveApiRequest) -> dict[str, Any]:

@@ -10,7 +10,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from ..members import ClusterInfo, MemberNode, Membership
+from ..members import PveClusterInfo, PveClusterMember, PveClusterMembership
 
 CONFIGURATION = Path("/etc/corosync/corosync.conf")
 AUTHKEY = Path("/etc/corosync/authkey")
@@ -21,7 +21,7 @@ MEMBER_TABLE = "Membership information"
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterNode:
+class CorosyncNode:
     """A node of the node list; ``address`` is its first link's."""
 
     name: str
@@ -36,13 +36,13 @@ class CorosyncConfig:
 
     name: str
     version: int
-    nodes: tuple[ClusterNode, ...]
+    nodes: tuple[CorosyncNode, ...]
 
     def node_id(self, name: str) -> int:
         """Return the number of a node; ``KeyError`` for a node outside the cluster."""
         return {node.name: node.node_id for node in self.nodes}[name]
 
-    def peers(self, name: str) -> tuple[ClusterNode, ...]:
+    def peers(self, name: str) -> tuple[CorosyncNode, ...]:
         """Return all nodes except the named one."""
         return tuple(node for node in self.nodes if node.name != name)
 
@@ -83,7 +83,7 @@ def read_configuration(path: Path) -> CorosyncConfig | None:
         name=totem.get("cluster_name", ""),
         version=int(totem.get("config_version", "1")),
         nodes=tuple(
-            ClusterNode(
+            CorosyncNode(
                 node.get("name", node["ring0_addr"]),
                 int(node["nodeid"]),
                 node["ring0_addr"],
@@ -103,12 +103,14 @@ def parse_quorum(text: str) -> QuorumState:
     )
 
 
-def membership(node: str, configuration: CorosyncConfig, state: QuorumState) -> Membership:
+def membership(
+    node: str, configuration: CorosyncConfig, state: QuorumState
+) -> PveClusterMembership:
     """Return the cluster membership for ``.members``, in which this node is always online."""
-    return Membership(
+    return PveClusterMembership(
         node=node,
         members={
-            each.name: MemberNode(
+            each.name: PveClusterMember(
                 each.name,
                 each.node_id,
                 each.node_id in state.present or each.name == node,
@@ -116,5 +118,5 @@ def membership(node: str, configuration: CorosyncConfig, state: QuorumState) -> 
             )
             for each in configuration.nodes
         },
-        cluster=ClusterInfo(configuration.name, configuration.version, state.quorate),
+        cluster=PveClusterInfo(configuration.name, configuration.version, state.quorate),
     )

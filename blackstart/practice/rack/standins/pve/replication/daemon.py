@@ -13,19 +13,19 @@ from importlib import import_module
 from pathlib import Path
 
 from .. import notify
-from ..layout import NodePaths
+from ..layout import PveNodePaths
 from ..members import non_loopback_addresses
 from .corosync import CONFIGURATION, NO_QUORUM, CorosyncConfig, membership, read_configuration
 from .mount import BindMount
-from .replica import Replica
-from .tree import ReplicaDirectory
+from .replica import EtcPveReplica
+from .tree import EtcPveReplicaDirectory
 
 STATE = Path("/var/lib/pve-cluster")
 
 
 def main(_arguments: list[str]) -> int:
     """Serve until SIGTERM. Blocks as long as the node's name has only loopback addresses."""
-    layout = NodePaths.for_this_machine()
+    layout = PveNodePaths.for_this_machine()
     await_address(layout.node)
     configuration = read_configuration(CONFIGURATION)
     if configuration is None:
@@ -38,12 +38,14 @@ def main(_arguments: list[str]) -> int:
     return 0
 
 
-def prepare(node: str, configuration: CorosyncConfig, state: Path, mount: BindMount) -> Replica:
+def prepare(
+    node: str, configuration: CorosyncConfig, state: Path, mount: BindMount
+) -> EtcPveReplica:
     """Create this node's configuration and mount it, read-only and without quorum."""
     names = tuple(each.name for each in configuration.nodes)
     (state / "config").mkdir(parents=True, exist_ok=True)
-    tree = ReplicaDirectory(state / "config", node, names)
-    replica = Replica(tree, state / "versions.json", configuration.node_id(node))
+    tree = EtcPveReplicaDirectory(state / "config", node, names)
+    replica = EtcPveReplica(tree, state / "versions.json", configuration.node_id(node))
     replica.load_saved_state()
     # The file from before the boot may say quorate.
     replica.publish_members(membership(node, configuration, NO_QUORUM))

@@ -16,10 +16,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from ..broadcast import StatusBroadcast
+from ..broadcast import ClusterStatusBroadcaster
 from ..errors import Died
-from .corosync import ClusterNode
-from .replica import Replica
+from .corosync import CorosyncNode
+from .replica import EtcPveReplica
 
 PERIOD_S = 2
 """The longest interval between two messages; a local change triggers one at once."""
@@ -33,7 +33,7 @@ _FAILURES = (OSError, EOFError, TimeoutError, Died, ValueError, KeyError, TypeEr
 
 
 @dataclass(frozen=True, slots=True)
-class PeerCredentials:
+class ClusterPeerCredentials:
     """This node's name, certificate and key, the cluster's CA, and corosync's key."""
 
     node: str
@@ -47,7 +47,7 @@ class PeerCredentials:
         return hmac.new(self.authkey.read_bytes(), node.encode(), "sha256").hexdigest()
 
 
-class PeerConnections:
+class ClusterPeerConnections:
     """The connections over which this node replicates ``/etc/pve`` with the other nodes.
 
     ``heard`` is called with the name of each node that has just been synchronised.
@@ -55,9 +55,9 @@ class PeerConnections:
 
     def __init__(
         self,
-        credentials: PeerCredentials,
-        replica: Replica,
-        broadcast: StatusBroadcast,
+        credentials: ClusterPeerCredentials,
+        replica: EtcPveReplica,
+        broadcast: ClusterStatusBroadcaster,
         heard: Callable[[str], None],
     ) -> None:
         self._credentials = credentials
@@ -79,7 +79,7 @@ class PeerConnections:
             self._serve_peer, address, port, ssl=context, limit=MAX_MESSAGE_BYTES
         )
 
-    async def keep_peer_in_sync(self, peer: ClusterNode, port: int) -> None:
+    async def keep_peer_in_sync(self, peer: CorosyncNode, port: int) -> None:
         """Keep one other node up to date, until cancelled."""
         changed, said = asyncio.Event(), ""
         self._changed.append(changed)
@@ -92,7 +92,7 @@ class PeerConnections:
                     print(f"{peer.name}: {said}", flush=True)
             await asyncio.sleep(RETRY_S)
 
-    async def _send_updates(self, peer: ClusterNode, port: int, changed: asyncio.Event) -> None:
+    async def _send_updates(self, peer: CorosyncNode, port: int, changed: asyncio.Event) -> None:
         context = ssl.create_default_context(cafile=str(self._credentials.authority))
         # Like corosync, the cluster file system must work with a wrong clock.
         context.verify_flags |= ssl.VerifyFlags(_NO_CHECK_TIME)

@@ -13,13 +13,13 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ..files import write_atomically
-from ..members import Membership, format_membership
-from .tree import ReplicaDirectory
+from ..members import PveClusterMembership, format_membership
+from .tree import EtcPveReplicaDirectory
 
 Versions = dict[str, tuple[int, int]]
 
 
-class FileVersion(NamedTuple):
+class ReplicatedFileVersion(NamedTuple):
     """One version of a replicated file; its text is ``None`` if the file was deleted."""
 
     version: int
@@ -27,16 +27,16 @@ class FileVersion(NamedTuple):
     text: str | None
 
 
-class Replica:
+class EtcPveReplica:
     """One node's copy of ``/etc/pve``, with the version of each file. Not thread-safe."""
 
-    def __init__(self, tree: ReplicaDirectory, file: Path, writer: int) -> None:
+    def __init__(self, tree: EtcPveReplicaDirectory, file: Path, writer: int) -> None:
         self._tree = tree
         self._file = file
         self._writer = writer
-        self._entries: dict[str, FileVersion] = {}
+        self._entries: dict[str, ReplicatedFileVersion] = {}
         self._before: dict[str, str | None] = {}
-        self._members: Membership | None = None
+        self._members: PveClusterMembership | None = None
         self._members_version = 0
 
     def load_saved_state(self) -> None:
@@ -50,7 +50,7 @@ class Replica:
             self._commit_changes(present)
             return
         told = json.loads(self._file.read_bytes())
-        self._entries = {path: FileVersion(*entry) for path, entry in told.items()}
+        self._entries = {path: ReplicatedFileVersion(*entry) for path, entry in told.items()}
         for path in present.keys() | self._entries.keys():
             if present.get(path) != self._current_text(path):
                 self._tree.write(path, self._current_text(path))
@@ -81,14 +81,15 @@ class Replica:
         ours = self.versions()
         return [path for path, it in theirs.items() if tuple(it) > ours.get(path, (0, 0))]
 
-    def entries(self, paths: list[str]) -> dict[str, FileVersion]:
+    def entries(self, paths: list[str]) -> dict[str, ReplicatedFileVersion]:
         """Return the content and version of these files, to send to another node."""
         return {path: self._entries[path] for path in paths}
 
-    def receive(self, entries: Mapping[str, FileVersion]) -> None:
+    def receive(self, entries: Mapping[str, ReplicatedFileVersion]) -> None:
         """Adopt the files of which another node sent a higher version."""
         newer = {
-            path: FileVersion(*entries[path]) for path in self.outdated_paths(_versions(entries))
+            path: ReplicatedFileVersion(*entries[path])
+            for path in self.outdated_paths(_versions(entries))
         }
         # In this order: a process that is killed in between gets them again.
         for path, entry in newer.items():
@@ -96,7 +97,7 @@ class Replica:
                 self._tree.write(path, entry.text)
         self._save_entries(newer)
 
-    def publish_members(self, members: Membership) -> None:
+    def publish_members(self, members: PveClusterMembership) -> None:
         """Write ``.members``, if it has changed."""
         if members != self._members:
             self._members = members
@@ -111,15 +112,18 @@ class Replica:
     def _commit_changes(self, texts: Mapping[str, str | None]) -> None:
         version = 1 + max((entry.version for entry in self._entries.values()), default=0)
         self._save_entries(
-            {path: FileVersion(version, self._writer, text) for path, text in texts.items()}
+            {
+                path: ReplicatedFileVersion(version, self._writer, text)
+                for path, text in texts.items()
+            }
         )
 
-    def _save_entries(self, entries: Mapping[str, FileVersion]) -> None:
+    def _save_entries(self, entries: Mapping[str, ReplicatedFileVersion]) -> None:
         if entries:
             kept = {**self._entries, **entries}
             write_atomically(self._file, json.dumps(kept).encode(), 0o600)
             self._entries = kept
 
 
-def _versions(entries: Mapping[str, FileVersion]) -> Versions:
+def _versions(entries: Mapping[str, ReplicatedFileVersion]) -> Versions:
     return {path: (entry[0], entry[1]) for path, entry in entries.items()}

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Any
 
 from .. import REPLICATION_PORT
-from ..broadcast import StatusBroadcast
-from ..layout import NodePaths
+from ..broadcast import ClusterStatusBroadcaster
+from ..layout import PveNodePaths
 from .corosync import (
     AUTHKEY,
     MEMBER_ROW,
@@ -27,8 +27,8 @@ from .corosync import (
     parse_quorum,
 )
 from .mount import BindMount
-from .peers import PeerConnections, PeerCredentials
-from .replica import Replica
+from .peers import ClusterPeerConnections, ClusterPeerCredentials
+from .replica import EtcPveReplica
 
 EVERYWHERE = "0.0.0.0"  # noqa: S104  peers prove themselves before they are heard
 LISTEN_RETRY_S = 10.0
@@ -50,7 +50,7 @@ class ClusterFsDependencies:
     """What the cluster file system service depends on; tests substitute their own."""
 
     configuration: CorosyncConfig
-    credentials: PeerCredentials
+    credentials: ClusterPeerCredentials
     mount: BindMount
     watch_quorum: Callable[[Callable[[QuorumState], None]], Coroutine[Any, Any, None]]
     listen: tuple[str, int]
@@ -62,13 +62,18 @@ class ClusterFsService:
     """The running cluster file system."""
 
     def __init__(
-        self, setting: ClusterFsDependencies, replica: Replica, broadcast: StatusBroadcast
+        self,
+        setting: ClusterFsDependencies,
+        replica: EtcPveReplica,
+        broadcast: ClusterStatusBroadcaster,
     ) -> None:
         self._setting = setting
         self._node = setting.credentials.node
         self._replica = replica
         self._heard: set[str] = set()
-        self._peers = PeerConnections(setting.credentials, replica, broadcast, self._heard.add)
+        self._peers = ClusterPeerConnections(
+            setting.credentials, replica, broadcast, self._heard.add
+        )
         self._quorum = NO_QUORUM
         self._quorate_since = 0.0
         self._open = False
@@ -192,13 +197,15 @@ async def _terminate_process(process: asyncio.subprocess.Process) -> None:
         raise
 
 
-def serve(layout: NodePaths, config: Path, configuration: CorosyncConfig, replica: Replica) -> None:
+def serve(
+    layout: PveNodePaths, config: Path, configuration: CorosyncConfig, replica: EtcPveReplica
+) -> None:
     """Run the service of this machine until SIGTERM; ``config`` is what is mounted."""
     own = config / "nodes" / layout.node
     has_peers = len(configuration.nodes) > 1
     setting = ClusterFsDependencies(
         configuration=configuration,
-        credentials=PeerCredentials(
+        credentials=ClusterPeerCredentials(
             layout.node,
             own / "pve-ssl.pem",
             own / "pve-ssl.key",
@@ -209,4 +216,4 @@ def serve(layout: NodePaths, config: Path, configuration: CorosyncConfig, replic
         watch_quorum=partial(watch_quorum, ask_again_s=ASK_AGAIN_S if has_peers else None),
         listen=(EVERYWHERE, REPLICATION_PORT),
     )
-    asyncio.run(ClusterFsService(setting, replica, StatusBroadcast(layout)).run())
+    asyncio.run(ClusterFsService(setting, replica, ClusterStatusBroadcaster(layout)).run())

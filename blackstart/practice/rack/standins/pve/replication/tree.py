@@ -15,7 +15,7 @@ NODE_DIRECTORIES = ("qemu-server", "lxc", "openvz", "priv")
 _TEMPORARY = re.compile(r"\.tmp\.\d+$")
 
 
-class ReplicaDirectory:
+class EtcPveReplicaDirectory:
     """The directory that holds this node's copy of the replicated ``/etc/pve`` files.
 
     Only regular files are replicated; links and top-level dot files stay local. Contents are
