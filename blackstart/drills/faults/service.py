@@ -66,6 +66,10 @@ class ServiceRestartFault(ServiceFault):
     units: tuple[str, ...]
     name: str = "service-restart"
     reversibility: FaultReversibility = field(default=FaultReversibility.SELF_HEALING, init=False)
+    _steady_daemons: dict[str, DaemonState] = field(
+        default_factory=dict, init=False, repr=False, compare=False
+    )
+    """The processes that were seen to be steady; a drill checks again after follow-up faults."""
 
     def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return a step for each unit. Raises ``Rejected`` as ``find_service_units`` does.
@@ -126,10 +130,11 @@ class ServiceRestartFault(ServiceFault):
                 return (
                     FinalFaultConfirmation if now - failed_since >= FAILED_S else FaultConfirmation
                 )(False, ", ".join(down))
-            if now - changed_at < steady_s:
+            if now - changed_at < steady_s and daemons != self._steady_daemons:
                 return FaultConfirmation(
                     False, f"the daemons have not yet run together for {steady_s:.0f} s"
                 )
+            self._steady_daemons.update(daemons)
             return FaultConfirmation(
                 True, f"{self.target}: a new process runs for {', '.join(daemons)}"
             )

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drills.faults.base import FaultReversibility
 from blackstart.drills.faults.daemons import LIST_SNAP_DAEMONS
-from blackstart.drills.faults.service import FAILED_S, restart_service
+from blackstart.drills.faults.service import FAILED_S, MAAS_STEADY_S, restart_service
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.faults.undo import StartUnitStep
@@ -98,6 +98,18 @@ def test_maas_deb_restart_is_confirmed_only_when_every_unit_has_a_new_process(
     host.set(*units)
     assert fault.prove_active(host.site, plan).holds
     assert fault.prove_healed(host.site, plan).holds
+
+
+@pytest.mark.parametrize(("invocation", "waits_again"), [("new", False), ("newer", True)])
+def test_maas_daemons_must_be_steady_again_only_if_a_process_has_changed(invocation, waits_again):
+    host, fault = host_with(*REGION), restart_service("a1", *MAAS_UNITS)
+    plan = fault.plan(host.site)
+    host.set(*REGION)
+    assert fault.prove_healed(host.site, plan).holds
+    host.set("named", invocation=invocation)
+    began = host.site.clock.monotonic()  # a virtual clock
+    assert fault.prove_healed(host.site, plan).holds
+    assert (host.site.clock.monotonic() - began >= MAAS_STEADY_S) is waits_again
 
 
 def test_maas_restart_stops_the_dhcpd_units_first_and_leaves_starting_them_to_maas() -> None:
