@@ -201,7 +201,7 @@ def repaired(ids: tuple[str, ...], inventory_file: str, drills: Path) -> None:
 
     for finding in update_under_lock(findings_file(drills, inventory.site), with_marks).findings:
         if finding.id in marked:
-            unread = "" if finding.id in works else " (it could not be read again)"
+            unread = "" if finding.id in works else " (the repair is not confirmed yet)"
             click.echo(printable(f"{finding.id} {finding.subject}: {finding.state.label}{unread}"))
         elif finding.id in chosen:
             click.echo(

@@ -126,7 +126,7 @@ def test_item_that_cannot_be_read_is_cited_with_its_age(failed, obstacle):
         shutil.rmtree(DRILLS)
     assert "last read 3 days ago" in failed.refusal()
     marked = failed.run_as_printed("findings repaired", failed.refusal())
-    assert ("could not be read again" in marked.output, failed.refusal()) == (True, None)
+    assert ("not confirmed yet" in marked.output, failed.refusal()) == (True, None)
 
 
 @pytest.mark.parametrize("ending", ["recorded", "unrecorded"])
