@@ -78,7 +78,7 @@ def seconds_between(lines: Sequence[tuple[float, str]], start: str, end: str) ->
 
 
 def main() -> None:
-    """Measure the command, and store the result. A new baseline discards the older results."""
+    """Measure the command, and store the result beside the other version's."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--baseline", action="store_true", help="measure the earlier version")
     parser.add_argument("--directory", type=Path, default=Path(), help="where COMMAND starts")
@@ -87,10 +87,8 @@ def main() -> None:
     if not options.command:
         parser.error("COMMAND is missing")
     run = measure(options.command, options.directory)
-    if options.baseline:
-        results.keep(NAME, {"baseline": run}, {})
-    else:
-        results.keep(NAME, results.earlier(NAME, "baseline") | {"current": run}, {})
+    part, other = ("baseline", "current") if options.baseline else ("current", "baseline")
+    results.keep(NAME, results.earlier(NAME, other) | {part: run}, {})
 
 
 if __name__ == "__main__":

@@ -3,8 +3,8 @@
     tox -e bench -- suite_time --baseline --directory OLD_CLONE COMMAND...
     tox -e bench -- suite_time COMMAND...
 
-``COMMAND`` runs ``tox -e test`` in a clean clone of the directory's HEAD. Measure the baseline
-first, and both back to back on an idle computer.
+``COMMAND`` runs ``tox -e test`` in a clean clone of the directory's HEAD. Measure both
+versions back to back on an idle computer.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ def measure(command: Sequence[str], directory: Path) -> dict[str, Any]:
 
 
 def main() -> None:
-    """Measure the command, and store the result. A new baseline discards the older results."""
+    """Measure the command, and store the result beside the other version's."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--baseline", action="store_true", help="measure the earlier version")
     parser.add_argument("--directory", type=Path, default=Path(), help="where COMMAND starts")
@@ -62,10 +62,8 @@ def main() -> None:
     if not options.command:
         parser.error("COMMAND is missing")
     run = measure(options.command, options.directory)
-    if options.baseline:
-        results.keep(NAME, {"baseline": run}, {})
-    else:
-        results.keep(NAME, results.earlier(NAME, "baseline") | {"current": run}, {})
+    part, other = ("baseline", "current") if options.baseline else ("current", "baseline")
+    results.keep(NAME, results.earlier(NAME, other) | {part: run}, {})
 
 
 if __name__ == "__main__":
