@@ -11,6 +11,7 @@ import logging
 import shlex
 import socket
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -173,6 +174,16 @@ def _open_connection(
     # takes more than 10 s on a busy emulated processor.
     connection.connect_kwargs["sock"] = _open_socket(target, min(timeout_s, CONNECT_S))
     connection.open()
+
+
+def close_connection(connection: Connection) -> None:
+    """Close an open connection, and wake paramiko's thread so that it ends at once.
+
+    The thread would otherwise wait in ``recv`` for up to ``IDLE_S``, and prevent a fork.
+    """
+    with suppress(OSError):
+        connection.transport.sock.shutdown(socket.SHUT_RD)
+    connection.client.close()
 
 
 def _create_transport(sock: socket.socket, **settings: Any) -> Transport:

@@ -15,7 +15,12 @@ from paramiko.common import OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED
 from paramiko.ssh_exception import SSHException
 from tenacity import Retrying, retry_if_exception_type, stop_after_delay, wait_fixed
 
-from blackstart.drivers.ssh.connection import LoginRefused, SshTarget, connect_verified
+from blackstart.drivers.ssh.connection import (
+    LoginRefused,
+    SshTarget,
+    close_connection,
+    connect_verified,
+)
 from blackstart.drivers.ssh.exchange import close_channel
 from blackstart.drivers.ssh.tunnel import as_socket
 from blackstart.errors import DriverError, TimedOut, Unreachable
@@ -183,7 +188,7 @@ class SharedSshConnection:
             return
         self._connection = None
         # Closing joins paramiko's thread, which may be stuck in a dead socket.
-        threading.Thread(target=current.client.close, daemon=True).start()
+        threading.Thread(target=close_connection, args=(current,), daemon=True).start()
 
 
 def _close_late_channel(opened: Future[Channel]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import threading
 from contextlib import closing, suppress
 from itertools import count
 
@@ -52,6 +53,18 @@ def test_connection_that_breaks_at_any_write_raises_only_unreachable(
         if breaking.writes_left >= 0:
             break
     assert writes > 8
+
+
+def test_closing_ends_the_thread_of_an_idle_connection(runner, monkeypatch) -> None:
+    monkeypatch.setattr("blackstart.drivers.ssh.connection.IDLE_S", 3600)
+    earlier = set(threading.enumerate())
+    runner.run("box", "true", timeout_s=TIMEOUT_S)
+    started = set(threading.enumerate()) - earlier
+    (transport,) = (thread for thread in started if isinstance(thread, Transport))
+    transport.join(0.5)  # let it read the last packets
+    runner.close()
+    transport.join(TIMEOUT_S)
+    assert not transport.is_alive()
 
 
 def test_result_is_kept_if_the_connection_breaks_while_the_channel_closes(
