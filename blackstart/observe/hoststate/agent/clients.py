@@ -197,7 +197,11 @@ class ConnectivityTestRunner(ConnectivityTestPlanner):
         def query(server: str) -> None:
             for name in samples:
                 result, _ = resolver.query(server, name)
-                if self.earlier and result != "NOERROR" and not is_loopback(server):
+                is_new_error = result != "NOERROR" and all(
+                    client["replies"].get(server, {}).get(name) != result
+                    for client in self._earlier_clients(group)
+                )
+                if self.earlier and is_new_error and not is_loopback(server):
                     self.host.query(server, name)
 
         # Through a stub, only a fallback can hide a dead upstream.
