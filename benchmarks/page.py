@@ -76,7 +76,8 @@ def first_drill(result: dict[str, Any]) -> Iterator[str]:
     """Describe the duration of the README's demo, beside that of an earlier version."""
     runs = [result[name] for name in ("baseline", "current") if name in result]
     yield "`tox -e demo` runs four drills on four emulated hosts. It starts in a clean clone on a"
-    yield "bare Debian, with no cache and no KVM (one run for each revision).\n"
+    yield "bare Debian, with no cache and no KVM (one run for each revision). The first drill is"
+    yield "the reboot in version 0.5.0, and the shorter memory drill in later versions.\n"
     yield "| |" + "".join(f" `{run['revision']}` |" for run in runs)
     yield "|---|" + "---|" * len(runs)
     for key, title in FIRST_DRILL_ROWS.items():
